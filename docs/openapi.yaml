@@ -301,6 +301,8 @@ paths:
         The events `put` and `delete` have the data `{"k":…,"v":…,"revision":…}`. The event `compacted` comes if changes that the client missed have been compacted, and ends the
         stream. Then read the keys again, and continue from the event's id.
 
+        A member that is cut off from the others ends the stream if the request has `Accept: text/event-stream`, as that of an EventSource does. Otherwise the stream stays open, and continues when the member is back.
+
         While there are no changes, the stream sends an id every 15 s. So a quiet watch can be resumed later, even if there are many writes to other keys. An EventSource that has lost
         its connection resumes where it left off. An EventSource would stop reconnecting after any status but 200. So a client that accepts only `text/event-stream` gets a stream that ends at
         once where other clients get 429 or 503.

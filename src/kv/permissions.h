@@ -34,7 +34,10 @@ struct caller {
        arrived. If authentication is enabled by the time that permissions are checked, the request fails with
        ERR_NOT_READY, so that the client retries. */
     bool unchecked;
-    bool never_resumes; /* the client wouldn't reopen a stream, so an unavailable member keeps it open */
+    /* How to treat the client; see server/known_clients.h. */
+    bool is_patient;         /* an unavailable member keeps its streams open, and lets its requests wait */
+    bool takes_progress;     /* a watch that is ended gets a progress notification first */
+    bool needs_whole_chunks; /* the JSON gateway doesn't split a watch response to save memory */
     /* The audit record of the RPC (api/audit/audit.h), or NULL. Borrowed until the RPC completes. */
     struct audit_call *audit;
     struct load_call *load; /* its record for `coracle top` (api/status/load.h), or NULL; borrowed likewise */

@@ -69,7 +69,7 @@ struct http2_call {
     bool proposed;   /* the call has proposed a command, so it is a write */
     bool has_effect; /* and that may have been applied */
     enum failover_kind failover;
-    bool never_resumes;                  /* as in struct caller */
+    client_traits traits;
     struct call_fingerprint fingerprint; /* the hash is 0 unless the call arrived while this member was impaired */
     size_t request_bytes, upload_bytes;  /* its parts of those in struct client_http2 */
     const struct buffer *piece;          /* receives the next part of a streamed response, from piece_offset on */
@@ -586,7 +586,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     }
     begin_audit(call, token);
     call->caller.load = &call->load;
-    call->caller.never_resumes = call->never_resumes;
+    known_client_describe(call->traits, &call->caller);
     connection_identify_user(client, &call->load, call->caller.user);
     enum error problem = call->caller.problem;
     if (problem == ERR_TIMEOUT || error_may_retry(problem)) { /* a transient error prevented authentication */
@@ -608,7 +608,7 @@ static bool begin_grpc_call(struct http2_call *call, struct bytes token)
     const struct connections *clients = call->client->clients;
     bool awaits_request = call->failover == FAILS_OVER_IF_POSSIBLE && call->method->stream == NULL;
     enum etcd_error rejection = ETCD_ERROR_NONE;
-    etcd_rejects_for_state(clients->api, call->method, call->never_resumes, &rejection);
+    etcd_rejects_for_state(clients->api, call->method, !(call->traits & CLIENT_RETRIES), &rejection);
     if (call->needs_leader && lacks_a_leader(clients) && (!awaits_request || rejection != ETCD_ERROR_NONE))
         rejection = ETCD_ERROR_NO_LEADER;
     if (rejection == ETCD_ERROR_NONE && call_has_alternative(call)) rejection = ETCD_ERROR_ELSEWHERE;
@@ -626,9 +626,8 @@ static bool begin_grpc_call(struct http2_call *call, struct bytes token)
 static bool should_hold_call(const struct http2_call *call, time_ns now)
 {
     const struct connections *clients = call->client->clients;
-    if (call->never_resumes && etcd_is_watch(call->method) && !call->needs_leader &&
-        patience_holds_watches(clients->api))
-        return now < call->deadline;
+    time_ns hold_time = patience_hold_time(clients->api, call->method, call->traits, clients->config->api_timeout);
+    if (now - call->began < hold_time) return now < call->deadline;
     if (clients->stopped || !api_is_worth_waiting(clients->api, call->method->needs)) return false;
     /* The node has no replog yet, so defer the call indefinitely. The client hasn't received the HTTP/2 server preface,
        so it can still choose another node. */
@@ -640,27 +639,11 @@ static bool should_hold_call(const struct http2_call *call, time_ns now)
     return (has_deadline && !clients->config->api_timeout_is_limit) || now < call->began + clients->config->api_timeout;
 }
 
-/* Returns true if the user agent is Coracle's own client. On a witness, only that client gets the error "a witness
-   serves no clients". etcd's clients instead get the error that an etcd learner returns, which makes them try another
-   member. */
-static bool is_own_client(const struct http2_request *http)
+static enum failover_kind failover_kind_of(const struct http2_call *call)
 {
-    static const char prefix[] = "coracle/";
-    for (uint32_t i = 0; i < http->header_count; i++) {
-        struct bytes value = http->headers[i].value;
-        if (bytes_equal(http->headers[i].name, bytes_of_string("user-agent")))
-            return value.size >= strlen(prefix) && memcmp(value.data, prefix, strlen(prefix)) == 0;
-    }
-    return false;
-}
-
-static enum failover_kind failover_kind_of(const struct client_connection *client, const struct http2_request *http)
-{
-    for (uint32_t i = 0; i < http->header_count && !client->is_trusted_proxy; i++) {
-        if (bytes_equal(http->headers[i].name, bytes_of_string(GRPC_FAILOVER_HEADER))) return FAILS_OVER_SURELY;
-        if (bytes_equal(http->headers[i].name, bytes_of_string("client-api-version"))) return FAILS_OVER_IF_POSSIBLE;
-    }
-    return FAILS_OVER_UNKNOWN;
+    if (call->client->is_trusted_proxy) return FAILS_OVER_UNKNOWN;
+    if (call->traits & CLIENT_HAS_ALTERNATIVE) return FAILS_OVER_SURELY;
+    return call->traits & CLIENT_IS_GO ? FAILS_OVER_IF_POSSIBLE : FAILS_OVER_UNKNOWN;
 }
 
 static void http2_on_call(void *user, struct http2_stream *http, const struct grpc_request *request)
@@ -689,7 +672,8 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
         return;
     }
     load_set_method(&call->load, call->method->path, true); /* it can't be slow without a request */
-    call->failover = failover_kind_of(client, request->http);
+    call->traits = known_client_traits(request->http->headers, request->http->header_count);
+    call->failover = failover_kind_of(call);
     client->http2->is_go_client |= call->failover == FAILS_OVER_IF_POSSIBLE;
     call->fingerprint.timeout = request->timeout;
     call->is_counted = true;
@@ -697,11 +681,10 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
     call->calls->started++;
     if (clients->api->host->is_witness && !call->method->for_witnesses) {
         begin_audit(call, request->token);
-        fail_grpc_call(call, is_own_client(request->http) ? ETCD_ERROR_WITNESS : ETCD_ERROR_LEARNER);
+        /* The error of an etcd learner makes etcd's clients try another member. */
+        fail_grpc_call(call, call->traits & CLIENT_IS_OWN ? ETCD_ERROR_WITNESS : ETCD_ERROR_LEARNER);
         return;
     }
-    call->never_resumes =
-        call->method->resumes && patience_never_resumes(request->http->headers, request->http->header_count);
     call->waits_for_node = should_hold_call(call, call->began);
     if (!call->waits_for_node && begin_grpc_call(call, request->token)) return;
     if (call->waits_for_node) list_call(call);

@@ -56,8 +56,8 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
         return;
     }
     caller->origin = origin;
-    caller->never_resumes =
-        etcd_is_json_path(request->path) && patience_never_resumes(request->headers, request->header_count);
+    if (etcd_is_json_path(request->path) || bytes_equal(request->path, bytes_of_string("/v1/watch")))
+        known_client_describe(known_client_traits(request->headers, request->header_count), caller);
     caller->load = &call->load;
     connection_identify_user(client, &call->load, caller->user);
     if (!api_is_check(request->path)) authenticator_set_owner(clients->authenticator, caller, &client->flow);
@@ -86,7 +86,13 @@ static void begin_held(struct http_call *call, const struct kv_result *result)
 static time_ns hold_time(const struct connections *clients, const struct http1_request *request)
 {
     time_ns timeout = clients->config->api_timeout;
-    return api_should_wait(clients->api, request) ? timeout : patience_hold_time(clients->api, request, timeout);
+    if (api_should_wait(clients->api, request)) return timeout;
+
+    const struct etcd_method *method =
+        patience_awaits_cluster(clients->api) ? etcd_method_of_json(request->path) : NULL;
+    if (method == NULL) return 0;
+    return patience_hold_time(clients->api, method, known_client_traits(request->headers, request->header_count),
+                              timeout);
 }
 
 void http_call_begin(struct http_call *call, const struct http1_request *request)

@@ -14,6 +14,7 @@ server_sources = files(
     'host_header_check.c',
     'http_call.c',
     'jwt.c',
+    'known_clients.c',
     'patience.c',
     'peer_questions.c',
     'scheduler.c',

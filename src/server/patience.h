@@ -1,21 +1,23 @@
 /*
- * patience.h - how a member that can't serve treats each client of the etcd interface. It has no state.
+ * patience.h - how long a member that can't serve lets a request of the etcd interface wait. It has no state.
  *
- * A quick rejection sends a client to another member. But etcd holds a request instead, and some retry code relies on
- * that. A member can't know whether a majority exists elsewhere, so it goes by what the client is known to do.
+ * A quick rejection sends a client to another member. But etcd lets a request wait until it times out, and a client may
+ * rely on that: it may give up at the first error, or retry without a pause. So only the clients that are known to retry
+ * are rejected at once (known_clients.h). The requests of the others, the *patient* ones, wait as they would during an
+ * election: in the replog, or here if the member has no data to start them with. A serializable read needs neither.
  */
 #ifndef CORACLE_SERVER_PATIENCE_H
 #define CORACLE_SERVER_PATIENCE_H
 
-#include "api/api.h"
+#include "api/etcd/etcd.h"
+#include "server/known_clients.h"
 
-/* Returns true if the headers are those of a library that never reopens a stream (caller.never_resumes). */
-bool patience_never_resumes(const struct http1_header *headers, size_t count);
-/* Returns true if the new watches of such a library must wait, however long, until the member has its data. */
-bool patience_holds_watches(const struct api *api);
+/* Returns true if the member can't serve now, but will once it is back in touch with the others. */
+bool patience_awaits_cluster(const struct api *api);
 
-/* Returns for how long after its arrival a request to the JSON gateway is held instead of being rejected, as things
-   stand: from 0 to TIME_NS_NEVER. It is 0 for other paths. `timeout` is the default of requests. */
-time_ns patience_hold_time(const struct api *api, const struct http1_request *request, time_ns timeout);
+/* Returns for how long after its arrival a call is held before it starts, as things stand: from 0 to TIME_NS_NEVER.
+   `timeout` is the default of requests. */
+time_ns patience_hold_time(const struct api *api, const struct etcd_method *method, client_traits traits,
+                           time_ns timeout);
 
 #endif

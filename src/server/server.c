@@ -21,6 +21,7 @@
 #include "replog/host/member.h"
 #include "server/authenticator.h"
 #include "server/connections.h"
+#include "server/patience.h"
 #include "server/peer_questions.h"
 #include "server/server_config.h"
 #include "server/snapshot_download.h"
@@ -191,13 +192,18 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
         return ERR_OK;
     }
     enum error unavailable = replog_unavailable_error(server->api.replog);
-    if (unavailable != ERR_OK) {
+    if (unavailable != ERR_OK && !(request->caller.is_patient && patience_awaits_cluster(&server->api))) {
         if (request->command != NULL) entry_unref(request->command);
         return unavailable;
     }
+    /* As in etcd, a long deadline doesn't keep a client at a member that is cut off. 0 is the default timeout. */
+    bool waits_too_long = unavailable != ERR_OK && request->deadline > now_of(server) + server->config.api_timeout;
+    time_ns deadline = waits_too_long ? 0 : deadline_of(server, request->deadline);
+
     struct kv_lease_request lease = {.lease = request->lease, .renew = request->wait == API_LEASE_RENEW};
     struct replog_event event = {types[request->wait], .request = {.id = number,
-                                                                   .deadline = deadline_of(server, request->deadline),
+                                                                   .deadline = deadline,
+                                                                   .is_patient = request->caller.is_patient,
                                                                    .owner = caller_owner(&request->caller),
                                                                    .requester = kv_requester(&request->caller)}};
     if (event.type == REPLOG_PROPOSE) {

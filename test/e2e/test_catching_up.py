@@ -11,6 +11,7 @@ import header_blocks
 import test_permissions as permissions
 from test_members import FAST, Machines
 from test_second_site import command, open_stream
+from test_unavailable import APISIX, JETCD, json_call
 
 KEY, VALUE = "classified/key", "confidential"
 ROOT = "root:secret"
@@ -35,8 +36,8 @@ def send(node, user, method, path, body=None, headers=None):
 
 
 def call(node, path):
-    """Sends an empty message over gRPC. Returns the first message of the response, or None, and the trailers."""
-    fields = {":method": "POST", ":scheme": "http", ":authority": "localhost", ":path": path, "content-type": "application/grpc"}
+    """Sends an empty message over gRPC, as jetcd. Returns the first message of the response, or None, and the trailers."""
+    fields = {":method": "POST", ":scheme": "http", ":authority": "localhost", ":path": path, "content-type": "application/grpc", **JETCD}
     block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items()).encode("ascii")
     request = permissions.frame(4, 0, 0, b"") + permissions.frame(1, 4, 1, block) + permissions.frame(0, 1, 1, bytes(5))
     with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as connection, connection.makefile("rb") as frames:
@@ -95,13 +96,16 @@ class CatchingUpTest(e2e.TestCase):
         ready_lines = stale.log().count("ready to serve")
         self.start_alone(stale, others)
 
+        e2e.wait_until(lambda: stale.cluster().get("unavailable"), "the member has stopped waiting for the others")
+        unknown_watch = json_call(stale, "watch", {"create_request": {"key": encoded(KEY)}}, "curl/8")
+        self.addCleanup(unknown_watch.close)
         methods = {path: gateway for path, gateway in permissions.server_methods().items() if path.rpartition(".")[2] not in OPEN_METHODS}
         requests = [(method, path + KEY * path.endswith("/")) for path, verbs in permissions.server_routes() if path not in OPEN_ROUTES
                     for method in verbs]
         requests += [("GET", LOCAL_READ)]
         requests += [("POST", gateway) for gateway in methods.values() if gateway]
         with concurrent.futures.ThreadPoolExecutor(len(requests) + len(methods)) as pool:
-            responses = pool.map(lambda request: send(stale, None, *request), requests)
+            responses = pool.map(lambda request: send(stale, None, *request, headers={"User-Agent": APISIX}), requests)
             calls = pool.map(lambda path: call(stale, path), methods)
             for request, response in zip(requests, responses):
                 self.assertEqual(response.status, 503, (request, response))
@@ -127,6 +131,7 @@ class CatchingUpTest(e2e.TestCase):
         others[1].start()
         e2e.wait_until(lambda: stale.log().count("ready to serve") > ready_lines, "the member has caught up")
         self.assertEqual(send(stale, None, "GET", LOCAL_READ).status, 401)
+        self.assertIn(b"user name is empty", unknown_watch.getresponse().readline())  # it has waited all that time
 
     def test_requests_wait_and_are_authorized_with_current_permissions(self):
         stale, *others = self.begin(PATIENT)

@@ -8,7 +8,9 @@ import socket
 import cluster as e2e
 from backup_reports import frame
 
-GO_CLIENT = {"client-api-version": "3.7"}
+GO_CLIENT, JETCD, NODE = {"client-api-version": "3.7"}, {"user-agent": "grpc-java-netty/1.70.0"}, {"user-agent": "grpc-node-js/1.14.7"}
+UNKNOWN, APISIX = {"user-agent": "grpc-c++/1.51.1"}, "lua-resty-http/0.16.1 (Lua)"
+KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 PUT, RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
 KEY, SERIALIZABLE = b"\x0a\x01k", b"\x38\x01"
 WATCH, CREATE = "/etcdserverpb.Watch/Watch", b"\x0a\x03" + KEY
@@ -37,10 +39,15 @@ def grpc_call(*arguments):
     return DATA in grpc_frames(*arguments)
 
 
-def json_watch(node, user_agent, **options):
+def json_call(node, path, body, user_agent, headers=None):
+    """Returns the connection, without waiting for the response."""
     connection = http.client.HTTPConnection(node.api_host, node.api_port, e2e.WAIT_S)
-    connection.request("POST", "/v3/watch", json.dumps({"create_request": {"key": "aw==", **options}}), {"User-Agent": user_agent, "Connection": "close"})
-    return connection.getresponse()
+    connection.request("POST", f"/v3/{path}", json.dumps(body), {"User-Agent": user_agent, "Connection": "close", **(headers or {})})
+    return connection
+
+
+def json_watch(node, user_agent, headers=None, **options):
+    return json_call(node, "watch", {"create_request": {"key": "aw==", **options}}, user_agent, headers).getresponse()
 
 
 class UnavailableTest(e2e.TestCase):
@@ -52,15 +59,15 @@ class UnavailableTest(e2e.TestCase):
         others = [node for node in cluster.nodes if node is not alone]
 
         with socket.create_connection((alone.api_host, alone.api_port), e2e.WAIT_S) as watch:
-            watch.sendall(b"GET /v1/watch?key=k HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
+            watch.sendall(b"GET /v1/watch?key=k HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\nConnection: close\r\n\r\n")
             self.assertIn(b" 200 ", watch.recv(4096))
             for node in others:
                 node.pause()
-            self.assertFalse(grpc_call(alone, RANGE, KEY))  # this one was already waiting
+            self.assertFalse(grpc_call(alone, RANGE, KEY, JETCD))  # this one was already waiting
             while watch.recv(4096):  # the watch ends
                 pass
 
-        for metadata in (None, GO_CLIENT):
+        for metadata in (GO_CLIENT, JETCD, NODE):
             self.assertFalse(grpc_call(alone, PUT, KEY, metadata))
             self.assertFalse(grpc_call(alone, RANGE, KEY, metadata))
             self.assertTrue(grpc_call(alone, RANGE, KEY + SERIALIZABLE, metadata))
@@ -80,9 +87,7 @@ class UnavailableTest(e2e.TestCase):
         cluster.wait_until_writable()
         alone = cluster.followers()[0]
         others = [node for node in cluster.nodes if node is not alone]
-        apisix, asking, etcd3gw = json_watch(alone, "lua"), json_watch(alone, "", progress_notify=True), json_watch(alone, "python-requests/2")
-        python = grpc_frames(alone, WATCH, CREATE, {"user-agent": "grpc-python/1"})
-        self.assertEqual(next(python), DATA)
+        apisix, asking = json_watch(alone, APISIX), json_watch(alone, "curl/8", {"Grpc-Metadata-hasleader": "true"}, progress_notify=True)
         for node in others:
             node.pause()
 
@@ -91,31 +96,65 @@ class UnavailableTest(e2e.TestCase):
         self.assertEqual((last["error"]["http_code"], last["error"]["http_status"]), (503, "Service Unavailable"))
         self.assertEqual(len(list(asking)), 3)
 
-        patroni = http.client.HTTPConnection(alone.api_host, alone.api_port, e2e.WAIT_S)
-        self.addCleanup(patroni.close)
-        patroni.request("POST", "/v3/kv/put", '{"key": "aw=="}', {"User-Agent": "Patroni/4"})
-        for user_agent in ("lua-resty-http/0.16", "unknown", "unknown"):
-            self.assertEqual(json_watch(alone, user_agent).status, 503)
-        self.assertFalse(grpc_call(alone, WATCH, CREATE))
-        self.assertEqual(alone.request("POST", "/v3/kv/range", {"key": "aw==", "serializable": True}).status, 200)
-        late = json_watch(alone, "python-requests/2")
+        patroni = json_call(alone, "kv/put", {"key": "aw=="}, "Patroni/4.1.6 Python/3.11.2 Linux")
+        self.assertEqual(json_watch(alone, APISIX).status, 503)
+        for metadata in (GO_CLIENT, JETCD, NODE, {"hasleader": "true"}):
+            self.assertFalse(grpc_call(alone, WATCH, CREATE, metadata), metadata)
 
         for node in others:
             node.resume()
         self.assertEqual(patroni.getresponse().status, 200)
-        for watch in (etcd3gw, late):
-            self.assertIn(b"events", watch.readline() + watch.readline())
-        self.assertEqual(next(python), DATA)
+
+    def test_an_unknown_client_waits_for_the_member_as_with_etcd(self):
+        cluster = self.cluster(3, {"api-timeout": 1000 * e2e.WAIT_S, "api-fwd-timeout": 1000 * e2e.WAIT_S}).start()
+        cluster.wait_until_writable()
+        alone = cluster.followers()[0]
+        others = [node for node in cluster.nodes if node is not alone]
+        self.assertEqual(alone.request("POST", "/v3/lease/grant", {"ID": 7, "TTL": 3600}).status, 200)
+        pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(8))
+        watches, grpc_watches, requests, calls = [], [], [], []
+
+        def open_watches():
+            watches.append(json_watch(alone, "curl/8"))
+            grpc_watches.append(grpc_frames(alone, WATCH, CREATE, UNKNOWN))
+            self.assertEqual((b"created" in watches[-1].readline(), next(grpc_watches[-1])), (True, DATA))
+
+        def send_requests():
+            for path, body in (("kv/range", {"key": "aw==", "serializable": False}), ("lease/keepalive", {"ID": 7}), ("kv/put", {"key": "aw=="})):
+                requests.append(json_call(alone, path, body, "curl/8"))
+            for path, message in ((RANGE, KEY), (KEEP_ALIVE, b"\x08\x07")):
+                calls.append(pool.submit(grpc_call, alone, path, message, UNKNOWN))
+
+        open_watches()
+        rest_watch = http.client.HTTPConnection(alone.api_host, alone.api_port, e2e.WAIT_S)
+        rest_watch.request("GET", "/v1/watch?key=k", headers={"Connection": "close"})
+        events = rest_watch.getresponse()
+        for node in others:
+            node.pause()
+        send_requests()  # these are waiting when the member gives up
+        self.assertEqual(len(list(json_watch(alone, APISIX))), 2)  # it has now ended the streams of known clients
+        open_watches()
+        send_requests()
+        self.assertEqual(alone.request("POST", "/v3/kv/range", {"key": "aw==", "serializable": True}).status, 200)
+
+        for node in others:
+            node.resume()
+        self.assertEqual([request.getresponse().status for request in requests], 6 * [200])
+        self.assertEqual([call.result() for call in calls], 4 * [True])
+        for watch in watches:
+            self.assertIn(b"events", watch.readline())
+        self.assertEqual([next(watch) for watch in grpc_watches], 2 * [DATA])
+        self.assertTrue(any(line.startswith(b"event: put") for line in events))
 
     def test_a_stop_tells_only_those_watches_their_revision_that_use_it(self):
         (node,) = self.cluster(1).start().nodes
         e2e.wait_until_writable(node)
-        go, python = grpc_frames(node, WATCH, CREATE, GO_CLIENT), grpc_frames(node, WATCH, CREATE, {"user-agent": "grpc-python/1"})
-        self.assertEqual((next(go), next(python)), (DATA, DATA))
-        apisix = json_watch(node, "lua")
+        go, unknown = grpc_frames(node, WATCH, CREATE, GO_CLIENT), grpc_frames(node, WATCH, CREATE, UNKNOWN)
+        self.assertEqual((next(go), next(unknown)), (DATA, DATA))
+        apisix = json_watch(node, APISIX)
         with concurrent.futures.ThreadPoolExecutor() as pool:
             pool.submit(node.stop)
-            self.assertEqual((list(go).count(DATA), list(python).count(DATA)), (1, 0))
+            self.assertEqual((list(go).count(DATA), list(unknown).count(DATA)), (1, 0))
             self.assertEqual([list(json.loads(line)) for line in apisix], [["result"], ["error"]])
 
     def test_a_silent_client_is_pinged_until_it_stops_responding(self):

@@ -89,7 +89,7 @@ static bool gateway_rejects_unparsed(const struct api_call *call, const struct e
     if (method->stream == NULL && body_bytes <= API_ANONYMOUS_BYTES_MAX) return false;
     *out = ETCD_ERROR_LEARNER;
     if (call->api->host->is_witness ||
-        etcd_rejects_for_state(call->api, method, call->awaited_request.caller.never_resumes, out))
+        etcd_rejects_for_state(call->api, method, call->awaited_request.caller.is_patient, out))
         return true;
     *out = etcd_error_of(api_check_request_size(call->api, &call->awaited_request.caller, body_bytes));
     if (*out == ETCD_ERROR_REQUEST_TOO_LARGE)
@@ -338,7 +338,6 @@ void etcd_text_stream_open(struct api_call *call, const struct etcd_method *meth
     text->format = format;
     etcd_stream_open(call->api, method, &call->awaited_request.caller, &to_text, text, &text->stream);
     text->stream->fragments_only_revisions = format->fragments_only_revisions;
-    text->stream->is_json = format == &etcd_json_lines;
 }
 
 void etcd_text_stream_request(struct api_call *call, struct bytes message)

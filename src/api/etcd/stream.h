@@ -60,7 +60,6 @@ struct etcd_stream {
     struct bytes received; /* the encoded message; valid only during the `request` handler */
     /* For Watch: the client needn't join fragments, so `fragment` is set only where a revision continues. */
     bool fragments_only_revisions;
-    bool is_json;  /* the client uses the JSON gateway */
     bool finished; /* nothing more may be sent; the only remaining event is `close` */
 };
 
@@ -85,7 +84,7 @@ void etcd_stream_stop(struct etcd_stream *stream);
 
 /* These functions deliver events to the method, unless it has finished. If the method has one_request set, it gets only
    the first message. The client's permissions are checked again (etcd_check_caller) before each message, result and
-   `drained` event. While the member is unavailable, a tick sends the stream away, unless caller.never_resumes. */
+   `drained` event. While the member is unavailable, a tick sends the stream away, unless caller.is_patient. */
 void etcd_stream_message(struct etcd_stream *stream, struct bytes message);
 void etcd_stream_half_closed(struct etcd_stream *stream);
 void etcd_stream_result(struct etcd_stream *stream, uint64_t tag, const struct kv_result *result);

@@ -603,8 +603,7 @@ static void large_response_send_part(struct watch_stream *stream)
     bool fragments_like_etcd = watch->fragments && !stream->stream.fragments_only_revisions;
     uint64_t bytes_max =
         fragments_like_etcd ? small_events_bytes_max(stream->stream.api) : etcd_stream_part_bytes(&stream->stream);
-    /* Each part is an HTTP chunk, and etcd3gw's watch ends at one that isn't a complete message. */
-    if (stream->stream.is_json && stream->stream.caller.never_resumes)
+    if (stream->stream.caller.needs_whole_chunks) /* each part is an HTTP chunk */
         bytes_max = stream->stream.api->host->value_bytes_max;
     uint32_t first = large->sent_count, end = watch_events_part_end(large->events, first, bytes_max);
     bool is_last = end == watch_events_count(large->events);
@@ -718,14 +717,14 @@ static void watch_on_close(struct etcd_stream *base)
 }
 
 /* A client resumes after the last revision that it was told of. For a quiet key, that may have been compacted. Each
-   watch is told separately, because npm's etcd3 crashes on a notification for the whole stream. APISIX
-   throws or reloads on one that it hasn't asked for, and clients that never resume have no use for it. */
+   watch is told separately, because npm's etcd3 crashes on a notification for the whole stream. etcd sends
+   none that the client hasn't asked for, so only those get one that are known to take it. */
 static void watch_on_leave(struct etcd_stream *base)
 {
     struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
     struct hash_cursor cursor = {0};
     for (struct stream_watch *watch; api_has_store(base->api) && (watch = next_watch(stream, &cursor)) != NULL;) {
-        bool is_welcome = watch->notifies || (!base->is_json && !base->caller.never_resumes);
+        bool is_welcome = watch->notifies || base->caller.takes_progress;
         if (is_welcome && is_up_to_date(stream, watch)) respond_progress(stream, watch->id);
     }
 }

@@ -288,6 +288,12 @@ void sim_kv_client_send(struct sim_kv_client *kv_client, const struct sim_reques
     }
 }
 
+void sim_kv_client_set_user_agent(struct sim_kv_client *kv_client, const char *user_agent)
+{
+    CHECK(kv_client->etcd == NULL);
+    kv_client->rest.user_agent = user_agent;
+}
+
 void sim_kv_client_post(struct sim_kv_client *kv_client, const char *path, const char *body, time_ns timeout,
                         sim_rest_done *done, void *user)
 {

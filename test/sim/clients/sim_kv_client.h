@@ -50,6 +50,8 @@ void sim_kv_client_set_user(struct sim_kv_client *kv_client, const char *name, c
 void sim_kv_client_free(struct sim_kv_client *kv_client);
 void sim_kv_client_send(struct sim_kv_client *kv_client, const struct sim_request *request,
                         sim_response_callback *callback, void *user);
+/* Sets the user agent of all later requests over REST. The text is borrowed. */
+void sim_kv_client_set_user_agent(struct sim_kv_client *kv_client, const char *user_agent);
 /* Sends any other request over REST, in JSON. */
 void sim_kv_client_post(struct sim_kv_client *kv_client, const char *path, const char *body, time_ns timeout,
                         sim_rest_done *done, void *user);

@@ -161,6 +161,7 @@ void sim_rest_send(struct sim_rest *rest, const char *method, struct bytes path,
     buffer_append_format(&rest->request, "%s %.*s HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n", method,
                          (int)path.size, (const char *)path.data, body.size);
     buffer_append(&rest->request, rest->authorization.data, rest->authorization.size);
+    if (rest->user_agent != NULL) buffer_append_format(&rest->request, "User-Agent: %s\r\n", rest->user_agent);
     buffer_append_string(&rest->request, "\r\n");
     buffer_append(&rest->request, body.data, body.size);
     rest->deadline = loop_now(rest->loop) + timeout;

@@ -27,6 +27,7 @@ struct sim_rest {
     struct loop *loop;
     struct client_endpoints endpoints;
     struct buffer authorization; /* a header line; empty if there is no user */
+    const char *user_agent;      /* borrowed; NULL if none is sent */
     struct net_stream *stream;   /* NULL if there is no connection */
     bool connected;
     bool sent;

@@ -234,6 +234,7 @@ TEST_WITH(test_progress_before_a_stream_is_sent_away, open_calls, close_calls)
     next(&first);
     put("0", "nobody watches this");
     pump();
+    first.stream->caller.takes_progress = true;
     etcd_stream_send_away(first.stream, ETCD_ERROR_ELSEWHERE);
     assert_string_equal(next(&first), "0: progress to 2");
     assert_string_equal(next(&first), "nothing");

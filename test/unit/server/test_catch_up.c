@@ -102,13 +102,24 @@ TEST(a_read_waits_until_the_snapshot_is_loaded)
     sim_script_end(&script);
 }
 
-TEST(a_member_that_has_been_away_for_long_rejects_the_read)
+TEST(a_member_that_has_been_away_for_long_rejects_the_read_of_a_client_that_retries)
+{
+    struct server_config config;
+    struct sim_script script;
+    run_until_released(&script, 1, &config, 200 * TIME_NS_PER_MS);
+    sim_kv_client_set_user_agent(script.kv_client, "lua-resty-http/0.16.1");
+    sim_script_post(&script, "/v3/kv/range", COUNT_LOCALLY);
+    assert_int_equal(sim_script_await(&script), 503);
+    sim_script_end(&script);
+}
+
+TEST(a_member_that_has_been_away_for_long_lets_an_unknown_client_wait)
 {
     struct server_config config;
     struct sim_script script;
     run_until_released(&script, 1, &config, 200 * TIME_NS_PER_MS);
     sim_script_post(&script, "/v3/kv/range", COUNT_LOCALLY);
-    assert_int_equal(sim_script_await(&script), 503);
+    assert_int_equal(sim_script_await(&script), 200);
     sim_script_end(&script);
 }
 

@@ -11,7 +11,7 @@
  *     connection_limits.c  limits on the number and CPU time of connections
  *     connection_usage.c   whether a connection is a guest, and roughly how much memory it holds
  *     connection_memory.c  closes connections if they use too much memory
- *     connection_uploads.c lets large requests take turns
+ *     connection_uploads.c makes large requests wait at the client
  */
 #ifndef CORACLE_SERVER_CONNECTION_H
 #define CORACLE_SERVER_CONNECTION_H
@@ -65,7 +65,7 @@ struct client_http1 {
     struct http1_parser *parser;
     struct http_call call;
     bool accepts_chunked; /* the last request allows a chunked response */
-    size_t upload_bytes;  /* of the current request, if it is large and has had its turn */
+    size_t upload_bytes;  /* of the current request, if it is large and was admitted */
     struct {
         bool in_progress; /* a response is being streamed; the other fields describe it */
         bool begun;
@@ -104,7 +104,7 @@ struct client_http2 {
 struct connection_usage {
     size_t held_bytes;     /* everything */
     size_t buffered_bytes; /* the part of it that is requests and responses */
-    size_t upload_bytes;   /* the part of that which has had its turn (connection_uploads.c) */
+    size_t upload_bytes;   /* the part of that which counts as admitted (connection_uploads.c) */
     size_t kernel_bytes;   /* net_kernel_bytes, when it was last asked for */
 };
 
@@ -142,6 +142,8 @@ struct client_connection {
     uint64_t kernel_asked_at_bytes; /* written_bytes when usage.kernel_bytes was updated */
     size_t wanted_upload_bytes;     /* not 0 while it is in clients->waiting_uploads */
     TAILQ_ENTRY(client_connection) in_uploads;
+    time_ns uploaded_at;   /* of the last admission, or when another HTTP_BYTES_PER_SECOND_MIN had arrived */
+    size_t uploaded_bytes; /* received toward that amount */
     /* For detecting a stalled client. written_bytes counts all bytes passed to net_write. taken_bytes counts those that
        the kernel had accepted at time taken_at. */
     uint64_t written_bytes, taken_bytes;
@@ -190,7 +192,8 @@ struct connections {
     size_t flushed_bytes; /* api->memory.buffered_bytes after the last flush */
     size_t peak_bytes;    /* the most that clients have held since memory was last returned to the system */
     struct client_queue waiting_uploads;
-    struct client_connection *upload_turn; /* see connections_next_upload_turn */
+    struct client_connection *admitted_uploader; /* see connections_admit_upload */
+    bool admits_newest_upload;
     uint64_t iteration;
     uint64_t flush_left; /* what is left of FLUSH_WORK_MAX in this iteration */
     time_ns leader_seen;
@@ -343,17 +346,21 @@ void connections_enforce_memory(struct connections *clients);
 void connections_review_memory(struct connections *clients);
 
 /* ---- connection_uploads.c ---- */
-/* A request up to this size never waits for a turn. */
+/* A request up to this size needs no admission. */
 #define SMALL_REQUEST_BYTES_MAX HTTP2_STREAM_WINDOW_BYTES_DEFAULT
-/* Returns true if the client may send a large request of this size now. Otherwise the connection waits for its turn. */
+/* Returns true if the client may send a large request of this size now. Otherwise the connection waits for admission. */
 bool connection_may_upload(struct client_connection *client, size_t bytes);
-/* Ends the connection's wait for a turn, if it waits. */
+/* Ends the connection's wait for admission, if it waits. */
 void connection_cancel_upload(struct client_connection *client);
-/* Returns the waiting connection whose turn has come, or NULL. Its next connection_may_upload succeeds. Call this until it
+/* Call it with all input. */
+void connection_count_upload_progress(struct client_connection *client, size_t received_bytes);
+/* Returns true if the connection's incomplete requests no longer count as admitted. */
+bool connection_upload_is_slow(const struct client_connection *client);
+/* Returns a waiting connection whose request fits now, or NULL. Its next connection_may_upload succeeds. Call this until it
    returns NULL. */
-struct client_connection *connections_next_upload_turn(struct connections *clients);
+struct client_connection *connections_admit_upload(struct connections *clients);
 /* Returns true if there is such a connection. */
-bool connections_have_upload_turn(const struct connections *clients);
+bool connections_can_admit_upload(const struct connections *clients);
 
 /* ---- connection_shedding.c; for HTTP/2 connections ---- */
 /* Returns true if this member sheds clients. */
@@ -420,7 +427,7 @@ void connection_http1_open(struct client_connection *client);
 void connection_http1_free(struct client_connection *client);
 /* Executes buffered requests until one has to wait. */
 void connection_http1_process(struct client_connection *client);
-/* Lets the request that is arriving continue, if it is large and gets its turn. Otherwise pauses reading. */
+/* Lets the request that is arriving continue, if it is large and is admitted. Otherwise pauses reading. */
 void connection_http1_continue_upload(struct client_connection *client);
 /* Returns true if the response in progress is an unbounded stream, such as a watch. */
 bool connection_http1_is_endless(const struct client_connection *client);

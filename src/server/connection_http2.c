@@ -113,7 +113,7 @@ static void call_submit_request(struct http2_call *call, const struct awaited_re
     struct awaited_request own = *request;
     own.deadline = call->deadline;
     if (own.wait == API_PROPOSE) call->proposed = true;
-    /* A large request keeps its turn until the result, or a slow disk would let such requests pile up in the log. */
+    /* A large request counts as admitted until the result, or a slow disk would let such requests pile up in the log. */
     if (call->request_bytes > SMALL_REQUEST_BYTES_MAX) count_upload(call, call->request_bytes);
     awaited_requests_submit(&call->client->clients->awaited_requests, &call->pending, &own);
 }

@@ -68,7 +68,7 @@ static int64_t guest_excess_of(const struct connections *clients)
 
 /* ---- ranking ---- */
 
-/* An upload that has had its turn doesn't count: those are limited already, and some of them must finish. */
+/* An admitted upload doesn't count: those are limited already, and some of them must finish. */
 static size_t rank_of(const struct client_connection *client)
 {
     return saturating_excess(client->usage.held_bytes, client->usage.upload_bytes);

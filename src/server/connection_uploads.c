@@ -1,14 +1,21 @@
 /*
- * connection_uploads.c - lets large requests take turns, so that they wait at the client and not in this node's memory.
+ * connection_uploads.c - admission control for large requests, so that they wait at the client and not in this node's
+ * memory.
  *
- * If 300 clients each sent 500 kB at once, the parts of their requests would fill the heap and the socket buffers, and none
- * would be complete. So a large request needs a *turn*, which lasts until its result has arrived. All turns together get
- * as much memory as the clients' minimum (api/client_memory.h), and one request always gets a turn. Connections wait in
- * order. In HTTP/2, the stream gets no flow-control credit meanwhile, and the connection's small requests go on. In
+ * If 300 clients each sent 500 kB at once, the parts of their requests would fill the heap and the socket buffers, and
+ * none would be complete. So a large request must be *admitted*, and then counts until its result has arrived. The
+ * admitted requests together get as much memory as the clients' minimum (api/client_memory.h), and one is always
+ * admitted. In HTTP/2, a waiting stream gets no flow-control credit, and the connection's small requests go on. In
  * HTTP/1.1, the socket isn't read.
  *
- * A client without valid credentials needs no turn, or it could keep the turns from the users by sending slowly. It is
- * disconnected instead if guests hold too much (connection_memory.c).
+ * Two rules keep 300 uploads from a host that has frozen from delaying everybody else's:
+ *
+ * - An upload counts only while it arrives at a minimum speed. A slower one continues, but the backstop may close it.
+ * - The oldest and the newest waiting connection are admitted alternately. So a new request needn't wait behind all
+ *   others, and an old one doesn't starve. Under overload, some requests then also finish before their deadlines.
+ *
+ * A client without valid credentials needs no admission, so it can't delay the users. It is disconnected instead if
+ * guests hold too much (connection_memory.c).
  */
 #include "server/connection.h"
 
@@ -23,8 +30,10 @@ bool connection_may_upload(struct client_connection *client, size_t bytes)
     if (client->dead) return false;
     if (client->flow.owner == 0) return true;
 
-    if (clients->upload_turn == client || (TAILQ_EMPTY(&clients->waiting_uploads) && upload_fits(clients, bytes))) {
-        clients->upload_turn = NULL;
+    if (clients->admitted_uploader == client ||
+        (TAILQ_EMPTY(&clients->waiting_uploads) && upload_fits(clients, bytes))) {
+        clients->admitted_uploader = NULL;
+        client->uploaded_at = connection_now(client);
         client->usage.upload_bytes += bytes;
         clients->upload_bytes += bytes;
         return true;
@@ -40,15 +49,38 @@ void connection_cancel_upload(struct client_connection *client)
     client->wanted_upload_bytes = 0;
 }
 
-bool connections_have_upload_turn(const struct connections *clients)
+bool connection_upload_is_slow(const struct client_connection *client)
 {
-    const struct client_connection *first = TAILQ_FIRST(&clients->waiting_uploads);
-    return first != NULL && upload_fits(clients, first->wanted_upload_bytes);
+    return connection_now(client) > client->uploaded_at + TIME_NS_PER_S;
 }
 
-struct client_connection *connections_next_upload_turn(struct connections *clients)
+void connection_count_upload_progress(struct client_connection *client, size_t received_bytes)
 {
-    clients->upload_turn = connections_have_upload_turn(clients) ? TAILQ_FIRST(&clients->waiting_uploads) : NULL;
-    if (clients->upload_turn != NULL) connection_cancel_upload(clients->upload_turn);
-    return clients->upload_turn;
+    client->uploaded_bytes += received_bytes;
+    if (client->uploaded_bytes < HTTP_BYTES_PER_SECOND_MIN) return;
+    client->uploaded_bytes = 0;
+    client->uploaded_at = connection_now(client);
+}
+
+/* Returns the waiting connection that is next, if its request fits now. Otherwise returns NULL. */
+static struct client_connection *next_admissible(const struct connections *clients)
+{
+    struct client_connection *next = clients->admits_newest_upload ? TAILQ_LAST(&clients->waiting_uploads, client_queue)
+                                                                   : TAILQ_FIRST(&clients->waiting_uploads);
+    return next != NULL && upload_fits(clients, next->wanted_upload_bytes) ? next : NULL;
+}
+
+bool connections_can_admit_upload(const struct connections *clients)
+{
+    return next_admissible(clients) != NULL;
+}
+
+struct client_connection *connections_admit_upload(struct connections *clients)
+{
+    clients->admitted_uploader = next_admissible(clients);
+    if (clients->admitted_uploader == NULL) return NULL;
+
+    connection_cancel_upload(clients->admitted_uploader);
+    clients->admits_newest_upload = !clients->admits_newest_upload;
+    return clients->admitted_uploader;
 }

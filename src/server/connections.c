@@ -124,6 +124,7 @@ static bool has_enough_http1_input(const struct client_connection *client)
 static void process_received_bytes(struct client_connection *client, struct bytes bytes)
 {
     client->clients->bytes_received += bytes.size;
+    connection_count_upload_progress(client, bytes.size);
     if (client->closing) return; /* further requests are ignored */
     if (client->http1 == NULL && client->http2 == NULL && !detect_protocol(client, &bytes)) {
         if (!client->receiving) client->active = connection_now(client);
@@ -415,7 +416,7 @@ bool connections_pump_events(struct connections *clients)
 
 static void continue_uploads(struct connections *clients)
 {
-    for (struct client_connection *client; (client = connections_next_upload_turn(clients)) != NULL;) {
+    for (struct client_connection *client; (client = connections_admit_upload(clients)) != NULL;) {
         if (client->http2 != NULL) {
             http2_continue_grants(client->http2->grpc);
         } else {
@@ -505,7 +506,7 @@ bool connections_iteration_end(struct connections *clients)
     clients->flush_left = FLUSH_WORK_MAX;
     bool more = scheduler_next_iteration(&clients->awaited_requests.scheduler);
     return more || clients->dirty_count > 0 || !TAILQ_EMPTY(&clients->with_events) ||
-           connections_have_upload_turn(clients);
+           connections_can_admit_upload(clients);
 }
 
 void connections_stop(struct connections *clients)
@@ -740,5 +741,5 @@ void connections_check_invariants(const struct connections *clients)
     const struct client_memory *memory = &clients->api->memory;
     CHECK(sum.held_bytes == memory->held_bytes && sum.buffered_bytes == memory->buffered_bytes);
     CHECK(sum.upload_bytes == clients->upload_bytes && sum.kernel_bytes == clients->kernel_bytes);
-    CHECK(clients->upload_turn == NULL);
+    CHECK(clients->admitted_uploader == NULL);
 }

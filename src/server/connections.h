@@ -15,7 +15,7 @@
  * valid credentials, it takes the slot of an established connection that has long been silent instead.
  *
  * Memory. Nothing is reserved for a connection. If clients use too much memory (api/client_memory.h), connections are
- * closed until they don't (connection_memory.c). Large requests take turns (connection_uploads.c).
+ * closed until they don't (connection_memory.c). Large requests wait at the client (connection_uploads.c).
  */
 #ifndef CORACLE_SERVER_CONNECTIONS_H
 #define CORACLE_SERVER_CONNECTIONS_H

@@ -1,4 +1,4 @@
-/* The backstop, which closes connections while the measured memory is too much, and the turns of large requests. */
+/* The backstop, which closes connections while the measured memory is too much, and the admission of large requests. */
 #include "base/mem.h"
 #include "connection_steps.h"
 #include "http/grpc.h"
@@ -290,10 +290,11 @@ TEST_WITH(test_an_unread_range_does_not_keep_its_request, open_node, close_fixtu
     assert_in_range(fixture.node.api.memory.measured_bytes, 1, 200 * sizeof padding / 2);
 }
 
-/* ---- large requests take turns ---- */
+/* ---- large requests wait at the client ---- */
 
-enum { UPLOADER_COUNT = 10, TURN_COUNT = 4, PART_COUNT = 30 };
+enum { UPLOADER_COUNT = 10, ADMITTED_COUNT = 4, PART_COUNT = 30 };
 static const uint8_t part[16000];
+static const unsigned admission_order[UPLOADER_COUNT] = {0, 1, 2, 3, 4, 9, 5, 8, 6, 7};
 
 static void begin_http1_upload(struct client_socket *socket, const char *length_header)
 {
@@ -313,27 +314,25 @@ static uint32_t paused_count(void)
 
 #define LENGTH_HEADER "Content-Length: 480000\r\nExpect: 100-continue\r\n\r\n"
 
-TEST_WITH(test_http1_uploads_take_turns, open_node, close_fixture)
+TEST_WITH(test_http1_uploads_wait, open_node, close_fixture)
 {
     for (unsigned i = 0; i < UPLOADER_COUNT; i++) begin_http1_upload(connect_user(), LENGTH_HEADER);
-    assert_int_equal(paused_count(), UPLOADER_COUNT - TURN_COUNT);
-    assert_string_equal(socket_take(&fixture.sockets[TURN_COUNT]), "");
+    assert_int_equal(paused_count(), UPLOADER_COUNT - ADMITTED_COUNT);
+    assert_string_equal(socket_take(&fixture.sockets[ADMITTED_COUNT]), "");
     assert_is_served(connect_user());
 
-    /* Together they take longer than one request may. The wait doesn't count. */
     for (unsigned i = 0; i < UPLOADER_COUNT; i++) {
-        struct client_socket *socket = &fixture.sockets[i];
+        struct client_socket *socket = &fixture.sockets[admission_order[i]];
         assert_non_null(strstr(socket_take(socket), "100 Continue"));
         for (unsigned j = 0; j < PART_COUNT; j++) socket_send(socket, bytes_of(part, sizeof part));
-        assert_int_equal(paused_count(), saturating_excess(UPLOADER_COUNT - TURN_COUNT, i));
+        assert_int_equal(paused_count(), saturating_excess(UPLOADER_COUNT - ADMITTED_COUNT, i));
         clients_settle(&fixture);
         assert_non_null(strstr(socket_take(socket), "HTTP/1.1 200"));
-        clients_wait(&fixture, 2);
         connections_check_invariants(fixture.clients);
     }
 }
 
-TEST_WITH(test_a_stalled_upload_loses_its_turn, open_node, close_fixture)
+TEST_WITH(test_the_uploads_of_a_frozen_host_delay_another_only_briefly, open_node, close_fixture)
 {
     /* A chunked body may become as large as any, so it leaves no room for another upload. */
     struct client_socket *stalled = connect_user(), *gone = connect_user();
@@ -341,16 +340,33 @@ TEST_WITH(test_a_stalled_upload_loses_its_turn, open_node, close_fixture)
     begin_http1_upload(gone, "Content-Length: 1000000\r\n\r\n");
     assert_true(!stalled->paused && gone->paused);
     socket_leave(gone);
+    for (unsigned i = 0; i < 100; i++) begin_http1_upload(connect_user(), LENGTH_HEADER);
 
     struct client_socket *next = connect_user();
-    begin_http1_upload(next, "Content-Length: 1000000\r\n\r\n");
+    begin_http1_upload(next, LENGTH_HEADER);
     assert_true(next->paused);
-    clients_wait(&fixture, 11);
+    clients_wait(&fixture, 3);
+    assert_non_null(strstr(socket_take(next), "100 Continue"));
+
+    /* The wait doesn't count toward a request's timeout. */
+    clients_wait(&fixture, 9);
     assert_non_null(strstr(socket_take(stalled), "HTTP/1.1 408"));
-    assert_true(next->open && !next->paused);
+    assert_true(fixture.sockets[50].open && fixture.sockets[50].paused);
 }
 
-TEST_WITH(test_guests_take_no_turns_from_users, open_node, close_fixture)
+TEST_WITH(test_an_upload_counts_as_long_as_it_arrives, open_node, close_fixture)
+{
+    struct client_socket *steady = connect_user(), *next = connect_user();
+    begin_http1_upload(steady, "Transfer-Encoding: chunked\r\n\r\n70000\r\n");
+    begin_http1_upload(next, "Content-Length: 1000000\r\n\r\n");
+    for (unsigned second = 0; second < 5; second++) {
+        for (unsigned i = 0; i < 5; i++) socket_send(steady, bytes_of(part, sizeof part));
+        clients_wait(&fixture, 1);
+        assert_true(next->paused);
+    }
+}
+
+TEST_WITH(test_guests_delay_no_upload_of_a_user, open_node, close_fixture)
 {
     for (unsigned i = 0; i < UPLOADER_COUNT; i++) begin_http1_upload(clients_connect(&fixture), LENGTH_HEADER);
     begin_http1_upload(connect_user(), LENGTH_HEADER);
@@ -386,14 +402,14 @@ static void send_put(struct client_socket *socket, size_t from, size_t to)
     buffer_free(&message);
 }
 
-TEST_WITH(test_grpc_uploads_take_turns_until_their_results, open_node, close_fixture)
+TEST_WITH(test_grpc_uploads_count_until_their_results, open_node, close_fixture)
 {
     for (unsigned i = 0; i < UPLOADER_COUNT; i++) {
         struct client_socket *socket = connect_grpc_user();
         socket->discards = false;
         send_put(socket, 0, sizeof part);
         clients_settle(&fixture);
-        assert_int_equal(has_received(socket, "WINDOW_UPDATE 1"), i < TURN_COUNT);
+        assert_int_equal(has_received(socket, "WINDOW_UPDATE 1"), i < ADMITTED_COUNT);
     }
 
     /* A small request on a waiting connection is served. */
@@ -403,15 +419,16 @@ TEST_WITH(test_grpc_uploads_take_turns_until_their_results, open_node, close_fix
     assert_true(has_received(last, "HEADERS 3 END_STREAM grpc-status=0"));
 
     for (unsigned i = 0; i < UPLOADER_COUNT; i++) {
-        send_put(&fixture.sockets[i], sizeof part, SIZE_MAX);
+        struct client_socket *socket = &fixture.sockets[admission_order[i]];
+        send_put(socket, sizeof part, SIZE_MAX);
         connections_flush(fixture.clients);
-        bool has_next = i + TURN_COUNT < UPLOADER_COUNT;
-        if (has_next) assert_false(has_received(&fixture.sockets[i + TURN_COUNT], "WINDOW_UPDATE 1"));
+        bool has_next = i + ADMITTED_COUNT < UPLOADER_COUNT;
+        const struct client_socket *next = has_next ? &fixture.sockets[admission_order[i + ADMITTED_COUNT]] : NULL;
+        if (has_next) assert_false(has_received(next, "WINDOW_UPDATE 1"));
 
         clients_settle(&fixture);
-        assert_true(has_received(&fixture.sockets[i], "HEADERS 1 END_STREAM grpc-status=0"));
-        if (has_next) assert_true(has_received(&fixture.sockets[i + TURN_COUNT], "WINDOW_UPDATE 1"));
-        clients_wait(&fixture, 2);
+        assert_true(has_received(socket, "HEADERS 1 END_STREAM grpc-status=0"));
+        if (has_next) assert_true(has_received(next, "WINDOW_UPDATE 1"));
         connections_check_invariants(fixture.clients);
     }
 }

@@ -125,6 +125,7 @@ struct api_snapshot_chunk {
     struct bytes data; /* may be empty; borrowed until the next step */
     /* The bytes that follow, excluding the SHA-256. For the native format, this is an estimate. */
     uint64_t left_bytes;
+    int64_t grown_bytes;          /* by how much this step has changed the download's memory */
     bool is_digest;               /* this is the last chunk */
     uint32_t omitted_quota_count; /* prefix quotas that the format can't hold */
 };
@@ -327,9 +328,9 @@ struct api_carrier {
     /* Requests one `drained` event, to be delivered when at most `bytes` are queued for the client. The event is always
        asynchronous, even if the queue is already that short. */
     void (*await_drain)(void *user, size_t bytes);
-    /* Reports that a watch was created, with its rough size, or removed, with the negative of that. The server ranks
-       connections by it when memory is short. */
-    void (*count_watch)(void *user, int64_t change_bytes);
+    /* Reports roughly by how much the stream's memory has grown or shrunk, such as by a watch. The changes must add up to
+       0 when the stream is closed. The server ranks connections by them when memory is short. */
+    void (*count_memory)(void *user, int64_t change_bytes);
     /* Pauses the delivery of client messages while `held` is true. This function is NULL for an HTTP response, because
        the request body has already arrived completely. */
     void (*hold)(void *user, bool held);

@@ -13,8 +13,8 @@
  * leaves nothing. Three rules keep that from locking the clients out:
  *
  * - Clients always get a *minimum*, a sixteenth of the limit. Whether they have it is judged by their *held* memory, a rough
- *   figure from buffers, calls and watches. That figure may miss something. So it is believed only while the excess is
- *   small enough to be the log's.
+ *   figure from buffers, calls and watches. That figure may miss something. The log's buffers can explain an excess of an
+ *   eighth of the limit. If the excess is larger than that, it counts even though the clients seem to hold little.
  * - A growing store takes nothing from the clients. The budget falls only as far as they have freed memory, and the store
  *   overflows to the disk instead (base/mem.h).
  * - If closing connections doesn't remove the excess, the budget rises to cover it (client_memory_write_off).

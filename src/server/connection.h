@@ -138,7 +138,7 @@ struct client_connection {
     bool paused;
     bool ended;                     /* the client has half-closed the connection, but might still read */
     struct connection_usage usage;  /* its part of the sums in api->memory and struct connections */
-    size_t watch_bytes;             /* see api_carrier.count_watch */
+    size_t stream_bytes;            /* see api_carrier.count_memory */
     uint64_t kernel_asked_at_bytes; /* written_bytes when usage.kernel_bytes was updated */
     size_t wanted_upload_bytes;     /* not 0 while it is in clients->waiting_uploads */
     TAILQ_ENTRY(client_connection) in_uploads;

@@ -95,9 +95,9 @@ static void http1_on_await_drain(void *user, size_t bytes)
     connection_mark_dirty(client);
 }
 
-static void http1_on_count_watch(void *user, int64_t change_bytes)
+static void http1_on_count_memory(void *user, int64_t change_bytes)
 {
-    http1_connection_of(user)->watch_bytes += (size_t)change_bytes;
+    http1_connection_of(user)->stream_bytes += (size_t)change_bytes;
 }
 
 static const struct api_carrier carrier = {.begin = http1_on_begin_piece,
@@ -106,7 +106,7 @@ static const struct api_carrier carrier = {.begin = http1_on_begin_piece,
                                            .submit = http1_on_submit,
                                            .waiting_bytes = http1_on_waiting_bytes,
                                            .await_drain = http1_on_await_drain,
-                                           .count_watch = http1_on_count_watch};
+                                           .count_memory = http1_on_count_memory};
 
 bool connection_http1_is_drained(const struct client_connection *client)
 {

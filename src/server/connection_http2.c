@@ -306,9 +306,9 @@ static void http2_on_stream_result(void *user, uint64_t tag, const struct kv_res
     }
 }
 
-static void http2_on_count_watch(void *user, int64_t change_bytes)
+static void http2_on_count_memory(void *user, int64_t change_bytes)
 {
-    ((struct http2_call *)user)->client->watch_bytes += (size_t)change_bytes;
+    ((struct http2_call *)user)->client->stream_bytes += (size_t)change_bytes;
 }
 
 static struct buffer *remember_piece(struct http2_call *call, struct buffer *piece)
@@ -428,7 +428,7 @@ static void http2_on_hold(void *user, bool held)
 static const struct api_carrier grpc_carrier = {.begin = http2_on_begin_message,
                                                 .sent = http2_on_message_sent,
                                                 .announce = http2_on_announce,
-                                                .count_watch = http2_on_count_watch,
+                                                .count_memory = http2_on_count_memory,
                                                 .finish = http2_on_finish,
                                                 .submit = http2_on_submit,
                                                 .waiting_bytes = http2_on_waiting_bytes,
@@ -465,7 +465,7 @@ static void http2_on_pieces_finished(void *user, int status, struct bytes text)
 
 static const struct api_carrier body_carrier = {.begin = http2_on_begin_piece,
                                                 .sent = http2_on_piece_sent,
-                                                .count_watch = http2_on_count_watch,
+                                                .count_memory = http2_on_count_memory,
                                                 .finish = http2_on_pieces_finished,
                                                 .submit = http2_on_submit,
                                                 .waiting_bytes = http2_on_waiting_bytes,

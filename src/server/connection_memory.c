@@ -24,9 +24,13 @@
 /* A client that logs in, scrapes the metrics or keeps a few watches holds less than this. */
 #define SMALL_CONNECTION_BYTES (128u * 1024)
 
-/* The margin is 1/MARGIN_SHARE of the clients' minimum. It is how much the backstop frees beyond the excess, so that it
-   needn't scan all connections for each request. It is also the excess that may wait for a sweep, and what guests keep. */
+/* The margin is 1/MARGIN_SHARE of the clients' minimum: an amount of memory that is too small to matter. The backstop
+   frees that much beyond the excess, so that it needn't scan all connections for each request. An excess of that size may
+   wait for the next sweep. And guests may always keep that much. */
 #define MARGIN_SHARE 8u
+
+/* The log, the writes that wait for it and the audit queue together stay below 1/OWN_MEMORY_SHARE of the limit. */
+#define OWN_MEMORY_SHARE 2u
 
 /* Memory returns to the system once clients have freed half of theirs, and at least this much. */
 #define RELEASE_BYTES_MIN (16u * 1024 * 1024)
@@ -158,6 +162,7 @@ static int64_t free_unused_memory(struct connections *clients)
     return measure_excess(clients);
 }
 
+/* `excess_max` is 0 to ask whether closing must begin, and minus the margin to ask whether it must go on. */
 static bool guests_must_give_way(const struct connections *clients, int64_t excess, int64_t excess_max)
 {
     bool have_more_than_their_part = (int64_t)clients->guest_bytes > margin_of(clients);
@@ -180,6 +185,17 @@ static int64_t close_guests(struct connections *clients, int64_t excess)
     return excess;
 }
 
+/* Returns false if the excess is probably no client's: the last connection, which ranked first, has freed little, and
+   the others seem to have less than their minimum. The ranking may be wrong, so this is never assumed of more memory than
+   the node itself can need. */
+static bool closing_may_help(const struct connections *clients, uint64_t freed_bytes)
+{
+    const struct client_memory *memory = &clients->api->memory;
+    if (freed_bytes >= SMALL_CONNECTION_BYTES) return true;
+    if ((int64_t)memory->held_bytes > (int64_t)memory->minimum_bytes - margin_of(clients)) return true;
+    return memory->measured_bytes > memory->process_bytes / OWN_MEMORY_SHARE;
+}
+
 static void close_established(struct connections *clients, int64_t excess)
 {
     struct client_memory *memory = &clients->api->memory;
@@ -194,9 +210,7 @@ static void close_established(struct connections *clients, int64_t excess)
         uint64_t before_bytes = memory->measured_bytes;
         excess = close_for_memory(client);
 
-        /* Clients are down to their minimum, and even the first in rank had hidden nothing. So the memory isn't theirs. */
-        bool has_helped = before_bytes >= memory->measured_bytes + SMALL_CONNECTION_BYTES;
-        if (!has_helped && (int64_t)memory->held_bytes <= (int64_t)memory->minimum_bytes - margin_of(clients)) break;
+        if (!closing_may_help(clients, saturating_excess(before_bytes, memory->measured_bytes))) group++;
     }
     if (excess > 0) client_memory_write_off(memory);
 }

@@ -48,7 +48,7 @@ static struct connection_usage estimate_usage(const struct client_connection *cl
     struct connection_usage usage = {.kernel_bytes = client->usage.kernel_bytes};
     usage.buffered_bytes = usage.kernel_bytes + net_queued_bytes(client->clients->ports->net, client->stream) +
                            client->out.capacity + client->held.capacity;
-    usage.held_bytes = CONNECTION_BYTES + client->watch_bytes;
+    usage.held_bytes = CONNECTION_BYTES + client->stream_bytes;
 
     if (http1 != NULL) {
         usage.buffered_bytes += http1_parser_memory_bytes(http1->parser);

@@ -101,7 +101,8 @@ static enum error download_next(struct snapshot_download *download, struct api_s
     } else if (download->etcd_db != NULL) {
         int64_t before_bytes = mem_thread_bytes();
         error = download_step_etcd(download);
-        download->memory_bytes += mem_thread_bytes() - before_bytes;
+        out->grown_bytes = mem_thread_bytes() - before_bytes;
+        download->memory_bytes += out->grown_bytes;
         update_backup_bytes(download->downloads);
     } else {
         download_step_native(download);

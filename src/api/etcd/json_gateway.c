@@ -258,10 +258,10 @@ static void text_stream_on_await_drain(void *user, size_t bytes)
     call->carrier->await_drain(call->carrier_user, bytes);
 }
 
-static void text_stream_on_count_watch(void *user, int64_t change_bytes)
+static void text_stream_on_count_memory(void *user, int64_t change_bytes)
 {
     struct api_call *call = ((struct etcd_text_stream *)user)->call;
-    call->carrier->count_watch(call->carrier_user, change_bytes);
+    call->carrier->count_memory(call->carrier_user, change_bytes);
 }
 
 /* ---- the client's requests ---- */
@@ -320,7 +320,7 @@ static void text_stream_on_hold(void *user, bool held)
 static const struct api_carrier to_text = {.begin = text_stream_on_begin,
                                            .sent = text_stream_on_sent,
                                            .announce = text_stream_on_announce,
-                                           .count_watch = text_stream_on_count_watch,
+                                           .count_memory = text_stream_on_count_memory,
                                            .finish = text_stream_on_finish,
                                            .submit = text_stream_on_submit,
                                            .waiting_bytes = text_stream_on_waiting_bytes,

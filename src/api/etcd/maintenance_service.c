@@ -327,7 +327,8 @@ struct snapshot_call {
     bool client_reports; /* the client sends a backup report itself, once its file is durable (backup_status.h) */
     bool accepts_stale, is_stale;
     uint64_t sent_bytes;
-    time_ns began; /* when measuring the download speed started; 0 before that */
+    int64_t memory_bytes; /* of the download */
+    time_ns began;        /* when measuring the download speed started; 0 before that */
 };
 
 static void snapshot_on_request(struct etcd_stream *stream, const void *unpacked)
@@ -377,6 +378,8 @@ static void snapshot_on_close(struct etcd_stream *stream)
     struct snapshot_call *call = CONTAINER_OF(stream, struct snapshot_call, stream);
     if (call->download != NULL) stream->api->snapshots->close(call->download);
     call->download = NULL;
+    etcd_stream_count_memory(stream, -call->memory_bytes);
+    call->memory_bytes = 0;
 }
 
 static void snapshot_on_drained(struct etcd_stream *stream)
@@ -433,6 +436,8 @@ static void snapshot_on_result(struct etcd_stream *stream, uint64_t tag, const s
         return;
     }
 
+    call->memory_bytes += chunk.grown_bytes;
+    etcd_stream_count_memory(stream, chunk.grown_bytes);
     for (size_t at = 0; at < chunk.data.size; at += PIECE_BYTES) send_piece(call, &chunk, at);
     call->sent_bytes += chunk.data.size;
     if (chunk.data.size == 0) {

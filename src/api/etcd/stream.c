@@ -175,9 +175,9 @@ void etcd_stream_announce(struct etcd_stream *stream, uint64_t size_bytes)
     stream->carrier->announce(stream->carrier_user, size_bytes);
 }
 
-void etcd_stream_count_watch(struct etcd_stream *stream, int64_t change_bytes)
+void etcd_stream_count_memory(struct etcd_stream *stream, int64_t change_bytes)
 {
-    stream->carrier->count_watch(stream->carrier_user, change_bytes);
+    stream->carrier->count_memory(stream->carrier_user, change_bytes);
 }
 
 void etcd_stream_finish(struct etcd_stream *stream, enum grpc_status status, const char *text)

@@ -101,8 +101,8 @@ void etcd_stream_sent(struct etcd_stream *stream);
 /* Starts a message of `size_bytes` that is too large to buffer, and is sent in several pieces. See
    api_carrier.announce. */
 void etcd_stream_announce(struct etcd_stream *stream, uint64_t size_bytes);
-/* See api_carrier.count_watch. */
-void etcd_stream_count_watch(struct etcd_stream *stream, int64_t change_bytes);
+/* See api_carrier.count_memory. */
+void etcd_stream_count_memory(struct etcd_stream *stream, int64_t change_bytes);
 /* Completes the call with a status. The `close` event follows later. */
 void etcd_stream_finish(struct etcd_stream *stream, enum grpc_status status, const char *text);
 void etcd_stream_fail(struct etcd_stream *stream, enum etcd_error error);

@@ -119,7 +119,7 @@ static void watch_stream_remove(struct watch_stream *stream, struct stream_watch
     hash_table_remove(&stream->watches, &watch->in_stream, hash_id(watch->id, seed_of(stream)));
     stream->notifies_count -= watch->notifies;
     if (watch->start_revision == stream->start_revision_max) stream->start_is_unsure = true;
-    etcd_stream_count_watch(&stream->stream, -watch_rough_bytes(watch));
+    etcd_stream_count_memory(&stream->stream, -watch_rough_bytes(watch));
     watch_remove(watch_stream_hub_of(stream), watch->watcher);
     mem_free(watch);
 }
@@ -340,7 +340,7 @@ static const char *watch_stream_create(struct watch_stream *stream, const Etcdse
         mem_free(watch);
         return "mvcc: duplicate watch ID provided on the WatchStream";
     }
-    etcd_stream_count_watch(&stream->stream, watch_rough_bytes(watch));
+    etcd_stream_count_memory(&stream->stream, watch_rough_bytes(watch));
     watch->start_revision = request->start_revision;
     watch->fragments = request->fragment;
     watch->notifies = request->progress_notify;

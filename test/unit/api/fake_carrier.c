@@ -36,9 +36,9 @@ static void on_announce(void *user, uint64_t size_bytes)
     carrier->announced_bytes = size_bytes;
 }
 
-static void on_count_watch(void *user, int64_t change_bytes)
+static void on_count_memory(void *user, int64_t change_bytes)
 {
-    ((struct fake_carrier *)user)->watch_bytes += change_bytes;
+    ((struct fake_carrier *)user)->stream_bytes += change_bytes;
 }
 
 static void on_finish(void *user, int status, struct bytes text)
@@ -78,7 +78,7 @@ static void on_hold(void *user, bool held)
 static const struct api_carrier operations = {.begin = on_begin,
                                               .sent = on_sent,
                                               .announce = on_announce,
-                                              .count_watch = on_count_watch,
+                                              .count_memory = on_count_memory,
                                               .finish = on_finish,
                                               .submit = on_submit,
                                               .waiting_bytes = on_waiting_bytes,

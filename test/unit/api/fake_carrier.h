@@ -18,7 +18,7 @@ struct fake_carrier {
     uint64_t announced_bytes;                   /* size of the message being sent in parts; 0: none */
     size_t part_at;                             /* offset where the current part begins */
     size_t sent_bytes, taken_bytes, read_bytes; /* totals */
-    int64_t watch_bytes;
+    int64_t stream_bytes;
     /* Requests to the log, in order. fake_carrier_complete completes the oldest. The carrier owns their commands. */
     struct awaited_request requests[FAKE_CARRIER_REQUESTS_MAX];
     uint32_t first_request, request_count;

@@ -678,12 +678,12 @@ TEST_WITH(test_a_request_that_unpacks_to_too_much_is_rejected_and_counted, open_
 TEST_WITH(test_the_connection_is_told_of_its_watches, open_calls, close_calls)
 {
     create(&first, (struct create_options){.key = "a", .id = 1});
-    int64_t one_bytes = first.watch_bytes;
+    int64_t one_bytes = first.stream_bytes;
     create(&first, (struct create_options){.key = "a longer key", .id = 2});
-    assert_int_equal(first.watch_bytes, 2 * one_bytes + strlen(" longer key"));
+    assert_int_equal(first.stream_bytes, 2 * one_bytes + strlen(" longer key"));
     assert_string_equal(next(&first), "created 1");
     assert_string_equal(next(&first), "created 2");
 
     cancel(&first, 2);
-    assert_int_equal(first.watch_bytes, one_bytes);
+    assert_int_equal(first.stream_bytes, one_bytes);
 }

@@ -41,7 +41,7 @@ static void on_await_drain(void *user, size_t bytes)
     marked = true;
 }
 
-static void on_count_watch(void *user, int64_t bytes)
+static void on_count_memory(void *user, int64_t bytes)
 {
     (void)user;
     (void)bytes;
@@ -58,7 +58,7 @@ static const struct api_carrier carrier = {.begin = on_begin,
                                            .finish = on_finish,
                                            .waiting_bytes = on_waiting_bytes,
                                            .await_drain = on_await_drain,
-                                           .count_watch = on_count_watch,
+                                           .count_memory = on_count_memory,
                                            .hold = on_hold};
 
 /* Does the host's work of one iteration. */

@@ -204,22 +204,45 @@ TEST_WITH(test_hidden_memory_is_found_below_the_minimum, open_node, close_fixtur
     assert_within_budget();
 }
 
-TEST_WITH(test_closing_stops_if_it_frees_nothing, open_node, close_fixture)
+TEST_WITH(test_hidden_memory_is_found_in_the_connection_that_ranks_last, open_node, close_fixture)
 {
     connect_crowd(20);
-    foreign_bytes = 27 * MIB; /* the log may take this much more than the budget */
+    struct client_socket *hog = connect_user();
+    assert_is_served(hog);
+
+    hidden_bytes[20] = 30 * MIB;
+    clients_wait(&fixture, 1);
+    assert_true(hog->reset);
+    assert_within_budget();
+}
+
+TEST_WITH(test_closing_stops_if_it_frees_nothing, open_node, close_fixture)
+{
+    /* This counts as the store, and leaves the clients their minimum. */
+    foreign_bytes = fixture.node.api.memory.backup_bytes = 100 * MIB;
+    connect_crowd(20);
+    clients_wait(&fixture, 2);
+    foreign_bytes += 3 * MIB; /* the log may take 4 MiB more than the budget */
     clients_wait(&fixture, 2);
     assert_int_equal(closed_count(), 0);
 
-    foreign_bytes = 500 * MIB;
+    foreign_bytes += 8 * MIB;
     clients_wait(&fixture, 10);
     connect_crowd(20);
     clients_wait(&fixture, 10);
     assert_int_equal(closed_count(), 1);
     assert_int_equal(watcher_count(), 39);
 
+    /* The node can't need this much itself, so every connection is tried, but only once. */
+    foreign_bytes += 500 * MIB;
+    clients_wait(&fixture, 10);
+    connect_crowd(20);
+    clients_wait(&fixture, 10);
+    assert_int_equal(closed_count(), 40);
+    assert_int_equal(watcher_count(), 20);
+
     /* The budget doesn't stay that high. */
-    foreign_bytes = 0;
+    foreign_bytes = fixture.node.api.memory.backup_bytes = 0;
     clients_wait(&fixture, 1);
     connect_crowd(900);
     assert_within_budget();

@@ -121,7 +121,9 @@ enum error kv_check_on_full_disk(void *machine, const struct entry *entry)
     struct txn txn;
     bool passes = true;
     if (command_as_txn(&command, &op, &txn)) {
-        passes = txn_frees_space(kv->store, &txn, entry);
+        /* The result tells whether keys exist, and finding it takes as long as the transaction's compares. */
+        passes = apply_is_permitted(kv, &command) && !kv_txn_is_too_expensive(kv, &txn) &&
+                 txn_frees_space(kv->store, &txn, entry);
     } else if (command.kind == COMMAND_LEASE_REVOKE) {
         passes = store_lease_find(kv->store, command.revoke) != NULL;
     } else if (command.kind == COMMAND_BACKUP_EVENT) {

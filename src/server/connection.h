@@ -96,8 +96,9 @@ struct client_http2 {
     /* The value of http2_full_count when backpressure last paused all streams. While the count is unchanged, the
        streams needn't be paused again. */
     uint64_t stopped_at;
-    size_t request_bytes; /* the requests of all open calls, which may have kept copies of them */
-    size_t upload_bytes;  /* the part of that which is large, and awaits a result */
+    size_t request_bytes;    /* the requests of all open calls, which may have kept copies of them */
+    size_t upload_bytes;     /* the part of that which is large, and awaits a result */
+    uint32_t awaiting_count; /* calls that await a result */
 };
 
 /* Rough figures for the memory of a connection. They rank connections, and may miss anything. */

@@ -72,7 +72,8 @@ struct http2_call {
     client_traits traits;
     struct call_fingerprint fingerprint; /* the hash is 0 unless the call arrived while this member was impaired */
     size_t request_bytes, upload_bytes;  /* its parts of those in struct client_http2 */
-    const struct buffer *piece;          /* receives the next part of a streamed response, from piece_offset on */
+    bool awaits_result;
+    const struct buffer *piece; /* receives the next part of a streamed response, from piece_offset on */
     size_t piece_offset;
     struct load_call load; /* last, because load_call_begin clears it */
 };
@@ -102,10 +103,15 @@ static void count_request(struct http2_call *call, size_t bytes)
     call->request_bytes = bytes;
 }
 
-static void count_upload(struct http2_call *call, size_t bytes)
+/* A large request counts as admitted until its result, or a slow disk would let such requests pile up in the log. */
+static void set_awaits_result(struct http2_call *call, bool awaits_result)
 {
-    call->client->http2->upload_bytes += bytes - call->upload_bytes;
+    struct client_http2 *http2 = call->client->http2;
+    size_t bytes = awaits_result && call->request_bytes > SMALL_REQUEST_BYTES_MAX ? call->request_bytes : 0;
+    http2->upload_bytes += bytes - call->upload_bytes;
     call->upload_bytes = bytes;
+    http2->awaiting_count += (uint32_t)awaits_result - (uint32_t)call->awaits_result;
+    call->awaits_result = awaits_result;
 }
 
 static void call_submit_request(struct http2_call *call, const struct awaited_request *request)
@@ -113,15 +119,14 @@ static void call_submit_request(struct http2_call *call, const struct awaited_re
     struct awaited_request own = *request;
     own.deadline = call->deadline;
     if (own.wait == API_PROPOSE) call->proposed = true;
-    /* A large request counts as admitted until the result, or a slow disk would let such requests pile up in the log. */
-    if (call->request_bytes > SMALL_REQUEST_BYTES_MAX) count_upload(call, call->request_bytes);
+    set_awaits_result(call, true);
     awaited_requests_submit(&call->client->clients->awaited_requests, &call->pending, &own);
 }
 
 static void forget_request(struct http2_call *call)
 {
     awaited_requests_cancel(&call->client->clients->awaited_requests, &call->pending);
-    count_upload(call, 0);
+    set_awaits_result(call, false);
 }
 
 /* ---- metrics ---- */

@@ -93,7 +93,7 @@ void connection_notify_message(struct client_connection *client)
 /* Returns true if the connection awaits a result that will arrive soon, such as that of a login. */
 static bool awaits_response(const struct client_connection *client)
 {
-    if (client->http2 != NULL) return client->http2->request_bytes > 0;
+    if (client->http2 != NULL) return client->http2->awaiting_count > 0;
     return client->http1 != NULL && client->http1->pending.number != 0;
 }
 

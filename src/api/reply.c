@@ -49,7 +49,7 @@ static const char *advice_of(enum error error)
         [ERR_BAD_HTTP_VERSION] = "; use HTTP/1.0 or HTTP/1.1",
         [ERR_UNSUPPORTED] = "; the only supported transfer coding is chunked",
         [ERR_NOT_READY] = "; see the node's log for details",
-        [ERR_OVERLOADED] = ": requests that wait for the cluster have filled their part of this node's memory",
+        [ERR_OVERLOADED] = " (this node's queue of requests that wait for the cluster is full)",
         [ERR_NO_LEADER] = "; retry shortly, or try another node",
         [ERR_SHUTTING_DOWN] = "; try another node",
         [ERR_TIMEOUT] = "; read the key to check whether the write was applied",

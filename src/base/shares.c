@@ -70,12 +70,3 @@ void shares_release(struct shares *shares, uint64_t owner, uint64_t amount)
     CHECK(amount <= share->taken);
     share->taken -= amount;
 }
-
-uint64_t shares_largest_owner(const struct shares *shares)
-{
-    struct share largest = {.owner = 0};
-    for (uint32_t i = 0; i < shares->capacity; i++) {
-        if (shares->items[i].taken > largest.taken) largest = shares->items[i];
-    }
-    return largest.owner;
-}

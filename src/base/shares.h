@@ -32,7 +32,5 @@ void shares_charge(struct shares *shares, uint64_t owner, uint64_t amount);
 void shares_release(struct shares *shares, uint64_t owner, uint64_t amount);
 /* Returns the owner's usage. Always 0 for owner 0. */
 uint64_t shares_of(const struct shares *shares, uint64_t owner);
-/* Returns the owner with the highest usage, or 0 if there is none. O(n). */
-uint64_t shares_largest_owner(const struct shares *shares);
 
 #endif

@@ -147,7 +147,7 @@ static struct grpc_call *grpc_call_new(struct http2_stream *stream)
     return call;
 }
 
-/* Discards the incomplete request, and releases its share of the connection's budgets. */
+/* Discards the incomplete request, and returns its flow-control grant. */
 static void free_call_buffers(struct grpc_call *call)
 {
     grpc_frame_free(&call->frame);

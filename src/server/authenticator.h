@@ -58,7 +58,7 @@ bool authenticator_identify(struct authenticator *authenticator, const struct cr
 bool authenticator_identify_http(struct authenticator *authenticator, const struct http1_request *request,
                                  const char *common_name, struct flow *flow, const struct kv_result *result,
                                  struct caller *out, struct awaited_request *awaited_request);
-/* Sets flow->owner, which says whose share of the limits the connection counts toward: the caller's user, or the
+/* Sets flow->owner, which says whose share of the CPU time the connection uses: the caller's user, or the
    client's host if there is no user. Does nothing if authentication is on and the caller has no valid credentials. */
 void authenticator_set_owner(const struct authenticator *authenticator, const struct caller *caller, struct flow *flow);
 /* Like authenticator_set_owner, for a request whose body is still arriving. Does nothing unless the headers can be

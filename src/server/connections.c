@@ -68,8 +68,9 @@ static void free_connection(struct client_connection *client)
     mem_free(client);
 }
 
-/* Call it after each piece of work that may have taken memory. Flushes if GATHERED_BYTES_MAX have accumulated
-   (or less on a small node), and then lets the backstop act. Both free closed connections, so the caller must not keep a pointer to any. */
+/* Call it after each piece of work that may have taken memory. Flushes if GATHERED_BYTES_MAX have accumulated (or less
+   on a small node), and then lets the backstop act. Both free closed connections, so the caller must not keep a pointer
+   to any. */
 static void limit_memory(struct connections *clients)
 {
     const struct client_memory *memory = &clients->api->memory;
@@ -603,7 +604,7 @@ static void sweep_client(struct client_connection *client, time_ns now)
     const struct connections *clients = client->clients;
     if (client->dead) return;
     client->flow.recent_work = 0;
-    /* While authentication is off, a connection is charged to the client's host. Once authentication has been switched
+    /* While authentication is off, a connection's owner is the client's host. Once authentication has been switched
        on, such a connection must count as unauthenticated again. */
     bool has_lost_owner = client->flow.owner & CALLER_ORIGIN_BIT && kv_users(clients->api->kv)->enabled;
     if (has_lost_owner) client->flow.owner = 0;

@@ -2,7 +2,6 @@
  * peer_questions.h - the calls that wait for the other members' responses to a question (API_ASK_PEERS).
  *
  * Questions bypass consensus, and are never repeated. They overlap, so a frozen member delays each call only once.
- * The scheduler paces the calls that ask (scheduler.h), and so also the work that the peers have with them.
  */
 #ifndef CORACLE_SERVER_PEER_QUESTIONS_H
 #define CORACLE_SERVER_PEER_QUESTIONS_H
@@ -32,8 +31,8 @@ void peer_questions_free(struct peer_questions *questions);
 void peer_questions_add(struct peer_questions *questions, uint64_t number, struct bytes text, time_ns now);
 /* Copies a response, unless it is late, repeated, or from a member that wasn't asked. */
 void peer_questions_receive(struct peer_questions *questions, uint64_t number, member_id from, struct bytes response);
-/* Returns true with the result of a finished question; the caller frees out->outcome. Call
-   it in each loop iteration until it returns false, and at peer_questions_deadline. */
+/* Returns true with the result of a finished question; the caller frees out->outcome. Call it in each loop iteration
+   until it returns false, and at peer_questions_deadline. */
 bool peer_questions_poll(struct peer_questions *questions, time_ns now, struct kv_result *out);
 time_ns peer_questions_deadline(const struct peer_questions *questions);
 

@@ -41,7 +41,7 @@ struct flow {
     STAILQ_HEAD(, postponed_result) postponed;
     uint64_t recent_work; /* work caused in the current second; reset by the periodic sweep of connections */
     uint64_t origin;      /* the host at the other end, which may be a proxy; see struct caller */
-    /* The user or client host that this connection and its memory are charged to (caller_owner). 0 until the connection
+    /* The user or client host that this connection's work is charged to (caller_owner). 0 until the connection
        is authenticated (see "guest" in connections.h). */
     uint64_t owner;
     uint64_t password; /* for authenticator.c: a digest of the password that was last accepted here */

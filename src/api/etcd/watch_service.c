@@ -326,10 +326,9 @@ static const char *watch_stream_create(struct watch_stream *stream, const Etcdse
         .owner = &stream->owner.registry,
         .user = watch,
     };
-    enum error error = watch_add(watch_stream_hub_of(stream), &options, &watch->watcher);
-    if (error != ERR_OK) {
+    if (watch_add(watch_stream_hub_of(stream), &options, &watch->watcher) != ERR_OK) {
         mem_free(watch);
-        return error == ERR_BAD_REQUEST ? "mvcc: watcher range is empty" : etcd_error_text(etcd_error_of(error));
+        return "mvcc: watcher range is empty";
     }
     watch->id = request->watch_id;
     if (watch->id == 0) {

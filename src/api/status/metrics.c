@@ -206,7 +206,8 @@ static void write_watches(struct buffer *out, const struct api *api)
                  watch_behind_count(registry));
     metric_counter(out, "etcd_debugging_mvcc_events_total",
                    "Events sent to watchers. An event counts once for each watcher.", api->host->watch_events);
-    /* They are rounded, because exact sizes would show how well values compress (SECURITY.md). */
+    /* They are rounded, because exact sizes would show how well values compress (SECURITY.md). The budget shown is the
+       one in effect, which includes the clients' minimum and a configured limit. */
     uint64_t budget_bytes = api->memory.measured_bytes - (uint64_t)client_memory_excess_bytes(&api->memory);
     metric_gauge(
         out, "coracle_client_memory_bytes",
@@ -427,7 +428,7 @@ static uint64_t started_count(const struct api_host *host, const char *path)
 static void write_budgets(struct buffer *out, const struct api_host *host)
 {
     static const char name[] = "coracle_over_budget_total";
-    metric_header(out, name, "counter", "Requests rejected and connections closed at a limit.");
+    metric_header(out, name, "counter", "Requests rejected, watches delayed and connections closed at a limit.");
     for (unsigned i = 0; i < LIMIT_COUNT; i++) {
         buffer_append_format(out, "%s{budget=\"%s\"} %" PRIu64 "\n", name, limit_name(i), host->rejections.totals[i]);
     }

@@ -119,8 +119,8 @@ static enum error proposal_check_space(const struct replog *replog, const struct
 /*
  * Appends an entry to the local log, and takes ownership of it. Local, forwarded and internal commands all pass through
  * here. The entry is validated first, because Raft would commit an invalid one like any other. Errors: ERR_BAD_REQUEST
- * if it is invalid, and those of proposal_check_space, commands.before_append,
- * RAFT_PROPOSE and member_change_prepare.
+ * if it is invalid, and those of proposal_check_space, commands.before_append, RAFT_PROPOSE and
+ * member_change_prepare.
  */
 static enum error proposal_append(struct replog *replog, struct entry *entry, uint64_t requester,
                                   struct replog_effects *effects)

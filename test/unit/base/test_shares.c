@@ -19,11 +19,9 @@ TEST(greedy_owners_leave_something)
         uint64_t left = BUDGET - shares.taken;
         assert_int_equal(acquire_all(&shares, owner), left * 7 / 8);
     }
-    assert_int_equal(shares_largest_owner(&shares), 7);
     /* The first owner releases its share, and can't get all of it back. */
     shares_release(&shares, 7, BUDGET * 7 / 8);
     assert_int_equal(shares_of(&shares, 7), 0);
-    assert_int_equal(shares_largest_owner(&shares), 8);
     assert_in_range(acquire_all(&shares, 7), BUDGET * 3 / 4, BUDGET * 4 / 5);
     shares_free(&shares);
 }
@@ -48,7 +46,6 @@ TEST(the_anonymous_owner_may_use_everything)
     shares_charge(&shares, 0, BUDGET);
     assert_false(shares_allow(&shares, 0, 1, BUDGET));
     assert_int_equal(shares_of(&shares, 0), 0);
-    assert_int_equal(shares_largest_owner(&shares), 0);
     shares_release(&shares, 0, BUDGET);
     assert_int_equal(shares.taken, 0);
     shares_free(&shares);

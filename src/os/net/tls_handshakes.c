@@ -79,7 +79,7 @@ struct tls_handshake {
     void *user;
     bool is_started;
     uint32_t peer_ms;     /* how long the peer has made us wait */
-    int64_t memory_bytes; /* what its flights have allocated and kept */
+    int64_t memory_bytes; /* what it has allocated and kept */
     time_ns cpu_time;
     TAILQ_ENTRY(tls_handshake) in_all, in_started, in_queue, in_source;
     uv_poll_t poll;
@@ -114,6 +114,14 @@ struct handshakes {
 };
 
 static _Atomic int64_t memory_bytes; /* of all handshakes in the process */
+
+/* Charges the handshake for what this thread has allocated since mem_thread_bytes was `before_bytes`. */
+static void count_handshake_memory(struct tls_handshake *handshake, int64_t before_bytes)
+{
+    int64_t kept_bytes = mem_thread_bytes() - before_bytes;
+    handshake->memory_bytes += kept_bytes;
+    atomic_fetch_add_explicit(&memory_bytes, kept_bytes, memory_order_relaxed);
+}
 
 uint64_t handshakes_memory_bytes(void)
 {
@@ -382,10 +390,7 @@ static void run_handshake_job(uv_work_t *work)
         time_ns began = os_thread_cpu_time();
         int64_t before_bytes = mem_thread_bytes();
         handshake->step = handshake->connection.operations->handshake(&handshake->connection);
-
-        int64_t kept_bytes = mem_thread_bytes() - before_bytes;
-        handshake->memory_bytes += kept_bytes;
-        atomic_fetch_add_explicit(&memory_bytes, kept_bytes, memory_order_relaxed);
+        count_handshake_memory(handshake, before_bytes);
         handshake->cpu_time += os_thread_cpu_time() - began;
     }
 }
@@ -563,6 +568,7 @@ struct tls_handshake *handshakes_begin(struct handshakes *handshakes, int fd, co
 {
     CHECK(handshakes->accepts == (host == NULL));
     if (handshakes->accepts) fd = evict_if_full(handshakes, fd);
+    int64_t before_bytes = mem_thread_bytes();
     struct os_connection connection = handshakes->security->secure(handshakes->security, fd, host);
     struct tls_handshake *handshake = mem_alloc_zero(sizeof *handshake);
     handshake->all = handshakes;
@@ -578,6 +584,7 @@ struct tls_handshake *handshakes_begin(struct handshakes *handshakes, int fd, co
     }
     TAILQ_INSERT_TAIL(&handshakes->all, handshake, in_all);
     add_to_counts(handshake);
+    count_handshake_memory(handshake, before_bytes);
     handshakes->references++;
     if (!uv_is_active((uv_handle_t *)&handshakes->timer))
         uv_timer_start(&handshakes->timer, handshakes_tick, TICK_MS, TICK_MS);

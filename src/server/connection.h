@@ -335,6 +335,8 @@ void connection_update_standing(struct client_connection *client);
 void connection_update_usage(struct client_connection *client);
 /* Does that, and also asks the kernel what it keeps for the socket. */
 void connection_update_kernel_usage(struct client_connection *client);
+/* Implements api_carrier.count_memory. */
+void connection_count_stream_memory(struct client_connection *client, int64_t change_bytes);
 
 /* ---- connection_memory.c ---- */
 /* Frees nearly all memory of a dead connection. The struct itself stays until a flush. */

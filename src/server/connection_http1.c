@@ -97,7 +97,7 @@ static void http1_on_await_drain(void *user, size_t bytes)
 
 static void http1_on_count_memory(void *user, int64_t change_bytes)
 {
-    http1_connection_of(user)->stream_bytes += (size_t)change_bytes;
+    connection_count_stream_memory(http1_connection_of(user), change_bytes);
 }
 
 static const struct api_carrier carrier = {.begin = http1_on_begin_piece,

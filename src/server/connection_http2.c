@@ -313,7 +313,7 @@ static void http2_on_stream_result(void *user, uint64_t tag, const struct kv_res
 
 static void http2_on_count_memory(void *user, int64_t change_bytes)
 {
-    ((struct http2_call *)user)->client->stream_bytes += (size_t)change_bytes;
+    connection_count_stream_memory(((struct http2_call *)user)->client, change_bytes);
 }
 
 static struct buffer *remember_piece(struct http2_call *call, struct buffer *piece)

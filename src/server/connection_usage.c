@@ -83,6 +83,12 @@ void connection_update_usage(struct client_connection *client)
     clients->peak_bytes = MAX(clients->peak_bytes, memory->held_bytes);
 }
 
+void connection_count_stream_memory(struct client_connection *client, int64_t change_bytes)
+{
+    client->stream_bytes += (size_t)change_bytes;
+    connection_update_usage(client); /* a call that only sorts sends nothing, so no flush would do this */
+}
+
 void connection_update_kernel_usage(struct client_connection *client)
 {
     if (client->dead) return;

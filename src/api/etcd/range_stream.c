@@ -16,6 +16,7 @@
 
 #include "api/etcd/stream.h"
 #include "base/check.h"
+#include "base/mem.h"
 #include "base/work.h"
 #include "codec/protobuf_message.h"
 #include "proto/binary.h"
@@ -40,7 +41,8 @@ struct range_call {
     int64_t ttl_s, granted_ttl_s;
     struct kv_view view;
     struct range_scan scan;
-    bool is_open; /* the view and the scan are open */
+    int64_t scan_bytes; /* what the scan has allocated, mainly for sorting */
+    bool is_open;       /* the view and the scan are open */
     enum phase phase;
     uint64_t message_bytes;                            /* for a unary method: the response's size, as measured so far */
     const struct store_record *records[BATCH_RECORDS]; /* the next records from the scan */
@@ -105,6 +107,7 @@ static void close_range(struct range_call *call)
     if (!call->is_open) return;
     call->is_open = false;
     range_scan_end(&call->scan);
+    etcd_stream_count_memory(&call->stream, -call->scan_bytes);
     kv_view_close(call->stream.api->kv, &call->view);
 }
 
@@ -333,7 +336,14 @@ static void range_call_prepare(struct range_call *call)
 {
     const struct store *store = range_call_store_of(call);
     if (store == NULL) return;
-    if (call->phase == PREPARING && range_scan_prepare(&call->scan, store)) call->phase = MEASURING;
+    if (call->phase == PREPARING) {
+        int64_t before_bytes = mem_thread_bytes();
+        if (range_scan_prepare(&call->scan, store)) call->phase = MEASURING;
+        int64_t grown_bytes = mem_thread_bytes() - before_bytes;
+        call->scan_bytes += grown_bytes;
+        etcd_stream_count_memory(&call->stream, grown_bytes);
+    }
+
     bool ready = call->phase == MEASURING && (range_call_is_stream(call) || range_call_measure(call, store));
     if (!ready) {
         etcd_stream_submit(&call->stream, &(struct awaited_request){.wait = API_YIELD, .tag = TAG_YIELD});

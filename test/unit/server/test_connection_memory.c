@@ -296,6 +296,28 @@ TEST_WITH(test_clients_that_do_not_read_go_before_a_larger_one, open_node, close
     for (unsigned i = 101; i <= 200; i++) assert_true(fixture.sockets[i].open);
 }
 
+TEST_WITH(test_a_sort_counts_toward_the_rank_of_its_connection, open_node, close_fixture)
+{
+    enum { KEY_COUNT = 20000 };
+    for (uint32_t i = 0; i < KEY_COUNT; i++)
+        fixture_put(&fixture.node, bytes_of((const uint8_t *)&i, sizeof i), bytes_of_string("v"));
+    struct client_socket *socket = connect_silent();
+    socket->common_name = "root";
+
+    struct buffer message = {0};
+    protobuf_append_bytes(&message, 1, bytes_of((const uint8_t *)"", 1));
+    protobuf_append_bytes(&message, 2, bytes_of((const uint8_t *)"", 1));
+    buffer_append_string(&message, "\x28\x02\x30\x03"); /* descending by modification revision */
+    call(socket, 1, "/etcdserverpb.KV/Range", &message, true);
+    clients_settle(&fixture);
+    const struct client_memory *now = &fixture.node.api.memory;
+    assert_true(now->held_bytes - now->buffered_bytes > KEY_COUNT * sizeof(void *));
+
+    socket_leave(socket);
+    clients_settle(&fixture);
+    assert_int_equal(now->held_bytes, 0);
+}
+
 TEST_WITH(test_an_unread_range_does_not_keep_its_request, open_node, close_fixture)
 {
     static const uint8_t padding[15000];

@@ -21,8 +21,11 @@
 
 /* What the kernel needs for a socket besides its buffers. */
 #define SOCKET_BYTES (4u * 1024)
-/* A client that logs in, scrapes the metrics or keeps a few watches holds less than this. */
+/* A client that sends small requests and keeps a few watches holds less than this. */
 #define SMALL_CONNECTION_BYTES (128u * 1024)
+
+/* A scrape of the metrics, with its copies in the send queues, holds less than this. */
+#define LARGE_GUEST_BYTES (512u * 1024)
 
 /* The margin is 1/MARGIN_SHARE of the clients' minimum: an amount of memory that is too small to matter. The backstop
    frees that much beyond the excess, so that it needn't scan all connections for each request. An excess of that size may
@@ -82,6 +85,11 @@ static bool any_connection(const struct client_connection *client)
 {
     (void)client;
     return true;
+}
+
+static bool is_large_guest(const struct client_connection *client)
+{
+    return rank_of(client) >= LARGE_GUEST_BYTES;
 }
 
 static bool has_stopped_reading(const struct client_connection *client)
@@ -172,14 +180,12 @@ static bool guests_must_give_way(const struct connections *clients, int64_t exce
 /* Returns the excess that remains. */
 static int64_t close_guests(struct connections *clients, int64_t excess)
 {
-    struct ranking ranking = {.queue = &clients->guests, .is_member = any_connection};
+    struct ranking ranking = {.queue = &clients->guests, .is_member = is_large_guest};
     struct client_connection *guest;
-    while (guests_must_give_way(clients, excess, -margin_of(clients))) {
-        if ((guest = ranking_next(&ranking)) == NULL || ranking.rank_min == 0) break;
+    while (guests_must_give_way(clients, excess, -margin_of(clients)) && (guest = ranking_next(&ranking)) != NULL)
         excess = close_for_memory(guest);
-    }
 
-    /* Among small guests, size says nothing: a silent socket is smaller than a login. */
+    /* Among the other guests, size says nothing: a silent socket is smaller than a login or a scrape. */
     while (guests_must_give_way(clients, excess, -margin_of(clients)))
         excess = close_for_memory(connections_find_oldest_guest(clients));
     return excess;

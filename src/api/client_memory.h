@@ -39,7 +39,7 @@ struct client_memory {
     uint64_t process_bytes;
     uint64_t budget_bytes;
     uint64_t minimum_bytes;
-    uint64_t log_bytes_max; /* a generous allowance for the measured memory that no client holds */
+    uint64_t log_bytes_max; /* a generous bound on the measured memory that no client holds */
     uint64_t held_bytes_max;
 };
 

@@ -101,7 +101,7 @@ struct client_http2 {
     uint32_t awaiting_count; /* calls that await a result */
 };
 
-/* Rough figures for the memory of a connection. They rank connections, and may miss anything. */
+/* Estimates of the memory of a connection. They rank connections, and may miss anything. */
 struct connection_usage {
     size_t held_bytes;     /* everything */
     size_t buffered_bytes; /* the part of it that is requests and responses */

@@ -1,7 +1,7 @@
 /*
  * connection_memory.c - the backstop: closes connections while clients use too much memory.
  *
- * Whether they do is measured (api/client_memory.h). Which connection to close follows from rough figures. The memory is
+ * Whether they do is measured (api/client_memory.h). Which connection to close follows from estimates. The memory is
  * measured again after each one, so a wrong ranking costs a connection, and not the process. The order is:
  *
  *     1. guests, except for a few small ones, so that probes and logins get through;
@@ -170,7 +170,7 @@ static int64_t free_unused_memory(struct connections *clients)
     return measure_excess(clients);
 }
 
-/* `excess_max` is 0 to ask whether closing must begin, and minus the margin to ask whether it must go on. */
+/* `excess_max` is 0 to ask whether closing must begin, and minus the margin to ask whether it must continue. */
 static bool guests_must_give_way(const struct connections *clients, int64_t excess, int64_t excess_max)
 {
     bool have_more_than_their_part = (int64_t)clients->guest_bytes > margin_of(clients);

@@ -5,7 +5,7 @@
  * If 300 clients each sent 500 kB at once, the parts of their requests would fill the heap and the socket buffers, and
  * none would be complete. So a large request must be *admitted*, and then counts until its result has arrived. The
  * admitted requests together get as much memory as the clients' minimum (api/client_memory.h), and one is always
- * admitted. In HTTP/2, a waiting stream gets no flow-control credit, and the connection's small requests go on. In
+ * admitted. In HTTP/2, a waiting stream gets no flow-control credit, and the connection's small requests continue. In
  * HTTP/1.1, the socket isn't read.
  *
  * Two rules keep 300 uploads from a host that has frozen from delaying everybody else's:

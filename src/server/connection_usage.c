@@ -1,4 +1,4 @@
-/* connection_usage.c - keeps the books of each connection: whether it is a guest (connections.h), and roughly how much memory
+/* connection_usage.c - tracks each connection: whether it is a guest (connections.h), and roughly how much memory
    it holds. It closes nothing. */
 #include <sys/param.h>
 
@@ -39,7 +39,7 @@ void connection_update_standing(struct client_connection *client)
     if (client->is_established || has_slot) move_connection(client, has_owner);
 }
 
-/* ---- rough figures ---- */
+/* ---- estimates ---- */
 
 static struct connection_usage estimate_usage(const struct client_connection *client)
 {

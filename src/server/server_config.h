@@ -82,7 +82,7 @@ struct server_ports {
     /* Updates the operating system stats in `host`. May be NULL. */
     void (*refresh_host)(void *user, struct api_host *host);
     /* Returns the memory that the process has allocated, with the store. It is called for every request, so it must be
-       cheap. If it is NULL, only the clients' rough figures count (api/client_memory.h). */
+       cheap. If it is NULL, only the clients' estimates count (api/client_memory.h). */
     uint64_t (*allocated_bytes)(void *user);
     void *user; /* for these two */
 };

@@ -15,7 +15,7 @@ static void set_limit(uint64_t process_mib, uint64_t store_mib)
     client_memory_set_limit(&memory, (struct client_memory_limit){process_mib * MIB, store_mib * MIB, 1ull << 40, MIB});
 }
 
-/* Returns the most that clients may use if the rough figures see all of it. */
+/* Returns the most that clients may use if the estimates see all of it. */
 static uint64_t allowed_mib(void)
 {
     struct client_memory trial = memory;
@@ -55,7 +55,7 @@ TEST(a_growing_store_takes_nothing_from_clients_but_a_lower_limit_does)
 
 static uint64_t fixture_bytes;                     /* what the test had allocated before its clients came */
 static uint64_t foreign_bytes;                     /* memory that closing connections doesn't free */
-static uint64_t hidden_bytes[CLIENTS_SOCKETS_MAX]; /* for each open connection, memory that its rough figure misses */
+static uint64_t hidden_bytes[CLIENTS_SOCKETS_MAX]; /* for each open connection, memory that its estimate misses */
 
 static uint64_t allocated_bytes(void *user)
 {
@@ -172,7 +172,7 @@ TEST_WITH(test_a_crowd_that_does_not_fit_spares_the_active_client, open_node, cl
     assert_int_equal(watcher_count() + closed_count(), 1000);
 }
 
-/* The rough figures miss the memory altogether, and rank an innocent connection first. */
+/* The estimates miss the memory altogether, and rank an innocent connection first. */
 TEST_WITH(test_a_wrong_ranking_costs_only_a_connection, open_node, close_fixture)
 {
     struct client_socket *hog = connect_grpc_user(), *large = connect_grpc_user();
@@ -379,7 +379,7 @@ TEST_WITH(test_http1_uploads_wait, open_node, close_fixture)
 
 TEST_WITH(test_the_uploads_of_a_frozen_host_delay_another_only_briefly, open_node, close_fixture)
 {
-    /* A chunked body may become as large as any, so it leaves no room for another upload. */
+    /* A chunked body may become as large as any, so it leaves no capacity for another upload. */
     struct client_socket *stalled = connect_user(), *gone = connect_user();
     begin_http1_upload(stalled, "Transfer-Encoding: chunked\r\n\r\n10000\r\n");
     begin_http1_upload(gone, "Content-Length: 1000000\r\n\r\n");

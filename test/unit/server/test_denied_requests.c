@@ -6,6 +6,7 @@
 #include "api/etcd/etcd.h"
 #include "codec/transcode.h"
 #include "connection_steps.h"
+#include "kv/kv_internal.h"
 #include "store/store_internal.h"
 
 /* The bits of a variant choose how a message is filled in. The two above them choose the field of each oneof. */
@@ -184,6 +185,11 @@ TEST_WITH(the_log_looks_at_no_keys_of_a_command_that_it_denies, hide_keys, resto
 
     struct entry *entry = command_encode(&command);
     assert_int_equal(fixture_apply(&fixture.node, entry).error, ERR_DENIED);
+    entry_unref(entry);
+
+    keep = (struct txn_op){.kind = TXN_DELETE, .delete = {.key = key, .range_end = end}};
+    entry = command_encode(&command);
+    assert_int_equal(kv_check_on_full_disk(fixture.node.kv, entry), ERR_NO_SPACE);
     entry_unref(entry);
 }
 

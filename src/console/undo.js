@@ -190,7 +190,7 @@ export async function undo(folder, refresh) {
   const fields = [
     h("fieldset", {}, h("legend", {}, "Revert this folder to its state"), choices, choice(other, "at", time, which)),
     choice(onlyDeleted, "Only recreate deleted keys"),
-    oldest && h("p", { class: "small" }, `The history goes back to ${formatTime(oldest)}. To keep more, raise --auto-compaction-retention and --history-bytes.`),
+    oldest && h("p", { class: "small" }, `The history goes back to ${formatTime(oldest)}. To keep more, raise --auto-compaction-retention, or add what coracle doctor says is short.`),
   ];
   const chosenTime = () => {
     const dates = datesOfLocal(time.value);

@@ -178,7 +178,7 @@ static void retention_report_early(struct kv *kv)
     if (timer_is_running(retention->log_pause, kv->time->now)) return;
     timer_set(&retention->log_pause, kv->time->now + EARLY_LOG_INTERVAL);
     logger_warn(kv->logger, texts[retention->early_bound].event,
-                "revision=%" PRId64 " history_bytes=%" PRIu64 " remedy=\"%s, or compact more often\"",
+                "revision=%" PRId64 " history_bytes=%" PRIu64 " remedy=\"to keep more history, %s\"",
                 store_compacted_revision(kv->store), store_history_bytes(kv->store),
                 texts[retention->early_bound].remedy);
 }

@@ -50,6 +50,7 @@
 #define RETENTION_REVISIONS_INTERVAL (300 * TIME_NS_PER_S)
 
 /* Appended to error messages about compacted revisions. */
-#define RETENTION_ADVICE "To keep more history, raise --auto-compaction-retention and --history-bytes"
+#define RETENTION_ADVICE                                                                                               \
+    "To keep more history, raise --auto-compaction-retention, or add what `coracle doctor` says is short"
 
 #endif

@@ -175,9 +175,10 @@ static void write_store(struct buffer *out, const struct store *store)
 
 static void write_limits(struct buffer *out, const struct kv_status *status)
 {
-    metric_gauge(out, "coracle_history_budget_bytes",
-                 "Memory budget for the history in bytes: the smallest of all members' budgets. Part of the quota.",
-                 status->history_bytes_budget);
+    metric_gauge(
+        out, "coracle_history_budget_bytes",
+        "The smallest --history-bytes of all members. Part of the quota. Memory or disk may set a lower limit.",
+        status->history_bytes_budget);
     metric_counter(out, "coracle_history_early_compactions_total",
                    "Compactions that came early because this member's memory, disk or settings allow no more history.",
                    status->early_compactions);

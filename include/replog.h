@@ -85,8 +85,8 @@ struct replog_member {
 
 enum replog_level { REPLOG_DEBUG = -1, REPLOG_INFO, REPLOG_WARNING, REPLOG_ERROR };
 
-/* A timeout of 0 selects the default. The library copies all options. On later starts the members may have new
-   addresses, but changing the list neither adds nor removes members. */
+/* A timeout of 0 selects the default. The library copies all options. The first start fixes the members and their
+   addresses, and a later list changes neither. So use host names, which may resolve to other IP addresses at any time. */
 struct replog_options {
     const char *name;                    /* the name of this member */
     const struct replog_member *members; /* must be identical on all members at their first start */

@@ -19,6 +19,7 @@ int cert_command(int argument_count, char **arguments);
 int bench_command(int argument_count, char **arguments);
 int archive_command(int argument_count, char **arguments);
 int restore_command(int argument_count, char **arguments);
+int recover_command(int argument_count, char **arguments);
 int k8s_command(int argument_count, char **arguments);
 int k8s_prepare_command(int argument_count, char **arguments);
 int k8s_restore_command(int argument_count, char **arguments);

@@ -80,7 +80,7 @@ static const struct cli_subcommand commands[] = {
     {.name = "backup"},
     {"archive", archive_command, "back up continuously to a directory or S3, and check such an archive"},
     {"restore", restore_command, "restore a node from a backup, an archive or etcd's data"},
-    {.name = "recover"},
+    {"recover", recover_command, "continue with one member's data after the quorum is lost"},
     {.name = "mirror"},
     {.name = "compare"},
     {"", NULL, "Tools"},

@@ -456,7 +456,6 @@ static bool embed_configure(struct replog_node *node, const struct replog_option
 {
     struct member_config *config = &node->config;
     member_config_defaults(config);
-    config->follows_moves = true;
     config->avoids_slow_members = false; /* the program has no way to turn that off, and no clients to shed */
     /* This version string is sent to peers (struct peer_hello). It must be a single word, and must not look like the
        version of a Coracle release. */

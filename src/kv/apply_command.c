@@ -352,7 +352,6 @@ uint64_t apply_entry(void *machine, struct replog_entry *entry)
     const struct command *command = entry->command;
     if (command != NULL) {
         apply_command(kv, command, entry->awaited, &result);
-        entry->is_maintenance = command_kind_has(command->kind, COMMAND_IS_MAINTENANCE);
         bool revoked = command->kind == COMMAND_LEASE_REVOKE && result.error == ERR_OK;
         if (revoked && !apply_revoke_is_complete(kv, command->revoke)) {
             entry->waits_for = command->revoke;

@@ -64,8 +64,6 @@ enum command_property {
     COMMAND_ADDS_DATA = 2,
     /* It is applied even while the CORRUPT alarm is raised. */
     COMMAND_PASSES_CORRUPT_ALARM = 4,
-    /* No client would miss it if it were lost (replog_entry.is_maintenance). */
-    COMMAND_IS_MAINTENANCE = 8,
 };
 
 /*
@@ -79,16 +77,16 @@ enum command_property {
 #define COMMAND_KINDS(X)                                                                                         \
     X(COMMAND_PUT,                1, "put",              COMMAND_CHANGES_KEYS | COMMAND_ADDS_DATA)               \
     X(COMMAND_DELETE,             2, "delete",           COMMAND_CHANGES_KEYS)                                   \
-    X(COMMAND_COMPACT,            3, "compact",          COMMAND_IS_MAINTENANCE)                                 \
+    X(COMMAND_COMPACT,            3, "compact",          0)                                                      \
     X(COMMAND_TXN,                4, "txn",              COMMAND_CHANGES_KEYS | COMMAND_ADDS_DATA)               \
-    X(COMMAND_HISTORY_BUDGET,     5, "history_budget",   COMMAND_PASSES_CORRUPT_ALARM | COMMAND_IS_MAINTENANCE)  \
-    X(COMMAND_CLOCK,              6, "clock",            COMMAND_PASSES_CORRUPT_ALARM | COMMAND_IS_MAINTENANCE)  \
-    X(COMMAND_JUMP,               7, "jump",             COMMAND_PASSES_CORRUPT_ALARM | COMMAND_IS_MAINTENANCE)  \
+    X(COMMAND_HISTORY_BUDGET,     5, "history_budget",   COMMAND_PASSES_CORRUPT_ALARM)                           \
+    X(COMMAND_CLOCK,              6, "clock",            COMMAND_PASSES_CORRUPT_ALARM)                           \
+    X(COMMAND_JUMP,               7, "jump",             COMMAND_PASSES_CORRUPT_ALARM)                           \
     X(COMMAND_LEASE_GRANT,       64, "lease_grant",      COMMAND_ADDS_DATA)                                      \
     X(COMMAND_LEASE_REVOKE,      65, "lease_revoke",     COMMAND_CHANGES_KEYS)                                   \
-    X(COMMAND_LEASE_CHECKPOINT,  66, "lease_checkpoint", COMMAND_PASSES_CORRUPT_ALARM | COMMAND_IS_MAINTENANCE)  \
-    X(COMMAND_ALARM,             96, "alarm",            COMMAND_PASSES_CORRUPT_ALARM | COMMAND_IS_MAINTENANCE)  \
-    X(COMMAND_BACKUP_EVENT,      97, "backup_event",     COMMAND_PASSES_CORRUPT_ALARM | COMMAND_IS_MAINTENANCE)  \
+    X(COMMAND_LEASE_CHECKPOINT,  66, "lease_checkpoint", COMMAND_PASSES_CORRUPT_ALARM)                           \
+    X(COMMAND_ALARM,             96, "alarm",            COMMAND_PASSES_CORRUPT_ALARM)                           \
+    X(COMMAND_BACKUP_EVENT,      97, "backup_event",     COMMAND_PASSES_CORRUPT_ALARM)                           \
     X(COMMAND_PREFIX_QUOTA,      98, "prefix_quota",     0)                                                      \
     X(COMMAND_USERS,            128, "users",            COMMAND_PASSES_CORRUPT_ALARM)
 /* clang-format on */

@@ -305,14 +305,11 @@ const struct setting settings_table[SETTING_COUNT] = {
         "initial_cluster_token", "initial-cluster-token", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
         "A name that all initial members of a cluster share. Use a new one when you recreate a cluster, so that "
         "its wiped nodes can't rejoin the previous cluster. Ignored if the node has data."},
-    [SETTING_FORCE_START] = {
-        "force_start", "force-start", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Superseded by `coracle recover`. Vote without waiting for the other members, even if this node has lost "
-        "data. Writes that only this node stored are lost. It takes effect only once; see docs/reference/recover.md."},
     [SETTING_FORCE_NEW_CLUSTER] = {
         "force_new_cluster", "force-new-cluster", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Superseded by `coracle recover`. Form a new single-member cluster from this node's data, as with etcd. Use "
-        "it on only one node. It takes effect only once; see docs/reference/recover.md."},
+        "Start as a fork: a cluster of one with this node's data, as with etcd. The other members stop serving when "
+        "they hear of it, and writes that only they have are lost. `coracle recover --run` does the same, but first "
+        "checks that this node has the newest data. Ignored if the previous start also had it."},
     [SETTING_LEARNER] = {
         "learner", "learner", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Join as a learner, which replicates all data but doesn't vote until `coracle member promote`. "

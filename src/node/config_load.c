@@ -84,8 +84,10 @@ static void config_set_defaults(struct config *config)
 /* ---- flags ---- */
 
 /* The number of flags that aren't settings, such as --check and --version. */
-#define REQUEST_COUNT 4u
+#define REQUEST_COUNT 5u
 #define FLAG_COUNT (REQUEST_COUNT + SETTING_COUNT)
+
+#define INSTEAD_OF_FORCE_START "if the quorum is lost, start the node without it, and run `coracle recover`"
 
 /* Returns the word that stands for the setting's value in --help, or NULL for a switch. */
 static const char *placeholder(const struct setting *setting)
@@ -111,6 +113,7 @@ static void build_flag_rows(struct config *config, struct flag_values *flags, st
         OPT_SWITCH("check", &config->check,
                    "Validate the settings, the cluster configuration and the paths, and exit."),
         OPT_SWITCH("version", &config->version, NULL),
+        OPT_REMOVED("force-start", INSTEAD_OF_FORCE_START),
     };
     memcpy(rows, requests, sizeof requests);
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
@@ -178,6 +181,9 @@ static bool is_service_link(struct config *config, enum setting_id id, const cha
 
 static void config_apply_environment(struct config *config, char *const *environment, struct buffer *problems)
 {
+    if (environment_get(environment, "CORACLE_FORCE_START") != NULL)
+        config_add_problem(problems, "CORACLE_FORCE_START: this setting was removed; " INSTEAD_OF_FORCE_START);
+
     const char *in_k8s = environment_get(environment, "RUNNING_IN_K8S_ENV");
     if (in_k8s != NULL) {
         if (strcmp(in_k8s, "true") == 0 || strcmp(in_k8s, "1") == 0) {
@@ -233,6 +239,14 @@ static const char *expected_json_type(enum setting_kind kind)
 static void config_apply_field(struct config *config, const char *file, const char *field, const json_t *value,
                                struct buffer *problems)
 {
+    if (strcmp(field, "force_start") == 0) {
+        /* A file that release 0.7 has printed with --print-config has this field, and must not stop an upgrade. */
+        if (!json_is_false(value))
+            config_add_problem(problems, "force_start: this setting was removed (in %s); " INSTEAD_OF_FORCE_START,
+                               file);
+        return;
+    }
+
     enum setting_id id = settings_find_field(field);
     if (id == SETTING_COUNT) {
         const char *nearest = settings_nearest_field(field);

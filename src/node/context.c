@@ -83,7 +83,7 @@ struct context {
     char *restart_command, *data_flag; /* for member_config.commands */
 
     bool stop_requested; /* SIGTERM or SIGINT was received */
-    bool has_exited, was_removed;
+    bool has_exited, was_removed, wants_fork;
     int exit_code;
 };
 
@@ -150,7 +150,6 @@ void context_server_config(const struct config *config, const struct configurati
     out->keepalive_interval = (time_ns)config_number(config, SETTING_KEEPALIVE_INTERVAL) * TIME_NS_PER_MS;
     out->keepalive_timeout = (time_ns)config_number(config, SETTING_KEEPALIVE_TIMEOUT) * TIME_NS_PER_MS;
     out->member.cluster_token = config_text(config, SETTING_CLUSTER_TOKEN);
-    out->member.force_start = config_number(config, SETTING_FORCE_START) != 0;
     out->member.force_new_cluster = config_number(config, SETTING_FORCE_NEW_CLUSTER) != 0;
     out->member.may_join = config_number(config, SETTING_CLUSTER_MODE) == CLUSTER_MODE_K8S;
     out->member.names_initial_members =
@@ -688,6 +687,7 @@ static void context_on_server_exit(void *user, int exit_code, const char *text)
 {
     struct context *context = user;
     context->was_removed = strcmp(text, SERVER_REMOVED_TEXT) == 0; /* the server has already logged the reason */
+    context->wants_fork = strcmp(text, SERVER_FORKS_TEXT) == 0;
     context->has_exited = true;
     context->exit_code = exit_code;
     loop_stop(os_loop_port(context->loop));
@@ -809,7 +809,8 @@ static enum error context_start_server(void *user, char text[static ERROR_TEXT_B
     if (error == ERR_OK) error = audit_writer_resume(context->audit, context->config, text);
     if (error != ERR_OK) context_free_server(context);
 
-    /* Reserve the mailbox's space. If that fails, `coracle recover` tries again, and says why it can't. */
+    /* Reserve the mailbox's space. If that fails, `coracle recover` tries again, and says why it can't. A command that
+       waits for a fork learns from the empty response that the node has restarted. */
     if (error == ERR_OK && !member->stands_by) {
         recover_mailbox_write(ports.disk, member->raft_state_file, RECOVER_REQUEST, NULL);
         recover_mailbox_write(ports.disk, member->raft_state_file, RECOVER_RESPONSE, NULL);
@@ -857,7 +858,8 @@ static void context_poll_pod(void *user)
     char unused[ERROR_TEXT_BYTES];
     const struct member_ports ports = {
         .net = context->member_net, .loop = os_loop_port(context->loop), .keys = &os_keys, .logger = context->logger};
-    if (server_replog(context->server) != NULL) {
+    bool awaits_recovery = context->server_config.member.outlives_removal; /* POD_AWAIT_RECOVERY */
+    if (server_replog(context->server) != NULL && !awaits_recovery) {
         context_stop_pod_polling(context, unused);
     } else if (pod_poll(context->pod, &ports, &context->credentials.secret)) {
         server_stop(context->server);
@@ -903,15 +905,17 @@ struct context *context_new(const struct config *config, const struct configurat
     return context;
 }
 
-void context_set_process(struct context *context, struct pod *pod, bool outlives_removal)
+void context_set_process(struct context *context, struct pod *pod, bool outlives_removal, enum node_successor kind)
 {
+    context->server_config.member.fork_requested = kind == NODE_SUCCESSOR_FORK;
     context->pod = pod;
     if (outlives_removal && pod == NULL) context->server_config.member.outlives_removal = true;
 }
 
-bool context_continues(const struct context *context)
+enum node_successor context_successor(const struct context *context)
 {
-    return context->continues;
+    if (!context->continues) return NODE_SUCCESSOR_NONE;
+    return context->wants_fork ? NODE_SUCCESSOR_FORK : NODE_SUCCESSOR_PLAIN;
 }
 
 bool context_start(struct context *context, struct lifecycle_error *error)
@@ -926,11 +930,11 @@ int context_run(struct context *context)
 {
     if (!context->has_exited) os_loop_run(context->loop);
     CHECK(context->has_exited);
-    bool may_continue =
-        context->pod != NULL || (context->server_config.member.outlives_removal && context->was_removed);
+    bool may_continue = context->wants_fork || context->pod != NULL ||
+                        (context->server_config.member.outlives_removal && context->was_removed);
     if (may_continue && !context->stop_requested && context->exit_code == NODE_EXIT_OK) {
         os_loop_defer_signals();
-        context->continues = context->pod == NULL || pod_continues(context->pod);
+        context->continues = context->wants_fork || context->pod == NULL || pod_continues(context->pod);
     }
     return context->exit_code;
 }

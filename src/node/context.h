@@ -28,13 +28,20 @@ struct context;
 struct context *context_new(const struct config *config, const struct configuration *cluster,
                             const struct join_listen *listen, const char *version);
 
+/* What follows a node in its process. A confined process can't execute a binary, so it restarts its node by itself. */
+enum node_successor {
+    NODE_SUCCESSOR_NONE,
+    NODE_SUCCESSOR_PLAIN,
+    NODE_SUCCESSOR_FORK, /* the node has accepted `coracle recover --run` */
+};
+
 /* Call it before context_start. With a `pod`, which is borrowed until context_destroy, the node follows the rules of
    pod.h. Otherwise `outlives_removal` makes the process stay up after its member is removed: the node stops, and the
-   next one only reports the removal. */
+   next one only reports the removal. `kind` is the context_successor of the previous node, if there was one. */
 struct pod;
-void context_set_process(struct context *context, struct pod *pod, bool outlives_removal);
-/* Returns true if, after context_run, the process must run another node. */
-bool context_continues(const struct context *context);
+void context_set_process(struct context *context, struct pod *pod, bool outlives_removal, enum node_successor kind);
+/* Returns which node the process must run after context_run. */
+enum node_successor context_successor(const struct context *context);
 
 /* Confines the process for good (os/confinement.h), unless the settings say otherwise, and logs the result. Call it
    once, before the first context_start and after context_set_process. */

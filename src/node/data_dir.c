@@ -1,6 +1,9 @@
 #include "node/data_dir.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <glob.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -112,4 +115,12 @@ bool data_dir_belongs_to_etcd(const struct config *config)
     mem_free(database);
     mem_free(data);
     return found;
+}
+
+bool data_dir_is_file_locked(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    bool is_locked = fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+    if (fd >= 0) close(fd);
+    return is_locked;
 }

@@ -27,4 +27,7 @@ char *data_dir_failed_restore_marker(const struct config *config);
 /* Returns true if the directory holds etcd's data, and none of Coracle's. The config's paths must be resolved. */
 bool data_dir_belongs_to_etcd(const struct config *config);
 
+/* Returns true if a process holds the lock on this file. */
+bool data_dir_is_file_locked(const char *path);
+
 #endif

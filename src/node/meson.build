@@ -9,7 +9,6 @@ node_sources = files(
     'join_k8s.c',
     'lifecycle.c',
     'memory_budget.c',
-    'offline_member.c',
     'pod.c',
     'tls_config.c',
 )

@@ -17,6 +17,7 @@
 #include "os/thread.h"
 #include "replog/files/disk_tools.h"
 #include "replog/files/raft_state.h"
+#include "replog/recovery/recover_mailbox.h"
 
 /* The pause between two rounds of queries. */
 #define QUERY_INTERVAL (500 * TIME_NS_PER_MS)
@@ -29,7 +30,7 @@ struct pod {
     struct configuration contacts; /* this pod and those below `size` */
     struct configuration all;      /* by ordinal */
     char uid[JOIN_K8S_UID_BYTES];
-    char *member_directory, *removed_directory, *uid_file;
+    char *member_directory, *removed_directory, *uid_file, *mailbox_file;
     struct os_disk disk;
 
     struct pod_facts facts;
@@ -76,6 +77,8 @@ struct pod_decision pod_decide(const struct pod_facts *facts)
         return (struct pod_decision){.action = POD_RESUME};
 
     bool is_removed = facts->volume == POD_VOLUME_REMOVED;
+    if (is_removed && facts->has_recover_command) return (struct pod_decision){.action = POD_AWAIT_RECOVERY};
+
     const char *reason = NULL;
     if (is_removed && facts->awaits_deletion) {
         reason = "this pod was removed from the cluster; scale the StatefulSet down, or delete the pod to rejoin";
@@ -83,7 +86,7 @@ struct pod_decision pod_decide(const struct pod_facts *facts)
         reason = "the cluster's size doesn't include this pod; raise replicaCount, or the size in the ConfigMap";
     } else if (is_removed && !has_found_member(facts)) {
         reason = "the volume has a removed member's files, and no running member was found; if the cluster is gone "
-                 "for good, delete this pod and its volume claim";
+                 "for good, run `coracle recover` in this pod, or delete the pod and its volume claim";
     }
     if (reason != NULL) return (struct pod_decision){POD_STAND_BY, reason, facts->ordinal};
     if (is_removed) return (struct pod_decision){.action = POD_SET_ASIDE};
@@ -231,6 +234,7 @@ struct pod *pod_new(const struct config *config, const struct configuration *clu
     pod->member_directory = config_data_directory(data);
     pod->removed_directory = path_join(data, "removed");
     pod->uid_file = path_join(data, "pod-uid");
+    pod->mailbox_file = mem_format("%s" RECOVER_MAILBOX_SUFFIX, config->raft_state_file);
     os_disk_init(&pod->disk);
     return pod;
 }
@@ -242,6 +246,7 @@ void pod_free(struct pod *pod)
     mem_free(pod->member_directory);
     mem_free(pod->removed_directory);
     mem_free(pod->uid_file);
+    mem_free(pod->mailbox_file);
     mem_free(pod);
 }
 
@@ -256,6 +261,7 @@ static struct pod_decision pod_decide_now(struct pod *pod)
     pod->saw_shrink |= was_removed && is_excluded;
     bool is_overdue = time(NULL) >= pod->removed_at_s + POD_REMOVAL_GRACE_S;
     facts->awaits_deletion = was_removed && (is_excluded || !(pod->saw_shrink || is_overdue));
+    facts->has_recover_command = facts->volume == POD_VOLUME_REMOVED && data_dir_is_file_locked(pod->mailbox_file);
     return pod_decide(facts);
 }
 
@@ -312,13 +318,6 @@ static struct pod_decision pod_observe(struct pod *pod, const struct member_port
                                        const struct private_key *secret)
 {
     const struct pod_facts *facts = &pod->facts;
-    /* `coracle recover` may undo a removal. It holds the lock until it has finished. */
-    struct disk_lock *lock;
-    if (facts->volume == POD_VOLUME_REMOVED && inspect_volume(pod->config, &pod->disk.port) == POD_VOLUME_MEMBER &&
-        pod_lock_volume(pod, &lock) == ERR_OK) {
-        disk_unlock(&pod->disk.port, lock);
-        pod->facts.volume = POD_VOLUME_MEMBER;
-    }
     bool needs_queries = facts->volume == POD_VOLUME_REMOVED ? !facts->awaits_deletion
                                                              : facts->volume == POD_VOLUME_EMPTY && facts->ordinal == 0;
     if (!needs_queries) pod_cancel_queries(pod);
@@ -356,13 +355,15 @@ enum error pod_prepare(struct pod *pod, struct member_config *member, struct log
     struct disk_lock *lock;
     enum error error = pod_lock_volume(pod, &lock);
     if (error == ERR_OK) {
-        error = pod_prepare_volume(pod, logger);
+        pod->action = POD_RESUME; /* a fork needs the files as they are, even if their member was removed */
+        if (!member->fork_requested) error = pod_prepare_volume(pod, logger);
         disk_unlock(disk, lock);
     }
     if (error != ERR_OK) return error_format(text, error, "%s", disk->error_text);
 
     pod->has_changed = false;
     member->stands_by = pod->action == POD_STAND_BY;
+    member->outlives_removal = pod->action == POD_AWAIT_RECOVERY;
     member->members = pod->contacts;
     if (pod->action == POD_BOOTSTRAP) {
         logger_info(logger, "no pod has data; bootstrapping a new cluster", "size=%u", pod->facts.size);
@@ -377,8 +378,9 @@ bool pod_poll(struct pod *pod, const struct member_ports *ports, const struct pr
     if (pod->has_changed) return false;
     enum pod_action action = pod_observe(pod, ports, secret).action;
     /* Nodes for POD_WAIT and POD_JOIN are the same. */
-    pod->has_changed =
-        action == POD_BOOTSTRAP || action == POD_SET_ASIDE || (action == POD_STAND_BY) != (pod->action == POD_STAND_BY);
+    pod->has_changed = action == POD_BOOTSTRAP || action == POD_SET_ASIDE ||
+                       (action == POD_STAND_BY) != (pod->action == POD_STAND_BY) ||
+                       (action == POD_AWAIT_RECOVERY) != (pod->action == POD_AWAIT_RECOVERY);
     return pod->has_changed;
 }
 

@@ -29,6 +29,9 @@
  *
  * If the StatefulSet doesn't shrink after all, the removed pod itself rejoins: when `size` has shrunk and grown again,
  * or when `size` still includes it after POD_REMOVAL_GRACE_S.
+ *
+ * A removed member's files may be all that is left of the cluster. So while `coracle recover` runs in its pod, the pod
+ * starts a node on those files, which responds to that command and does nothing else.
  */
 #ifndef CORACLE_NODE_POD_H
 #define CORACLE_NODE_POD_H
@@ -54,6 +57,7 @@ struct pod_facts {
     uint32_t ordinal, size;
     enum pod_volume volume;
     bool awaits_deletion;                    /* this very pod was removed, and the StatefulSet is about to shrink */
+    bool has_recover_command;                /* `coracle recover` runs in this pod */
     enum peer_query_result pods[VOTERS_MAX]; /* by ordinal, including this pod */
 };
 
@@ -63,7 +67,8 @@ enum pod_action {
     POD_WAIT, /* pod 0 can't tell yet whether there is a cluster; it joins if it finds one */
     POD_BOOTSTRAP,
     POD_STAND_BY,
-    POD_SET_ASIDE, /* move the removed member's files away, and then decide again */
+    POD_AWAIT_RECOVERY, /* start with the removed member's files, to respond to `coracle recover` */
+    POD_SET_ASIDE,      /* move the removed member's files away, and then decide again */
 };
 
 struct pod_decision {
@@ -90,8 +95,8 @@ struct pod;
 struct pod *pod_new(const struct config *config, const struct configuration *cluster);
 void pod_free(struct pod *pod);
 
-/* Decides the next node's action, prepares the volume for it, and sets `members` and `stands_by` in `member`. Errors
-   are ERR_LOCKED and those of the disk, described in `text`. */
+/* Decides the next node's action, prepares the volume for it, and sets `members`, `stands_by` and `outlives_removal` in
+   `member`. Errors are ERR_LOCKED and those of the disk, described in `text`. */
 enum error pod_prepare(struct pod *pod, struct member_config *member, struct logger *logger,
                        char text[static ERROR_TEXT_BYTES]);
 /* Rereads `size`, queries the other pods if needed, and logs what the pod waits for. Returns true if the node must stop

@@ -526,6 +526,14 @@ void connections_stop(struct connections *clients)
     }
 }
 
+void connections_drop_all(struct connections *clients)
+{
+    struct client_connection *client;
+    LIST_FOREACH (client, &clients->all, in_all) {
+        connection_drop(client);
+    }
+}
+
 void connections_serve(struct connections *clients)
 {
     struct client_connection *client;

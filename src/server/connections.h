@@ -76,6 +76,8 @@ bool connections_iteration_end(struct connections *clients);
 /* Starts shutdown: closes the listeners and aborts unbounded streams. Connections close after their next response, or
    after a short idle time. */
 void connections_stop(struct connections *clients);
+/* Aborts all open connections. New ones are still accepted. */
+void connections_drop_all(struct connections *clients);
 /* Returns true if all connections are closed and freed. */
 bool connections_idle(const struct connections *clients);
 

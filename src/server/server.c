@@ -224,7 +224,7 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
 static void request_startup_read(struct server *server)
 {
     if (server->api.replog == NULL || server->api.caught_up || server->awaits_read_index) return;
-    if (kv_awaits_jump(server->kv)) return;
+    if (kv_awaits_jump(server->kv) || server->host.is_dormant) return;
     server->awaits_read_index = true;
     member_step(server->member, &(struct replog_event){REPLOG_READ, .request = {.id = OWN_REQUEST}});
 }
@@ -232,7 +232,7 @@ static void request_startup_read(struct server *server)
 static void on_startup_read(struct server *server, enum error error)
 {
     server->awaits_read_index = false;
-    if (error != ERR_OK || kv_awaits_jump(server->kv)) return;
+    if (error != ERR_OK || kv_awaits_jump(server->kv) || server->host.is_dormant) return;
     server->api.caught_up = true;
     server->was_deferring = api_awaits_auth(&server->api);
     connections_serve(server->clients);
@@ -504,7 +504,7 @@ static void announce_waiting(struct server *server)
     time_ns now = now_of(server);
     const struct replog_current *state = replog != NULL ? replog_current(replog) : NULL;
     bool can_catch_up = state != NULL && state->leader != 0 && !state->disk_full && !state->diverged;
-    if (server->stuck_since == 0 || can_catch_up || member_is_forcing(server->member)) server->stuck_since = now;
+    if (server->stuck_since == 0 || can_catch_up) server->stuck_since = now;
     if (now < server->stuck_since + LEADER_WAIT_TIMEOUTS * server->config.member.election_timeout) return;
     server->announced_waiting = true;
     if (server->handler->waits != NULL) server->handler->waits(server->user);
@@ -592,8 +592,18 @@ static bool continue_shutdown(struct server *server)
         member_close(server->member);
     }
     if (server->phase != SERVER_CLOSING || !member_is_closed(server->member)) return false;
-    server_exit(server, 0, member_was_removed(server->member) ? SERVER_REMOVED_TEXT : "stopped");
+    const char *text = member_was_removed(server->member) ? SERVER_REMOVED_TEXT : "stopped";
+    server_exit(server, 0, member_wants_fork(server->member) ? SERVER_FORKS_TEXT : text);
     return true;
+}
+
+/* Stops serving data, because a fork has removed this member. Its clients must reconnect, or their watches would wait
+   here for ever. Probes, metrics and diagnostics still get responses. */
+static void server_become_dormant(struct server *server)
+{
+    server->host.is_dormant = true;
+    server->api.caught_up = server->host.is_witness;
+    connections_drop_all(server->clients);
 }
 
 /* Does the work at the end of each loop iteration. The order of the steps matters. */
@@ -619,8 +629,8 @@ static void server_on_iteration_end(void *user)
     }
     /* Then react to the resulting changes of the membership and of the node's state. */
     member_end_iteration(server->member);
-    if (member_was_removed(server->member)) server_stop(server);
-    server->host.is_dormant = member_is_dormant(server->member);
+    if (member_was_removed(server->member) || member_wants_fork(server->member)) server_stop(server);
+    if (member_is_dormant(server->member) && !server->host.is_dormant) server_become_dormant(server);
     announce_ready(server);
     announce_waiting(server);
     if (server->api.kv != NULL) log_rejections(server);

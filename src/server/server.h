@@ -24,6 +24,8 @@ struct server;
 
 /* The `text` of server_handler.ended if the node stops because its member was removed. */
 #define SERVER_REMOVED_TEXT "removed from the cluster"
+/* Likewise, if it must be started again with member_config.fork_requested. */
+#define SERVER_FORKS_TEXT "restarting as a fork"
 
 struct server_handler {
     /* Called when the node has stopped; no further callbacks follow. `exit_code` is 0 after server_stop. After a

@@ -113,8 +113,9 @@ static void write_consensus(struct buffer *out, const struct api *api)
                  "1 while this member doesn't count toward a quorum, because its log was corrupt or lost.",
                  raft->recovering);
     metric_gauge(out, "coracle_diverged", "1 when this member's state differs from the majority's.", status->diverged);
-    metric_gauge(out, "coracle_split", "1 while members that a recovery has removed continue as a second cluster.",
-                 api->host->member.obstacle.reason == OBSTACLE_SPLIT);
+    metric_gauge(
+        out, "coracle_split", "1 if a fork has stopped this member, or while another fork runs at a member's address.",
+        api->host->member.obstacle.reason == OBSTACLE_SPLIT || api->host->member.obstacle.reason == OBSTACLE_FORKED);
     metric_gauge(out, "coracle_disk_full",
                  "1 while this member rejects writes as the leader, because its disk is full.", status->disk_full);
     metric_counter(out, "coracle_commands_applied_total", "Commands applied by this member since it started.",

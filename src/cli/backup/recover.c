@@ -1,603 +1,350 @@
 /*
- * recover.c - `coracle recover`: disaster recovery after quorum loss. Assesses what is left of a cluster
- * (recover_survey.h), and prints a plan (recover_plan.h). With --run, a surviving node recovers by itself
- * (recover_node.h).
+ * recover.c - `coracle recover`: hands a request to a running node through its data directory
+ * (replog/recovery/recover_mailbox.h), and confirms it until the node has decided. The node does all checks itself, so
+ * this needs no password, and little memory.
  */
-#include "cli/backup/archive.h"
-#include "cli/call.h"
+#include "cli/commands.h"
 
-#include <inttypes.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <grp.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "cli/backup/recover_node.h"
-#include "cli/backup/recover_plan.h"
+#include "cli/cli.h"
 #include "codec/json.h"
 #include "node/config.h"
-#include "node/join.h"
+#include "os/disk.h"
+#include "os/loop.h"
+#include "replog/files/disk_tools.h"
+#include "replog/files/raft_state.h"
+#include "replog/recovery/recover_mailbox.h"
 
-enum verdict { HAS_QUORUM, CAN_COME_BACK, NOT_ALL_SEEN, NEEDS_BACKUP, HAS_PLAN };
-static const char *const verdict_names[] = {"has_quorum", "can_come_back", "not_all_seen", "needs_backup", "plan"};
+#define PACKAGE_SETTINGS "/etc/coracle/coracle.json"
+#define PACKAGE_DATA "/var/lib/coracle"
 
-static struct {
-    const char *gone, *from, *data_dirs, *config_file, *state_file, *cluster_dir, *key_file;
-    uint64_t revision;
-    bool run;
-} given;
+#define POLLS_PER_S (1000 / RECOVER_POLL_INTERVAL_MS)
+/* How long a running node has to take the request. A pod that stands by must first load its data. */
+#define TAKE_TIMEOUT_S 60
+/* A node counts as stopped once its lock has been free for this long. One that restarts releases it briefly. */
+#define STOPPED_AFTER_S 5
 
-struct recover_run {
-    struct remote_options remote;
-    bool is_local;
-    struct local_cluster local;
-    struct configuration listed; /* the initial members, from the node's settings */
-    char *data_dir;              /* the data directory of the node on this host; NULL if there is none */
-    struct survey survey;
-    struct recovery_source source;
-    enum verdict verdict;
-    struct buffer explanation; /* the assessment, as lines of text */
-    struct recovery_plan steps;
+/* The node whose files were found, and the dialog with it. */
+struct surviving_node {
+    struct os_disk disk;
+    struct config config;
+    const char *state_file, *lock_file; /* relative to the directory of the Raft state file */
+    char name[NODE_ID_BYTES_MAX + 1];
+    uint32_t fork_id; /* before the request */
+    struct os_loop *loop;
+    struct recover_message request, response;
+    uint32_t polls, untaken_polls, unlocked_s;
+    bool was_interrupted, has_ended;
+    enum error error; /* ERR_OK if the dialog has ended with the node's decision */
+    char error_text[ERROR_TEXT_BYTES];
 };
 
-#define EXPLAIN(recovery, ...) buffer_append_format(&(recovery)->explanation, __VA_ARGS__)
-
-/* ---- surveying ---- */
-
-/* Adds one node's files to the survey. `flag` is "config-file" or "data-dir", and `value` is that flag's path. If the
-   node's settings are invalid, prints the errors and returns false. */
-static bool inspect_node_files(struct recover_run *recovery, const char *flag, struct bytes value)
+/* Loads a node's settings from one flag, such as "data-dir". The caller frees `config`, also after a failure. */
+static bool recover_load_settings(const char *flag, const char *value, struct config *config, struct buffer *problems)
 {
-    struct buffer problems = {0};
-    struct config config;
-    bool good = recover_load_settings(flag, value, &config, &problems);
-    cli_print_error(buffer_bytes(&problems));
-    if (good) {
-        const char *initial_members = config_text(&config, SETTING_CLUSTER_CONFIG_PATH);
-        if (initial_members != NULL) join_static_read(initial_members, &recovery->listed, &problems);
-        if (recovery->data_dir == NULL && strcmp(flag, "config-file") == 0)
-            recovery->data_dir = mem_copy_string(config_text(&config, SETTING_DATA_DIR));
-        survey_read_files(&recovery->survey, &config);
-    }
-    config_free(&config);
-    buffer_free(&problems);
+    char any[] = "--id=any", *no_environment[] = {NULL};
+    char *arguments[] = {mem_format("--%s=%s", flag, value), any};
+    bool good = config_load(config, strcmp(flag, "config-file") == 0 ? 1 : 2, arguments, no_environment, problems);
+    mem_free(arguments[0]);
     return good;
 }
 
-/* Returns the next item of a comma-separated list, and advances *list, to NULL after the last item. */
-static struct bytes next_comma_item(const char **list)
+/* Loads the settings of the node that the flags name. Without flags, takes the first place that has a node's files. */
+static bool find_node(const char *state_file, const char *data_dir, const char *config_file, struct config *config)
 {
-    const char *begin = *list, *end = strchrnul(begin, ',');
-    *list = *end == '\0' ? NULL : end + 1;
-    return bytes_of(begin, (size_t)(end - begin));
+    const struct {
+        const char *flag, *value;
+    } places[] = {
+        {"raft-state-path", state_file},
+        {"data-dir", data_dir},
+        {"config-file", config_file},
+        {"data-dir", getenv("CORACLE_DATA_DIR")},
+        {"config-file", getenv("CORACLE_CONFIG_FILE")},
+        {"data-dir", getenv("ETCD_DATA_DIR")},
+        {"config-file", PACKAGE_SETTINGS},
+        {"data-dir", PACKAGE_DATA},
+        {"data-dir", PACKAGE_DATA "/data"}, /* in a container */
+    };
+    bool is_given = state_file != NULL || data_dir != NULL || config_file != NULL, found = false;
+    for (size_t i = 0; i < ARRAY_COUNT(places) && !found; i++) {
+        if (places[i].value == NULL) continue;
+        struct buffer problems = {0};
+        bool is_valid = recover_load_settings(places[i].flag, places[i].value, config, &problems);
+        found = is_valid && (is_given || access(config->raft_state_file, F_OK) == 0);
+        if (is_given) cli_print_error(buffer_bytes(&problems));
+        buffer_free(&problems);
+        if (!found) config_free(config);
+        if (is_given) return found;
+    }
+    return found || cli_error("no node's files were found. Run this command where a surviving node runs, as root or as "
+                              "the node's user, and name its --data-dir");
 }
 
-static bool inspect_hosts(struct recover_run *recovery)
+/* Returns false if the file is unusable. A running node doesn't need it. */
+static bool read_state(struct surviving_node *node, struct raft_state *out)
 {
-    const char *settings = given.config_file;
-    if (settings == NULL && given.data_dirs == NULL && access(RECOVER_PACKAGE_SETTINGS, R_OK) == 0)
-        settings = RECOVER_PACKAGE_SETTINGS;
-    if (settings != NULL && !inspect_node_files(recovery, "config-file", bytes_of_string(settings))) return false;
-    for (const char *list = given.data_dirs; list != NULL;) {
-        if (!inspect_node_files(recovery, "data-dir", next_comma_item(&list))) return false;
-    }
-    return survey_query(&recovery->survey, &recovery->remote, &recovery->listed);
+    uint8_t *file = mem_alloc(SLOT_COUNT * SLOT_BYTES);
+    size_t size = 0;
+    uint64_t generation;
+    char corruption[SLOT_CORRUPTION_BYTES];
+    enum error error = disk_read_file(&node->disk.port, node->state_file, 0, file, SLOT_COUNT * SLOT_BYTES, &size);
+    if (error == ERR_OK) error = raft_state_decode(bytes_of(file, size), out, &generation, corruption);
+    if (error != ERR_OK) *out = (struct raft_state){.node_id = "the node"};
+    mem_free(file);
+    return error == ERR_OK;
 }
 
-/* Surveys a local cluster (`coracle cluster`) by reading its nodes' files. The nodes aren't queried, since a different
-   cluster may be listening on the same ports. A node without data counts as wiped. */
-static bool inspect_local_cluster(struct recover_run *recovery)
+/* Continues as the owner of the files, so that the node can use what this creates, and can't abuse root's permissions.
+   That user may be unable to reach a container's volume by its path, so the directory is opened first. */
+static bool open_node(struct surviving_node *node)
 {
-    struct local_cluster *local = &recovery->local;
-    struct survey *survey = &recovery->survey;
-    for (uint32_t i = 0; i < local->members.count; i++) {
-        if (!inspect_node_files(recovery, "config-file", bytes_of_string(local->nodes[i].config_file))) return false;
-    }
-    if (survey->members.count == 0) survey->members = local->members;
-    for (uint32_t i = 0; i < survey->members.count; i++) {
-        struct sighting *sighting = survey_member(survey, i);
-        bool is_here = configuration_find_name(&local->members, survey->members.items[i].node_id) != NULL;
-        sighting->is_wiped = is_here && !sighting_is_seen(sighting);
-    }
-    return true;
+    const char *path = node->config.raft_state_file, *slash = strrchr(path, '/');
+    size_t directory_bytes = slash != NULL ? (size_t)(slash + 1 - path) : 0;
+    node->state_file = path + directory_bytes;
+    node->lock_file = node->config.lock_file + directory_bytes;
+
+    struct stat about;
+    char *directory = path_directory(path);
+    bool good = chdir(directory) == 0 && lstat(node->state_file, &about) == 0;
+    if (good && geteuid() == 0 && about.st_uid != 0)
+        good = setgroups(0, NULL) == 0 && setegid(about.st_gid) == 0 && seteuid(about.st_uid) == 0;
+    mem_free(directory);
+    if (!good) return cli_error("can't use %s: %s", path, strerror(errno));
+
+    struct raft_state state;
+    bool is_empty = read_state(node, &state) && state.cluster_id == 0;
+    memcpy(node->name, state.node_id, sizeof node->name);
+    node->fork_id = state.members.fork_id;
+    return !is_empty || cli_error("%s has no data; run this command on a member that has", path);
 }
 
-static bool is_named_gone(const char *name)
+/* A node holds its lock while it runs. If the file system has no locks, the node is assumed to run. */
+static bool is_node_running(const struct surviving_node *node)
 {
-    for (const char *list = given.gone; list != NULL;) {
-        if (bytes_equal(next_comma_item(&list), bytes_of_string(name))) return true;
-    }
-    return false;
+    int fd = open(node->lock_file, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    bool is_running = fd >= 0 ? flock(fd, LOCK_SH | LOCK_NB) != 0 : errno != ENOENT;
+    if (fd >= 0) close(fd);
+    return is_running;
 }
 
-/* Chooses the cluster to recover if the survey found several. That happens when nodes have lost their data and
-   bootstrapped a new cluster. Ignores nodes that are empty or named in --gone. If all other nodes belong to one
-   cluster, returns its ID. Otherwise returns 0. */
-static uint64_t choose_cluster(const struct survey *survey)
+/* ---- the dialog ---- */
+
+static void dialog_end(struct surviving_node *node)
 {
-    uint64_t chosen = 0;
-    for (size_t i = 0; i < survey->node_count; i++) {
-        const struct found_node *node = &survey->nodes[i];
-        if (node->is_empty || is_named_gone(node->name)) continue;
-        if (chosen != 0 && chosen != node->cluster_id) return 0;
-        chosen = node->cluster_id;
-    }
-    return chosen;
+    node->has_ended = true;
+    loop_stop(os_loop_port(node->loop));
 }
 
-/* Finds the cluster's members and their data. If the flags or a node's settings are invalid, prints the error and
-   returns false. */
-static bool survey_cluster(struct recover_run *recovery)
+/* Ends the dialog without the node's decision. */
+static void dialog_fail(struct surviving_node *node, enum error error, const char *problem)
 {
-    struct survey *survey = &recovery->survey;
-    bool (*inspect)(struct recover_run *) = recovery->is_local ? inspect_local_cluster : inspect_hosts;
-    if (!inspect(recovery)) return false;
-
-    uint64_t chosen = survey->is_mixed ? choose_cluster(survey) : 0;
-    if (chosen != 0) {
-        survey_free(survey);
-        memset(survey, 0, sizeof *survey);
-        survey->cluster_id = chosen;
-        if (!inspect(recovery)) return false;
-        survey->is_mixed = choose_cluster(survey) != chosen; /* the second survey may have found more nodes */
-    }
-    if (survey->members.count == 0 && given.gone != NULL) survey->members = recovery->listed;
-    survey_mark_wiped(survey);
-    return true;
+    bool was_confirmed = node->response.state != RECOVER_CHECKING;
+    node->error = error_format(node->error_text, error, "%s: %s. %s", node->name, problem,
+                               was_confirmed ? "Its log says whether it has forked" : "Nothing was changed");
+    dialog_end(node);
 }
 
-/* Marks the members named in --gone as permanently lost. If a name is unknown, prints an error and returns false. */
-static bool apply_gone_flag(struct recover_run *recovery)
+/* The node empties the response once it has restarted. Its files then show whether it has forked. */
+static void dialog_check_fork(struct surviving_node *node)
 {
-    struct survey *survey = &recovery->survey;
-    for (const char *list = given.gone; list != NULL;) {
-        struct bytes name = next_comma_item(&list);
-        bool found = false;
-        for (uint32_t i = 0; i < survey->members.count; i++) {
-            if (!bytes_equal(name, bytes_of_string(survey->members.items[i].node_id))) continue;
-            struct sighting *sighting = survey_member(survey, i);
-            found = true;
-            sighting->data.is_gone = !sighting_is_running(sighting); /* a node that runs isn't gone, despite --gone */
-        }
-        if (found) continue;
-        return cli_error("--gone: the cluster has no member \"%.*s\"", (int)name.size, (const char *)name.data);
-    }
-    return true;
-}
-
-/* ---- assessing ---- */
-
-static void explain_names(struct recover_run *recovery, member_set set, const char *separator)
-{
-    const struct configuration *members = &recovery->survey.members;
-    const char *before = "";
-    for (uint32_t i = 0; i < members->count; i++) {
-        if ((set >> i & 1) == 0) continue;
-        EXPLAIN(recovery, "%s%s", before, members->items[i].node_id);
-        before = separator;
+    struct raft_state state;
+    if (read_state(node, &state) && state.members.fork_id != node->fork_id) {
+        node->response.state = RECOVER_FORKING;
+        dialog_end(node);
+    } else {
+        dialog_fail(node, ERR_INTERNAL, "it has dropped the request, or couldn't fork");
     }
 }
 
-static void explain_losses(struct recover_run *recovery)
+static void dialog_take_response(struct surviving_node *node, const struct recover_message *response)
 {
-    uint32_t position = recovery->steps.assessment.source;
-    struct survey *survey = &recovery->survey;
-    const struct sighting *source = survey_member(survey, position);
-    const char *name = survey->members.items[position].node_id;
-    EXPLAIN(recovery, "%s has the newest data%s: up to entry %" PRIu64 " of term %" PRIu64 ".\n", name,
-            survivor_is_newer(&survey->newest.data, &source->data) ? " that can be used" : "", source->data.last_index,
-            source->data.last_term);
-    /* A running node reports its latest members, and the others may have served without an uncommitted change. */
-    bool are_members_certain = !source->responded || source->commit_index == source->data.last_index;
-    if (recovery->steps.assessment.loses_nothing && are_members_certain) {
-        EXPLAIN(recovery, "No acknowledged write is lost: each one reached at least one surviving member.\n");
+    if (node->response.id == 0 && !node->request.is_dry_run)
+        fprintf(stderr, "%s is checking the other members. Ctrl-C withdraws the request.\n", node->name);
+    if (response->state == RECOVER_FORKING && node->response.state != RECOVER_FORKING)
+        fprintf(stderr, "%s is restarting as a fork.\n", node->name);
+
+    node->response = *response;
+    node->untaken_polls = 0;
+    if (recover_state_is_final(response->state) && response->state != RECOVER_FORKING) dialog_end(node);
+}
+
+static void dialog_poll(void *user)
+{
+    struct surviving_node *node = user;
+    if (node->has_ended) return;
+
+    /* A confirmed request isn't written again, or the restarted node would take it for a new one. */
+    struct disk *disk = &node->disk.port;
+    struct recover_message latest = node->response;
+    bool is_confirmed = node->response.state != RECOVER_CHECKING;
+    if (is_confirmed) {
+        recover_mailbox_read(disk, node->state_file, RECOVER_RESPONSE, &latest);
+    } else if (recover_mailbox_exchange(disk, node->state_file, &node->request, &latest) != ERR_OK) {
+        dialog_fail(node, ERR_IO, disk->error_text);
         return;
     }
-    if (survey->newest.commit_index > source->data.last_index) {
-        EXPLAIN(recovery, "Definitely lost: entries %" PRIu64 " to %" PRIu64 ", which were committed.\n",
-                source->data.last_index + 1, survey->newest.commit_index);
-    }
-    if (source->data.is_corrupt)
-        EXPLAIN(recovery, "Some of its files are corrupt. `coracle backup` will list what is missing.\n");
-    if (source->data.is_recovering && !source->data.is_corrupt) {
-        EXPLAIN(recovery,
-                "It was itself recovering from data loss, so a backup or an archive (--from) may be newer.\n");
-    }
-    EXPLAIN(recovery, "May be lost: writes that the others acknowledged after entry %" PRIu64, source->data.last_index);
-    if (source->revision > 0) EXPLAIN(recovery, " (revision %" PRIu64 " or later)", source->revision);
-    EXPLAIN(recovery, ". The surviving members can't tell whether there were any.\n");
-}
 
-static void explain_witness(struct recover_run *recovery)
-{
-    struct survey *survey = &recovery->survey;
-    const struct assessment *assessment = &recovery->steps.assessment;
-    bool has_data_member = false;
-    for (uint32_t i = 0; i < survey->members.count; i++) {
-        has_data_member |= !survey->members.items[i].witness && !survey_member(survey, i)->data.is_gone;
-    }
-    for (uint32_t i = 0; i < survey->members.count; i++) {
-        const struct sighting *one = survey_member(survey, i);
-        const char *name = survey->members.items[i].node_id;
-        if (!survey->members.items[i].witness || !sighting_is_seen(one)) continue;
-        if (!has_data_member)
-            EXPLAIN(recovery, "All data members are gone, and the witness %s can't serve alone.\n", name);
-        if (assessment->way == RECOVERY_CONTINUES && !(assessment->ahead >> i & 1)) continue;
-        if (one->data.lacks_state && one->directory == NULL) {
-            EXPLAIN(
-                recovery,
-                "The witness has dropped part of its log. Its files may still contain that part: run this command on "
-                "its host to find out.\n");
-        } else if (one->data.lacks_state) {
-            EXPLAIN(recovery,
-                    "The witness has dropped part of its log, so the data can't be restored from its files.\n");
-        } else if (assessment->way == RECOVERY_RESTORES && i == assessment->source) {
-            EXPLAIN(recovery, "The witness's files still hold all data, from which a data member can be restored.\n");
-        }
+    if (node->polls++ % POLLS_PER_S == 0) node->unlocked_s = is_node_running(node) ? 0 : node->unlocked_s + 1;
+    if (node->unlocked_s > STOPPED_AFTER_S) {
+        dialog_fail(node, ERR_NOT_READY,
+                    "it isn't running. Start it with its usual settings, and run this command again. If it exits "
+                    "because it was removed, start it once with --force-new-cluster");
+    } else if (latest.id == node->request.id) {
+        dialog_take_response(node, &latest);
+    } else if (is_confirmed) {
+        dialog_check_fork(node);
+    } else if (++node->untaken_polls > TAKE_TIMEOUT_S * POLLS_PER_S) {
+        dialog_fail(node, ERR_NOT_READY,
+                    "it didn't take the request, because it is still starting, or runs another release");
     }
 }
 
-/* Returns true if the cluster has never had a key, as after all its nodes were wiped and restarted. */
-static bool is_cluster_empty(struct survey *survey)
+static void dialog_on_signal(void *user, int signal_number)
 {
-    bool is_empty = false;
-    for (uint32_t i = 0; i < survey->members.count; i++) {
-        const struct sighting *one = survey_member(survey, i);
-        if (survey->members.items[i].witness || (!sighting_is_seen(one) && (one->data.is_gone || one->is_wiped)))
-            continue;
-        if (!one->is_empty) return false;
-        is_empty = true;
-    }
-    return is_empty;
-}
-
-static enum verdict assess_recovery(struct recover_run *recovery)
-{
-    struct survey *survey = &recovery->survey;
-    const struct configuration *members = &survey->members;
-    struct survivor survivors[MEMBERS_MAX];
-    member_set gone = 0, unseen = 0, could_vote = 0, stopped = 0, recovering = 0, denied = 0;
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct sighting *one = survey_member(survey, i);
-        bool is_seen = sighting_is_seen(one);
-        survivors[i] = one->data;
-        if (members->items[i].node_id[0] == '\0') continue; /* the member never started */
-        if (one->data.is_gone) gone |= 1u << i;
-        if (one->is_wiped) {
-            recovering |= 1u << i;
-            continue;
-        }
-        if (!one->data.is_gone && !is_seen) unseen |= 1u << i;
-        if (!one->data.is_gone && !one->data.is_recovering && !one->data.is_diverged) could_vote |= 1u << i;
-        if (!one->data.is_gone && !sighting_is_running(one)) stopped |= 1u << i;
-        if (one->denied && !is_seen) denied |= 1u << i;
-        if (one->responded && one->data.is_recovering) recovering |= 1u << i;
-    }
-    if (is_cluster_empty(survey)) {
-        EXPLAIN(recovery, "This cluster has never had a key, as if all its nodes had restarted without data.\n");
-        if (given.from != NULL) {
-            EXPLAIN(recovery, "The data will be restored from %s.\n", given.from);
-            return HAS_PLAN;
-        }
-        EXPLAIN(recovery, "To restore it from a backup or an archive, add --from.\n");
-    }
-    /* A leader isn't enough. Members that are recovering from data loss can keep a leader in office, but they don't
-       count toward the quorum that commits entries. So the other members must form a quorum. */
-    if (survey->has_quorum && configuration_is_quorum(members, ~recovering)) {
-        EXPLAIN(recovery, "The cluster has a leader and a quorum, so there is nothing to recover.\n"
-                          "`coracle doctor` shows any other problems.\n");
-        return HAS_QUORUM;
-    }
-    if (denied != 0) {
-        EXPLAIN(recovery, "These members run, but report their state only to a valid user: ");
-        explain_names(recovery, denied, ", ");
-        EXPLAIN(recovery,
-                ".\nAdd --user. Without a password, read /readyz: a node that can't serve names a command.\n");
-        return NOT_ALL_SEEN;
-    }
-    if (configuration_is_quorum(members, could_vote)) {
-        if (recovery->is_local) {
-            EXPLAIN(recovery,
-                    "A majority still has its data. `coracle cluster start` brings the cluster back without data "
-                    "loss.\nTo abandon nodes anyway, list them in --gone.\n");
-        } else if (stopped == 0) {
-            EXPLAIN(recovery,
-                    "A majority is running and has its data. If no leader is elected, the members can't reach each "
-                    "other: see `coracle doctor`.\n");
-        } else {
-            EXPLAIN(recovery, "A majority could still come back. Start ");
-            explain_names(recovery, stopped, ", ");
-            EXPLAIN(recovery,
-                    " with the existing data: the cluster then recovers by itself, without data loss.\n"
-                    "If members are permanently lost, make sure that they can't restart, and list them: --gone=");
-            explain_names(recovery, gone | (unseen != 0 ? unseen : stopped), ",");
-            EXPLAIN(recovery, "\n");
-        }
-        return CAN_COME_BACK;
-    }
-    if (unseen != 0) {
-        EXPLAIN(recovery, "The quorum is lost, but the newest data may be on a member that wasn't found: ");
-        explain_names(recovery, unseen, ", ");
-        EXPLAIN(recovery, ".\nStart each of them, or pass its directory with --data-dir, or add it to --gone.\n");
-        return NOT_ALL_SEEN;
-    }
-    struct assessment assessment = recovery->steps.assessment = survivors_assess(members, survivors, ~recovering);
-    EXPLAIN(recovery, "The quorum is lost.\n");
-    explain_witness(recovery);
-    if (given.from != NULL) {
-        EXPLAIN(recovery, "The data will be restored from %s. Any later writes are lost.\n", given.from);
-        if (assessment.way != RECOVERY_NEEDS_BACKUP)
-            EXPLAIN(recovery, "Without --from, the data of %s would be used, which may be newer.\n",
-                    members->items[assessment.source].node_id);
-        return HAS_PLAN;
-    }
-    if (assessment.way == RECOVERY_NEEDS_BACKUP) {
-        EXPLAIN(recovery,
-                "No surviving member has the data. Specify a backup or an archive: --from=FILE, --from=DIRECTORY "
-                "or --from=s3://BUCKET/PREFIX.\n");
-        return NEEDS_BACKUP;
-    }
-    explain_losses(recovery);
-    if (assessment.way == RECOVERY_CONTINUES && (assessment.ahead & ~gone) != 0) {
-        EXPLAIN(recovery, "These members have newer changes, which can't be used: ");
-        explain_names(recovery, assessment.ahead & ~gone, ", ");
-        EXPLAIN(recovery, ".\nTo give those up, stop these members, and add them to --gone.\n");
-        return NOT_ALL_SEEN;
-    }
-    return HAS_PLAN;
-}
-
-/* ---- printing ---- */
-
-static const char *sighting_state_name(const struct sighting *one)
-{
-    if (one->data.is_gone) return "gone";
-    if (one->is_wiped) return "wiped";
-    if (!sighting_is_seen(one)) return "unknown";
-    if (one->data.is_diverged) return "diverged";
-    if (one->data.is_corrupt) return "damaged";
-    return one->data.is_recovering ? "recovering" : "intact";
-}
-
-static const char *role_of(const struct configured_member *member)
-{
-    if (member->witness) return "witness";
-    return member->role == MEMBER_VOTER ? "voter" : "learner";
-}
-
-static void print_survey_table(struct survey *survey)
-{
-    struct buffer table = {0};
-    buffer_append_format(&table, "NODE\t%-7s\t%-10s\t%6s\t%10s\tSEEN\n", "ROLE", "STATE", "TERM", "ENTRY");
-    for (uint32_t i = 0; i < survey->members.count; i++) {
-        const struct configured_member *member = &survey->members.items[i];
-        const struct sighting *one = survey_member(survey, i);
-        buffer_append_format(&table, "%s\t%s\t%s\t", member->node_id, role_of(member), sighting_state_name(one));
-        if (sighting_is_seen(one)) {
-            buffer_append_format(&table, "%6" PRIu64 "\t%10" PRIu64 "\t%s\n", one->data.last_term, one->data.last_index,
-                                 one->responded ? "responding" : one->directory);
-        } else {
-            buffer_append_format(&table, "%6s\t%10s\tno%s%s\n", "-", "-", one->note[0] != '\0' ? ": " : "", one->note);
-        }
-    }
-    cli_print_table(&table, TABLE_PLAIN);
-}
-
-static void print_step_commands(const struct recovery_step *step)
-{
-    for (size_t at = 0; at < step->commands.size; at++) {
-        if (at == 0 || step->commands.data[at - 1] == '\n') fputs("    ", stdout);
-        putchar(step->commands.data[at]);
+    struct surviving_node *node = user;
+    if (node->was_interrupted) _exit(128 + signal_number);
+    node->was_interrupted = true;
+    if (node->response.state == RECOVER_CHECKING) {
+        dialog_fail(node, ERR_INTERNAL, "the request is withdrawn");
+    } else {
+        fprintf(stderr, "It is too late to withdraw the request. Interrupt again to stop waiting for the result.\n");
     }
 }
 
-static void print_recovery_text(struct recover_run *recovery)
+static void dialog_run(struct surviving_node *node)
 {
-    print_survey_table(&recovery->survey);
-    printf("\n%.*s", (int)recovery->explanation.size, (const char *)recovery->explanation.data);
-    if (recovery->verdict != HAS_PLAN) return;
-    if (recovery->steps.uses_systemd)
-        puts("\nRun these commands as root. They assume the package's systemd service, and the same paths on all "
-             "hosts.");
-    for (uint32_t i = 0; i < recovery->steps.count; i++) {
-        struct recovery_step *step = &recovery->steps.items[i];
-        printf("\n%u. %s%s: %s\n", i + 1, step->machine != NULL ? "On " : "Here",
-               step->machine != NULL ? step->machine : "", buffer_string(&step->what));
-        print_step_commands(step);
-    }
-    puts("\nNothing was changed.");
+    node->loop = os_loop_new(dialog_on_signal, node);
+    struct os_ticker *ticker = os_ticker_new(node->loop, RECOVER_POLL_INTERVAL_MS, dialog_poll, node);
+    os_loop_run(node->loop);
+    os_ticker_free(ticker);
+    recover_mailbox_write(&node->disk.port, node->state_file, RECOVER_REQUEST, NULL);
+    os_loop_free(node->loop);
 }
 
-static void print_recovery_json(struct recover_run *recovery)
+/* Returns false if another command runs. The two would keep replacing each other's request. The lock is held until this
+   process exits. */
+static bool lock_mailbox(const struct surviving_node *node)
 {
-    struct survey *survey = &recovery->survey;
-    struct buffer out = {0};
-    bool has_source = recovery->verdict == HAS_PLAN && given.from == NULL;
-    json_append_format(&out, "{'verdict':%s,'source':%s,'has_run':false,'sentences':", verdict_names[recovery->verdict],
-                       has_source ? survey->members.items[recovery->steps.assessment.source].node_id : NULL);
-    json_append_lines(&out, buffer_bytes(&recovery->explanation));
-    json_append_format(&out, ",'members':[");
-    for (uint32_t i = 0; i < survey->members.count; i++) {
-        const struct configured_member *member = &survey->members.items[i];
-        const struct sighting *one = survey_member(survey, i);
-        json_append_format(&out, ",{'node_id':%s,'role':%s,'state':%s,'answers':%hhd,'directory':%s", member->node_id,
-                           role_of(member), sighting_state_name(one), one->responded, one->directory);
-        if (sighting_is_seen(one)) {
-            json_append_format(&out, ",'last_term':%" PRIu64 ",'last_index':%" PRIu64, one->data.last_term,
-                               one->data.last_index);
-        } else if (one->note[0] != '\0') {
-            json_append_format(&out, ",'error':%s", one->note);
-        }
-        json_append_format(&out, "}");
-    }
-    json_append_format(&out, "],'steps':[");
-    for (uint32_t i = 0; i < recovery->steps.count; i++) {
-        struct recovery_step *step = &recovery->steps.items[i];
-        json_append_format(&out, ",{'machine':%s,'what':%s,'commands':", step->machine, buffer_string(&step->what));
-        json_append_lines(&out, buffer_bytes(&step->commands));
-        json_append_format(&out, "}");
-    }
-    json_append_format(&out, "]}\n");
-    cli_print_and_free(&out);
+    char *path = mem_format("%s" RECOVER_MAILBOX_SUFFIX, node->state_file);
+    int mailbox = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
+    mem_free(path);
+
+    /* A shared lock fails only beside another command. The exclusive one may have to wait for a pod's look (pod.h). */
+    if (mailbox >= 0 && flock(mailbox, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) return false;
+    if (mailbox >= 0) flock(mailbox, LOCK_EX);
+    return true;
 }
 
 /* ---- the command ---- */
 
-/* Returns the directory of the local cluster (`coracle cluster`) to recover. Returns NULL if there is none, or if flags
-   or environment variables select other nodes. */
-static const char *local_directory(const struct remote_options *remote)
+static const char after_fork[] =
+    " has forked, and is now the cluster's only member. Writes that never reached it are lost.\n"
+    "The revision has jumped and the history is compacted, so watching clients start over.\n"
+    "An archiver stops until it is started with the --new-timeline that it names.\n"
+    "Take a backup now. Then add each of the other nodes with `coracle member add`, and start it with an empty data\n"
+    "directory. In Kubernetes, empty pods join by themselves; delete the others together with their volume claims.\n";
+
+static int print_decision(const struct surviving_node *node, bool json)
 {
-    if (given.cluster_dir != NULL) return given.cluster_dir;
-    if (given.config_file != NULL || given.data_dirs != NULL || given.state_file != NULL) return NULL;
-    if (recover_environment_names_node()) return NULL;
-    bool is_local = remote->origin == REMOTE_FROM_LOCAL_CLUSTER || remote->origin == REMOTE_FROM_UNUSABLE_CLUSTER;
-    return is_local ? local_cluster_default_directory() : NULL;
+    enum recover_state state = node->response.state;
+    bool has_forked = state == RECOVER_FORKING;
+    char *text = has_forked ? mem_format("%s%s%s", node->response.text, node->name, after_fork)
+                            : mem_format("%sNothing was changed.\n", node->response.text);
+    struct buffer out = {0};
+    if (json) {
+        json_append_format(&out, "{'verdict':%s,'has_run':%hhd,'sentences':", recover_state_name(state), has_forked);
+        json_append_lines(&out, bytes_of_string(text));
+        json_append_format(&out, "}\n");
+    } else {
+        buffer_append_string(&out, text);
+    }
+    cli_print_and_free(&out);
+    mem_free(text);
+
+    bool needs_nothing = state == RECOVER_HAS_QUORUM && node->request.is_dry_run;
+    return has_forked || state == RECOVER_POSSIBLE || needs_nothing ? CLI_OK : CLI_FAILED;
 }
 
-/* Reads the backup or archive. If a restore would fail, prints why and returns false. */
-static bool check_backup(struct recover_run *recovery)
+static int request_recovery(struct surviving_node *node, const char *gone, bool json)
 {
-    struct recovery_source *source = &recovery->source;
-    struct survey *survey = &recovery->survey;
-    if (!preflight_read_backup(given.from, given.key_file, (store_revision)given.revision, source)) return false;
-    EXPLAIN(recovery, "The data to restore was verified up to revision %" PRId64 ".\n", source->revision);
-    bool is_foreign = source->cluster_id != 0 && survey->cluster_id != 0 && source->cluster_id != survey->cluster_id;
-    if (is_foreign && !is_cluster_empty(survey)) {
-        EXPLAIN(recovery,
-                "Warning: it belongs to cluster %016" PRIx64 ", but this cluster is %016" PRIx64
-                ". That is expected only if it was taken before this cluster was last restored.\n",
-                source->cluster_id, survey->cluster_id);
+    for (size_t i = 0; gone[i] != '\0'; i++) {
+        if (gone[i] <= ' ' || gone[i] > '~' || i + 1 == sizeof node->request.text)
+            return cli_fail(CLI_USAGE, "--gone takes names or IDs of members, separated by commas");
+        node->request.text[i] = gone[i];
     }
-    return true;
+    os_random(&node->request.id, sizeof node->request.id);
+    if (!lock_mailbox(node))
+        return cli_fail_with(json, ERR_LOCKED, "another `coracle recover` is working on this node");
+
+    dialog_run(node);
+    return node->error == ERR_OK ? print_decision(node, json)
+                                 : cli_fail_with(json, node->error, "%s", node->error_text);
 }
 
-/* All nodes of a local cluster are on this host. So --run starts them, and goes to the one with the newest data. */
-static int run_on_local_source(struct recover_run *recovery)
-{
-    struct local_cluster *local = &recovery->local;
-    for (uint32_t i = 0; i < local->members.count; i++) {
-        bool must_start = local->nodes[i].pid == 0 && !is_named_gone(local->members.items[i].node_id);
-        if (must_start && !local_cluster_start_node(local, i, false)) return CLI_FAILED;
-    }
-    const char *directory = survey_member(&recovery->survey, recovery->steps.assessment.source)->directory;
-    return recover_node_run(NULL, directory, NULL, given.gone, recovery->remote.json);
-}
+static const char recover_description[] =
+    "Brings a cluster back after a majority of its members was lost for good, or has moved to other\n"
+    "addresses. Run it where a surviving node runs, as root or as the node's user. It needs no password.\n\n"
+    "Without --run, nothing is changed. The command prints the last term and index of the node and of its\n"
+    "peers, and the command that recovers the cluster.\n\n"
+    "With --run, the node restarts as a fork: a cluster of one with its own data, which the others join\n"
+    "empty. Old members stop serving when they hear of the fork. The node rejects the request if the cluster\n"
+    "has a leader, if a connected member has newer data, or if --gone lacks a member whose data is unknown.\n"
+    "Copy the node's data directory first.\n\n"
+    "Exit code 0: the node has forked; or, without --run, it can fork or needn't; 1: the node rejects the\n"
+    "request; 4: the node isn't running.\n";
 
-static const char *data_dir_of_others(struct recover_run *recovery)
-{
-    struct survey *survey = &recovery->survey;
-    for (uint32_t i = 0; recovery->data_dir == NULL && i < survey->members.count; i++) {
-        const struct sighting *one = survey_member(survey, i);
-        if (one->directory != NULL && !one->data.is_gone) return one->directory;
-    }
-    return recovery->data_dir != NULL ? recovery->data_dir : RECOVER_PACKAGE_DATA;
-}
+#define USE_RESTORE "`coracle restore` restores a backup or an archive"
+#define USE_DATA_DIR "run this command where a node runs, and name its --data-dir"
 
-static int plan_recovery(struct recover_run *recovery)
+int recover_command(int argument_count, char **arguments)
 {
-    struct survey *survey = &recovery->survey;
-    struct recovery_plan *steps = &recovery->steps;
-    bool json = recovery->remote.json;
-    if (given.from == NULL && (given.key_file != NULL || given.revision != 0))
-        return cli_fail(CLI_USAGE, "--key-file and --revision require an archive as --from");
-    if (given.from != NULL && given.from[0] == '\0')
-        return cli_fail(CLI_USAGE, "--from is empty; is a shell variable unset?");
-    if (recovery->is_local && (given.config_file != NULL || given.data_dirs != NULL))
-        return cli_fail(CLI_USAGE, "--cluster-dir can't be combined with --config-file or --data-dir");
-    if (given.run && given.from != NULL)
-        return cli_fail(CLI_USAGE, "--from can't be combined with --run; follow its plan instead");
-    if (given.run && !recovery->is_local)
-        return recover_node_run(given.state_file, given.data_dirs, given.config_file, given.gone, json);
-    if (!survey_cluster(recovery)) return CLI_USAGE;
-    if (survey->members.count == 0) {
-        cli_print_error(buffer_bytes(&survey->problems));
-        return cli_fail_with(
-            json, ERR_NETWORK,
-            "no node or data of the cluster was found. Run this command on a surviving host, with --config-file "
-            "or --data-dir. --endpoints needs a user if the node requires a password. If no "
-            "node is left, see `coracle restore --help`");
-    }
-    if (survey->is_mixed) {
-        return cli_fail_with(json, ERR_CONFIG,
-                             "these nodes and directories belong to different clusters. If a recovery is in progress, "
-                             "continue with its steps. Otherwise specify only those of one cluster, "
-                             "or add the nodes that have restarted without data to --gone");
-    }
-    if (!apply_gone_flag(recovery)) return CLI_USAGE;
-    recovery->verdict = assess_recovery(recovery);
-    if (recovery->verdict == HAS_PLAN) {
-        if (given.from != NULL && !check_backup(recovery))
-            return cli_fail_with(json, ERR_CONFIG, "the preflight checks failed; nothing was changed");
-        steps->survey = survey;
-        steps->backup = given.from != NULL ? &recovery->source : NULL;
-        steps->data_dir = data_dir_of_others(recovery);
-        steps->config_file = given.config_file != NULL ? given.config_file : RECOVER_PACKAGE_SETTINGS;
-        steps->listed = recovery->listed.count > 0 ? &recovery->listed : &survey->members;
-        steps->local = recovery->is_local ? &recovery->local : NULL;
-        if (given.run && steps->assessment.way == RECOVERY_CONTINUES) return run_on_local_source(recovery);
-        recovery_plan_build(steps);
-    }
-    (json ? print_recovery_json : print_recovery_text)(recovery);
-    return recovery->verdict == HAS_QUORUM || (recovery->verdict == HAS_PLAN && !given.run) ? CLI_OK : CLI_FAILED;
-}
+    const char *gone = NULL, *data_dir = NULL, *config_file = NULL, *state_file = NULL;
+    bool run = false, json = false;
+    const struct option_row rows[] = {
+        OPT_SWITCH("run", &run, "Fork. Without this flag, nothing is changed."),
+        OPT_TEXT("gone", &gone, "NODE,…", "Give up the data of these members, which may be newer than this node's."),
+        OPT_TEXT("data-dir", &data_dir, "DIR", "The node's data directory."),
+        OPT_TEXT("config-file", &config_file, "PATH",
+                 "The node's config file, which says where its data is. The default is " PACKAGE_SETTINGS "."),
+        OPT_TEXT("raft-state-path", &state_file, "PATH",
+                 "The node's setting of this name, if it keeps its state outside its data directory."),
+        OPT_SWITCH("json", &json, "Print the result as JSON."),
+        OPT_REMOVED("from", USE_RESTORE),
+        OPT_REMOVED("key-file", USE_RESTORE),
+        OPT_REMOVED("revision", USE_RESTORE),
+        OPT_REMOVED("cluster-dir", USE_DATA_DIR),
+        OPT_REMOVED("endpoints", USE_DATA_DIR),
+    };
+    const struct option_table table = {.usage = "coracle recover [flags]",
+                                       .description = recover_description,
+                                       .examples =
+                                           "  coracle recover --data-dir=/var/lib/coracle\n"
+                                           "  coracle recover --run --gone=node-2,node-3 --data-dir=/var/lib/coracle\n",
+                                       OPTION_ROWS(rows)};
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
+    if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
 
-static int run_recover(struct call_run *run)
-{
-    struct recover_run *recovery = mem_alloc_zero(sizeof *recovery);
-    const char *directory = local_directory(&run->remote);
-    /* A local cluster is read from its files, and must not be mistaken for the nodes that flags select. */
-    recovery->remote = remote_without_local_cluster(&run->remote);
-    recovery->is_local = directory != NULL && local_cluster_open(directory, &recovery->local);
-    int exit_code = directory != NULL && !recovery->is_local ? CLI_FAILED : plan_recovery(recovery);
-    if (recovery->is_local) local_cluster_close(&recovery->local);
-    recovery_plan_free(&recovery->steps);
-    survey_free(&recovery->survey);
-    recovery_source_free(&recovery->source);
-    buffer_free(&recovery->explanation);
-    mem_free(recovery->data_dir);
-    mem_free(recovery);
+    struct surviving_node *node = mem_alloc_zero(sizeof *node);
+    node->request.is_dry_run = !run;
+    int exit_code = CLI_USAGE;
+    if (find_node(state_file, data_dir, config_file, &node->config)) {
+        os_disk_init(&node->disk);
+        char *snapshots = realpath(node->config.snapshot_directory, NULL);
+        node->disk.ballast_directory = snapshots;
+        exit_code = open_node(node) ? request_recovery(node, gone != NULL ? gone : "", json) : CLI_FAILED;
+        free(snapshots);
+        os_disk_destroy(&node->disk);
+        config_free(&node->config);
+    }
+    mem_free(node);
     return exit_code;
 }
-
-static const struct option_row recover_flags[] = {
-    OPT_TEXT("gone", &given.gone, "NODE,…",
-             "These members are permanently lost, and will never run with their data again."),
-    OPT_TEXT("config-file", &given.config_file, "PATH",
-             "The local node's config file, used to find that node's data. The default is " RECOVER_PACKAGE_SETTINGS
-             "."),
-    OPT_TEXT("data-dir", &given.data_dirs, "DIR,…",
-             "Read these data directories: the local node's, or those on disks from other hosts."),
-    OPT_TEXT("raft-state-path", &given.state_file, "PATH",
-             "For --run, if the node has this setting, and keeps its state outside its data directory."),
-    OPT_TEXT("from", &given.from, "FILE|TARGET", "Restore from this backup or archive instead of a member."),
-    ARCHIVE_KEY_ROW(&given.key_file),
-    OPT_NUMBER("revision", &given.revision, "N", "Restore this revision of the archive instead of the newest one.",
-               .high = INT64_MAX),
-    OPT_TEXT(
-        "cluster-dir", &given.cluster_dir, "DIR",
-        "Recover the local cluster that `coracle cluster` created in DIR. If no flag selects any nodes, the default "
-        "is $CORACLE_CLUSTER_DIR or ./local-cluster, if it exists."),
-    OPT_SWITCH("run", &given.run, "Recover. Without this flag, nothing is changed."),
-};
-
-const struct call recover_calls[] = {
-    {.usage = "recover",
-     .summary = "recover a cluster that has permanently lost its quorum",
-     .description = "With --run, the node on this host continues as the only voter, and the other survivors catch up.\n"
-                    "That needs access to its data directory, but no password and no restart. The node rejects the\n"
-                    "request if a member in --gone responds with its data, or if another member is unaccounted for or\n"
-                    "has newer data. The node must be running. Ctrl-C withdraws the request.\n\n"
-                    "Without --run, nothing is changed. The command reports which member has the newest data and what\n"
-                    "may be lost, and prints the commands to run. With --from, these restore a backup or an archive,\n"
-                    "which must be readable on this host.\n"
-                    "Exit code 0: it has recovered, has a plan, or needs none; 1: no plan, or the node rejected the\n"
-                    "request; 4: no node and no data were found.\n",
-     .examples = "  coracle recover --endpoints=10.0.0.1:7777\n"
-                 "  coracle recover --run --gone=node-2,node-3 --data-dir=/var/lib/coracle\n"
-                 "  coracle recover --gone=node-1,node-2 --from=/backup/monday.snap\n"
-                 "  coracle recover --gone=node-1,node-2 --from=s3://backups/coracle --key-file=archive.key\n"
-                 "  coracle recover --cluster-dir=local-cluster --run\n",
-     .flags = CALL_FLAGS(recover_flags),
-     .rest_timeout_ms = REMOTE_TIMEOUT_MS,
-     .run = run_recover},
-    {0},
-};

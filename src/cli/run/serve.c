@@ -61,21 +61,22 @@ static void print_next_steps(const struct config *config, const struct member_ur
     mem_free(base);
 }
 
-/* *continues is false for the first node, and is set if the process needs another one. `pod` may be NULL. */
+/* *successor is NODE_SUCCESSOR_NONE for the first node, and is set to what must follow this one. `pod` may be NULL. */
 static int serve_one_node(const struct config *config, const struct configuration *cluster,
-                          const struct join_listen *listen, struct pod *pod, bool outlives_removal, bool *continues)
+                          const struct join_listen *listen, struct pod *pod, bool outlives_removal,
+                          enum node_successor *successor)
 {
     struct lifecycle_error error = {0};
     struct context *context = context_new(config, cluster, listen, version_string());
     int exit_code = NODE_EXIT_FAILED;
-    context_set_process(context, pod, outlives_removal);
-    if (!*continues) context_confine(context);
+    context_set_process(context, pod, outlives_removal, *successor);
+    if (*successor == NODE_SUCCESSOR_NONE) context_confine(context);
     if (context_start(context, &error)) {
         if (config_number(config, SETTING_SINGLE_NODE) != 0)
             print_next_steps(config, &cluster->items[0].client_urls.items[0]);
         exit_code = context_run(context);
     }
-    *continues = context_continues(context);
+    *successor = context_successor(context);
     enum error code = lifecycle_error_code(&error);
     /* NODE_EXIT_CONFIG tells a service manager that a restart wouldn't help. */
     if (code == ERR_REMOVED || code == ERR_CONFIG) exit_code = NODE_EXIT_CONFIG;
@@ -89,9 +90,9 @@ int serve_run(const struct config *config, const struct configuration *cluster, 
     os_allow_core_dumps(config_number(config, SETTING_CORE_DUMPS) != 0);
     struct pod *pod = pod_new(config, cluster);
     int exit_code;
-    bool continues = false;
-    do exit_code = serve_one_node(config, cluster, listen, pod, outlives_removal, &continues);
-    while (continues && exit_code == NODE_EXIT_OK);
+    enum node_successor successor = NODE_SUCCESSOR_NONE;
+    do exit_code = serve_one_node(config, cluster, listen, pod, outlives_removal, &successor);
+    while (successor != NODE_SUCCESSOR_NONE && exit_code == NODE_EXIT_OK);
     pod_free(pod);
     return exit_code;
 }

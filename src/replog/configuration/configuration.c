@@ -87,8 +87,6 @@ struct member_urls member_urls_of(const char *host, uint16_t port)
     return urls;
 }
 
-const struct member_url member_url_unknown = {.host = "unknown.invalid", .port = 1};
-
 bool member_url_is_same_address(const struct member_url *a, const struct member_url *b)
 {
     return a->port == b->port && strcmp(a->host, b->host) == 0;
@@ -223,11 +221,9 @@ raft_index configuration_quorum_index(const struct configuration *members, const
 
 #define FORK_ID_MAX 4095u
 #define LINEAGE_FORK_SHIFT 20
-#define RELEASE_WITHOUT_FORK_IDS 6u
 
 void configuration_fork(struct configuration *members, uint64_t random)
 {
-    if (members->release == RELEASE_WITHOUT_FORK_IDS) return;
     /* Neither 0 nor the present one. */
     members->fork_id = (uint16_t)((members->fork_id + random_mix(random) % (FORK_ID_MAX - 1)) % FORK_ID_MAX + 1);
 }

@@ -42,9 +42,6 @@ bool member_url_is_valid(const struct member_url *url);
 
 /* Returns true if host and port are equal. */
 bool member_url_is_same_address(const struct member_url *a, const struct member_url *b);
-/* Stands in the configuration for the address of a member that was absent when the others moved (join/address_rule.h).
-   Its name never resolves (RFC 6761 §6.4), and it is never dialed. */
-extern const struct member_url member_url_unknown;
 
 /* The maximum length of a member's list of addresses. The addresses are tried in list order. */
 #define MEMBER_URLS_MAX 4u
@@ -87,11 +84,6 @@ static inline bool configured_member_has_started(const struct configured_member 
     return member->node_id[0] != 0;
 }
 
-static inline bool configured_member_has_address(const struct configured_member *member)
-{
-    return !member_urls_contain(&member->peer_urls, &member_url_unknown);
-}
-
 /* Sets an initial member's name (at most NODE_ID_BYTES_MAX bytes), and derives its id from the name, because initial
    members need each other's ids before they first connect. A member that joins later gets a random id instead. */
 void configured_member_set_name(struct configured_member *member, const char *node_id);
@@ -130,7 +122,7 @@ struct configuration {
     /* How often a machine has lost its membership while keeping its files: a member was removed, or its key was
        replaced. Secrets in the replicated state are valid for one value of this count (kv/users.h). */
     uint32_t revocation_count;
-    /* Tells this history from others with the same cluster ID and keys; see configuration_fork. 0 at first. */
+    /* Tells this history from others with the same cluster ID and keys; see recovery/fork.h. 0 at first. */
     uint16_t fork_id;
     enum admission_policy policy;
     /* The public key that is derived from the cluster secret; it isn't itself secret. All zero if the cluster has no
@@ -186,7 +178,7 @@ bool configuration_read(struct reader *reader, struct configuration *out);
  * if the entry has another type or is invalid.
  */
 #define MEMBERSHIP_CONFIGURATION 0u
-/* The header of a configuration that `coracle recover` has forced, so that later entries may have been lost. This byte
+/* The header of the first configuration of a fork (recovery/fork.h), which may have lost later entries. This byte
    is followed by the time of the recovery: an i64 of nanoseconds since the Unix epoch, which isn't negative. */
 #define MEMBERSHIP_RECOVERY 255u
 struct entry *membership_entry(struct bytes head, const struct configuration *members);
@@ -217,10 +209,9 @@ bool configuration_has_removed(const struct configuration *members, member_id id
 /* Takes a member off the list of removed ones, if it is there. */
 void configuration_forget_removal(struct configuration *members, member_id id);
 
-/* Draws another fork_id. Call it for a change that copies of the members make when they leave their originals: a
-   recovery, or the move of a majority. Does nothing while members may run release 0.6. */
+/* Draws another fork_id, which always differs from the present one. */
 void configuration_fork(struct configuration *members, uint64_t random);
-/* The fork ID is stored in the top 12 bits of the revocation count, where release 0.6 can still decode it. */
+/* The fork ID is stored in the top 12 bits of the revocation count, so that backups need no new format. */
 uint32_t configuration_lineage(const struct configuration *members);
 void configuration_set_lineage(struct configuration *members, uint32_t lineage);
 /* It is also signed, in the bits of voucher_claim.index from this one on. */

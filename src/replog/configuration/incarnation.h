@@ -30,21 +30,6 @@ static inline uint64_t incarnation_next(uint64_t previous, uint64_t wall_clock_s
     return order << INCARNATION_RANDOM_BITS | random >> (64 - INCARNATION_RANDOM_BITS);
 }
 
-/* All of these bits are set in an incarnation number if the process was started with a --force flag
-   (recovery/forced_start.h). The marker has eight bits because release 0.4 filled these bits at random: half of its
-   incarnation numbers would match a one-bit marker by chance. */
-#define INCARNATION_FORCED_BITS UINT64_C(0xff)
-
-static inline bool incarnation_is_forced(uint64_t incarnation)
-{
-    return (incarnation & INCARNATION_FORCED_BITS) == INCARNATION_FORCED_BITS;
-}
-
-static inline uint64_t incarnation_set_forced(uint64_t incarnation, bool forced)
-{
-    return forced ? incarnation | INCARNATION_FORCED_BITS : incarnation - incarnation_is_forced(incarnation);
-}
-
 /* Returns true if a log that ends at (last_term, last_index) is more up to date than one that ends at (than_term,
    than_index). */
 static inline bool incarnation_log_is_newer(raft_term last_term, raft_index last_index, raft_term than_term,

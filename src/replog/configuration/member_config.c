@@ -12,6 +12,11 @@ const struct configured_member *member_config_self(const struct member_config *c
     return self;
 }
 
+bool member_config_has_address(const struct member_config *config)
+{
+    return !config->members.assumed || strcmp(member_config_self(config)->peer_urls.items[0].host, "localhost") != 0;
+}
+
 uint64_t member_config_cluster_token_hash(const struct member_config *config)
 {
     bool any = config->cluster_token != NULL && config->cluster_token[0] != 0;
@@ -67,10 +72,6 @@ bool member_config_is_compatible(const struct member_config *config, const struc
                  "this node is a data member of the cluster: start it without --witness. To replace it with a witness, "
                  "run `coracle member replace %.100s --witness`, and start a node with an empty directory",
                  config->node_id);
-    } else if (is_witness && config->force_new_cluster) {
-        snprintf(
-            text, ERROR_TEXT_BYTES,
-            "a witness has no data, so it cannot form a new cluster alone: run `coracle recover` to see the options");
     } else {
         return true;
     }

@@ -15,19 +15,15 @@
 
 struct member_config {
     char node_id[NODE_ID_BYTES_MAX + 1];
-    /* The initial members, including this node. Once the cluster is bootstrapped, the log defines the membership, and
-       this list only provides additional addresses to try. */
+    /* The initial members, including this node. Once the cluster is bootstrapped, the log defines the members and
+       their addresses. */
     struct configuration members;
-    bool may_join;      /* request to join if the cluster was bootstrapped without this node */
-    bool follows_moves; /* nobody can run `member update`, so a member may move alone (join/address_rule.h) */
+    bool may_join; /* request to join if the cluster was bootstrapped without this node */
     /* Take no part in any cluster: open no file and no peer port, and never have a log. Such a node doesn't log its
        obstacle, so the caller says why it stands by. */
     bool stands_by;
     /* Start even if the files show that this member was removed. It then only reports that (host/obstacle.h). */
     bool outlives_removal;
-    /* Only respond to `coracle recover`. The state machine and the other settings may then be placeholders, since the
-       member proposes nothing, and creates no snapshot unless member_prepare is called. */
-    bool only_recovers;
     /* The parts of an obstacle's command that depend on how this node is run. They must outlive the member. */
     struct {
         const char *start;     /* starts another node */
@@ -73,9 +69,9 @@ struct member_config {
     const struct private_key *secret; /* derived from the cluster secret */
     const struct join_token *token;
     bool only_nodes_connect; /* TLS admits only the cluster's nodes, by the name or host in their certificates */
-    bool force_start;        /* starts a wiped or new member without waiting for its peers */
-    /* Permanently removes all other members, and continues as a single-member cluster with the local data. */
-    bool force_new_cluster;
+    /* Both make the member start as a fork (recovery/fork.h). The first is the operator's setting, which acts only once.
+       The second is set for one start, after member_wants_fork. */
+    bool force_new_cluster, fork_requested;
     uint32_t learners_max; /* learners_max, upgrade_wait, lenient and steady_time: see replog_config in replog.h */
     time_ns upgrade_wait;
     bool lenient;
@@ -87,6 +83,9 @@ struct member_config {
 
 /* Returns this node's entry in config->members. */
 const struct configured_member *member_config_self(const struct member_config *config);
+
+/* Returns false if this node's peer address is only the default, `localhost`, which says nothing about where it runs. */
+bool member_config_has_address(const struct member_config *config);
 
 /* Returns the hash of the configured cluster token, or 0 if there is none. */
 uint64_t member_config_cluster_token_hash(const struct member_config *config);
@@ -102,8 +101,7 @@ bool member_config_upgrades_from(const struct member_config *config, const char 
                                  char text[static ERROR_TEXT_BYTES]);
 /* Checks that this node can run with the configuration `members`. Returns false, with an explanation in `text`, if:
    - this binary is too old or too new for the cluster's release;
-   - the configuration and the settings disagree on whether `self` is a witness;
-   - this node is a witness and has force_new_cluster set. */
+   - the configuration and the settings disagree on whether `self` is a witness. */
 bool member_config_is_compatible(const struct member_config *config, const struct configuration *members,
                                  member_id self, char text[static ERROR_TEXT_BYTES]);
 

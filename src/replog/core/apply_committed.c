@@ -118,8 +118,6 @@ static void apply_one_entry(struct replog *replog, const struct entry *entry, bo
     replog->current.applied = applying.index;
     replog->current.applied_term = entry_term(entry);
     replog->applied_chain = applying.chain;
-    if (applying.command != NULL && !applying.is_maintenance)
-        replog->current.last_write = (struct log_position){applying.index, entry_term(entry), applying.chain};
     replog_record_apply_hash(replog);
 }
 

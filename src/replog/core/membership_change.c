@@ -17,16 +17,11 @@ static bool concerns_one_member(enum member_change_kind kind)
 
 struct entry *member_change_entry(const struct member_change *change)
 {
-    struct configuration one = {.index = change->based_on,
-                                .release = change->release,
+    struct configuration one = {.release = change->release,
                                 .policy = change->policy,
                                 .secret_key = change->secret_key,
                                 .items = {change->member}};
     one.count = concerns_one_member(change->kind);
-    for (uint32_t i = 0; i < change->address_count; i++) {
-        const struct member_address *address = &change->addresses[i];
-        one.items[one.count++] = (struct configured_member){.id = address->member, .peer_urls = {1, {address->url}}};
-    }
     const uint8_t head[] = {(uint8_t)change->kind, change->forced};
     return membership_entry(bytes_of(head, sizeof head), &one);
 }
@@ -36,9 +31,8 @@ static bool member_change_decode(const struct entry *entry, struct member_change
     struct configuration one;
     uint8_t head[2];
     if (!membership_entry_read(entry, head, sizeof head, &one)) return false;
-    if (head[0] < MEMBER_ADD || head[0] > MEMBERS_SET_ADDRESSES || head[1] > 1) return false;
-    bool has_addresses = head[0] == MEMBERS_SET_ADDRESSES;
-    if (!has_addresses && one.count != concerns_one_member((enum member_change_kind)head[0])) return false;
+    if (head[0] < MEMBER_ADD || head[0] > MEMBERS_SET_POLICY || head[1] > 1) return false;
+    if (one.count != concerns_one_member((enum member_change_kind)head[0])) return false;
     if ((head[0] == MEMBERS_SET_POLICY) != (one.policy != ADMISSION_UNDECIDED)) return false;
     *out = (struct member_change){.kind = (enum member_change_kind)head[0],
                                   .forced = head[1] == 1,
@@ -46,14 +40,6 @@ static bool member_change_decode(const struct entry *entry, struct member_change
                                   .release = one.release,
                                   .policy = one.policy,
                                   .secret_key = one.secret_key};
-    if (!has_addresses) return true;
-
-    *out = (struct member_change){.kind = MEMBERS_SET_ADDRESSES, .address_count = one.count, .based_on = one.index};
-    for (uint32_t i = 0; i < one.count; i++) {
-        const struct member_urls *urls = &one.items[i].peer_urls;
-        if (urls->count != 1 || !member_url_is_valid(&urls->items[0])) return false;
-        out->addresses[i] = (struct member_address){.member = one.items[i].id, .url = urls->items[0]};
-    }
     return true;
 }
 
@@ -146,8 +132,6 @@ static enum error apply_member_update(const struct configured_member *from, stru
     struct configured_member member = members->items[number];
     bool has_pinned_key = configured_member_has_started(&member) && !public_key_is_none(&member.key);
     if (from->node_id[0] != 0) memcpy(member.node_id, from->node_id, sizeof member.node_id);
-    bool has_moved = from->peer_urls.count > 0 && member_urls_find_common(&member.peer_urls, &from->peer_urls) == NULL;
-    if (has_moved && members->count == 1) members->revocation_count++; /* it may be a clone */
     if (from->peer_urls.count > 0) member.peer_urls = from->peer_urls;
     if (from->client_urls.count > 0) member.client_urls = from->client_urls;
     if (!public_key_is_none(&from->key)) {
@@ -170,25 +154,8 @@ static enum error apply_policy_change(const struct member_change *change, struct
     return ERR_OK;
 }
 
-/* An address may belong to two members afterward, until the second one is found at its new address, too. A member's
-   client URLs are dropped with its address: they would lead the clients of clones to the original. */
-static enum error apply_addresses(const struct member_change *change, struct configuration *members)
-{
-    if (change->based_on != members->index) return ERR_BAD_REQUEST;
-    for (uint32_t i = 0; i < change->address_count; i++) {
-        uint32_t slot = configuration_slot(members, change->addresses[i].member);
-        if (slot == MEMBERS_MAX) return ERR_NO_MEMBER;
-        struct configured_member *member = &members->items[slot];
-        member->peer_urls = (struct member_urls){1, {change->addresses[i].url}};
-        if (!configured_member_has_address(member)) member->client_urls.count = 0;
-    }
-    members->revocation_count++; /* clones must not sign tokens that their originals accept */
-    return ERR_OK;
-}
-
 enum error member_change_apply(const struct member_change *change, uint32_t learners_max, struct configuration *members)
 {
-    if (change->kind == MEMBERS_SET_ADDRESSES) return apply_addresses(change, members);
     if (change->kind == MEMBERS_SET_POLICY) return apply_policy_change(change, members);
     if (change->kind == MEMBER_ADD) return apply_member_add(&change->member, learners_max, members);
     if (change->kind == MEMBERS_RAISE_RELEASE) {
@@ -388,15 +355,13 @@ static enum error reject_member_change(const struct replog *log, const struct me
     return error;
 }
 
-/* Returns true if `next` takes a quorum away from the members' addresses, as the first change of clones does. */
-static bool moves_quorum(const struct configuration *now, const struct configuration *next)
+/* A single member that moves may be a clone. So it becomes a fork, whose members and auth tokens its original rejects. */
+static void fork_if_moved_alone(const struct replog *log, struct configuration *next)
 {
-    member_set moved = 0;
-    for (uint32_t i = 0; i < next->count; i++) {
-        if (configuration_find_address(now, &next->items[i].peer_urls.items[0]) == NULL)
-            moved |= configuration_set_of(now, next->items[i].id);
-    }
-    return configuration_is_quorum(now, moved);
+    const struct configuration *now = raft_members(log->raft);
+    if (now->count > 1 || member_urls_find_common(&now->items[0].peer_urls, &next->items[0].peer_urls) != NULL) return;
+    configuration_fork(next, replog_incarnation(log));
+    next->revocation_count++;
 }
 
 /* Adds a voucher to `next` for each key that it makes a voter's. */
@@ -418,17 +383,12 @@ static void vouch_for_new_voters(const struct replog *log, struct configuration 
     }
 }
 
-void replog_set_unrecorded_move(struct replog *log, bool has_unrecorded_move)
-{
-    log->has_unrecorded_move = has_unrecorded_move;
-}
-
 enum error member_change_prepare(struct replog *log, const struct entry *request, uint64_t requester,
                                  struct entry **out)
 {
     struct member_change change;
     if (!member_change_read(request, &change)) return ERR_BAD_REQUEST;
-    if (!raft_may_change_members(log->raft) || (log->has_unrecorded_move && change.kind != MEMBERS_SET_ADDRESSES)) {
+    if (!raft_may_change_members(log->raft)) {
         PROBE(CHANGE_WAITED);
         return reject_member_change(log, &change, CHANGE_RETRY_LATER);
     }
@@ -446,7 +406,7 @@ enum error member_change_prepare(struct replog *log, const struct entry *request
     }
     if (error != ERR_OK) return reject_member_change(log, &change, error);
     if (change.kind == MEMBER_UPDATE && change.member.peer_urls.count > 0) PROBE(MEMBER_MOVED);
-    if (moves_quorum(raft_members(log->raft), &next)) configuration_fork(&next, replog_incarnation(log));
+    fork_if_moved_alone(log, &next);
     vouch_for_new_voters(log, &next);
     struct entry_identity identity = entry_identity(request);
     *out = configuration_entry(&next);

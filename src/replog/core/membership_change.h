@@ -29,7 +29,7 @@
  * 1. A change request travels like a command: it is proposed on the leader or forwarded to it, and gets one response
  *    (proposals.c). The request itself never enters the log.
  * 2. The leader defers the request while another change is uncommitted, and until it has committed an entry in its own
- *    term (raft_may_change_members). If members have moved, it first records their addresses (address_rule.h).
+ *    term (raft_may_change_members).
  * 3. The leader authorizes and validates the request, and applies it to its latest configuration
  *    (member_change_prepare). It rejects a change that would remove the last voter with data. Unless the change is
  *    forced, it also rejects one that would leave no healthy quorum.
@@ -76,8 +76,8 @@
  * ENCODING
  *
  * A change request is an ENTRY_MEMBERSHIP entry (configuration.h). Its header has two bytes: the enum
- * member_change_kind, and `forced`. Its configuration holds only what is to change: one member, the release, the
- * policy, or the addresses.
+ * member_change_kind, and `forced`. Its configuration holds only what is to change: one member, the release, or the
+ * policy.
  */
 #ifndef CORACLE_REPLOG_CORE_MEMBERSHIP_CHANGE_H
 #define CORACLE_REPLOG_CORE_MEMBERSHIP_CHANGE_H
@@ -90,13 +90,7 @@ enum member_change_kind {
     MEMBER_UPDATE,  /* sets the name, key, peer URLs or client URLs of member.id; empty fields are left unchanged */
     MEMBER_PROMOTE, /* uses member.id */
     MEMBERS_RAISE_RELEASE,
-    MEMBERS_SET_POLICY,    /* sets the admission policy, which can only get stricter, and the cluster secret */
-    MEMBERS_SET_ADDRESSES, /* records that several members have moved, in one step (join/address_rule.h) */
-};
-
-struct member_address {
-    member_id member;
-    struct member_url url;
+    MEMBERS_SET_POLICY, /* sets the admission policy, which can only get stricter, and the cluster secret */
 };
 
 struct member_change {
@@ -106,10 +100,6 @@ struct member_change {
     uint32_t release;             /* for MEMBERS_RAISE_RELEASE */
     enum admission_policy policy; /* only for MEMBERS_SET_POLICY, as is secret_key */
     struct public_key secret_key;
-    /* For MEMBERS_SET_ADDRESSES. The change is void unless the leader's latest configuration has the index based_on. */
-    struct member_address addresses[MEMBERS_MAX];
-    uint32_t address_count;
-    raft_index based_on;
 };
 
 /* Encodes the request as a new log entry, which the caller owns. The entry's identity field is left zero. */
@@ -122,8 +112,8 @@ bool member_change_read(const struct entry *entry, struct member_change *out);
  *
  * Errors: ERR_MEMBER_EXISTS, ERR_SUCCESSOR_EXISTS, ERR_URL_IN_USE, ERR_TOO_MANY_MEMBERS, ERR_TOO_MANY_LEARNERS,
  * ERR_TOO_MANY_WITNESSES, ERR_NO_MEMBER, ERR_NOT_A_LEARNER, ERR_LEARNER_BEHIND (the member has never started),
- * ERR_REMOVED (the id belonged to a removed member), ERR_BAD_REQUEST (no peer URL, an invalid role, a weaker policy,
- * or outdated addresses). After an error, `members` may be partly modified.
+ * ERR_REMOVED (the id belonged to a removed member), ERR_BAD_REQUEST (no peer URL, an invalid role, or a weaker
+ * policy). After an error, `members` may be partly modified.
  */
 enum error member_change_apply(const struct member_change *change, uint32_t learners_max,
                                struct configuration *members);

@@ -348,14 +348,12 @@ enum error replog_propose_own(struct replog *replog, struct entry *entry, struct
     return proposal_append(replog, entry, 0, effects);
 }
 
-void proposals_force_members(struct replog *replog, const struct configuration *members, time_ns wall_clock,
-                             struct replog_effects *effects)
+void proposals_fork(struct replog *replog, const struct configuration *members, time_ns wall_clock,
+                    struct replog_effects *effects)
 {
-    struct configuration forked = *members;
-    configuration_fork(&forked, replog_incarnation(replog));
-    struct entry *entry = configuration_recovery_entry(&forked, wall_clock);
+    struct entry *entry = configuration_recovery_entry(members, wall_clock);
     proposal_set_identity(replog, entry, proposal_next_sequence(replog));
-    replog_step_raft(replog, &(struct raft_event){RAFT_FORCE_MEMBERS, .entry = entry}, effects);
+    replog_step_raft(replog, &(struct raft_event){RAFT_FORK, .entry = entry}, effects);
 }
 
 /* ---- forwarded ---- */

@@ -214,7 +214,6 @@ static void replog_tick(struct replog *replog, struct replog_effects *effects)
 
 static void replog_begin_incarnation(struct replog *replog, uint64_t incarnation, struct replog_effects *effects)
 {
-    incarnation = incarnation_set_forced(incarnation, incarnation_is_forced(replog_incarnation(replog)));
     logger_info(replog->logger, "this member's files do not record its latest start; continuing with a new incarnation",
                 "incarnation=%016" PRIx64 " next=%016" PRIx64, replog_incarnation(replog), incarnation);
     replog->wanted_incarnation = incarnation;
@@ -334,13 +333,11 @@ static void replog_dispatch_event(struct replog *replog, const struct replog_eve
         snapshot_waiters_fail(replog, event->full ? ERR_NO_SPACE : ERR_NOT_READY);
         break;
     case REPLOG_NEW_INCARNATION:
-        if (event->restart.stale_disk)
-            replog_step_raft(replog, &(struct raft_event){RAFT_STALE_DISK, .suspected = event->restart.suspected},
-                             effects);
+        if (event->restart.stale_disk) replog_step_raft(replog, &(struct raft_event){.type = RAFT_STALE_DISK}, effects);
         replog_begin_incarnation(replog, event->restart.incarnation, effects);
         break;
-    case REPLOG_FORCE_MEMBERS:
-        proposals_force_members(replog, event->members, event->wall_clock, effects);
+    case REPLOG_FORK:
+        proposals_fork(replog, event->members, event->wall_clock, effects);
         break;
     case REPLOG_MOVE_LEADER:
         leadership_move(replog, &event->request, effects);

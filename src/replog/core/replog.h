@@ -79,8 +79,6 @@ struct replog_current {
     time_ns now;        /* the latest timestamp of any event */
     raft_index applied; /* index of the last entry that was applied */
     raft_term applied_term;
-    /* The last applied command that isn't maintenance (replog_entry), or else the last entry of the loaded snapshot. */
-    struct log_position last_write;
     member_id leader;    /* 0 if unknown */
     bool diverged;       /* this member's state differs from the other members', so it serves no requests */
     bool disk_full;      /* as the leader, this member rejects commands that free no space */
@@ -118,7 +116,6 @@ struct replog_entry {
     /* An output of `apply`. To defer the response, `apply` sets this to a nonzero value of its choice. The response is
        then delivered through `respond`, once commands.is_complete returns true for that value. */
     uint64_t waits_for;
-    bool is_maintenance; /* an output of `apply`: no client would miss this command if it were lost */
 };
 
 struct replog_response {
@@ -336,7 +333,7 @@ enum replog_event_type {
     REPLOG_FLUSH,
     REPLOG_MESSAGE, /* A peer sent `message`, which may have any type except PEER_GOODBYE. */
     /* Passes `raft` to Raft. The caller may send RAFT_STATE_SAVED, RAFT_LOG_WRITTEN, RAFT_LOG_READ, RAFT_LOG_REMOVED,
-       RAFT_MEMBERS_LEARNED, RAFT_MEMBERS_OVERRULED, RAFT_SNAPSHOT_SENT, RAFT_PEER_CONNECTED, RAFT_PEER_LOST,
+       RAFT_MEMBERS_LEARNED, RAFT_SNAPSHOT_SENT, RAFT_PEER_CONNECTED, RAFT_PEER_LOST,
        RAFT_TRANSFER and RAFT_SAVE_STATE. A transfer to 0 goes to the best successor.
        The replicated log generates all others itself. */
     REPLOG_RAFT,
@@ -356,9 +353,9 @@ enum replog_event_type {
     REPLOG_SNAPSHOT_FAILED, /* The snapshot in progress was aborted; `full` says that it didn't fit. */
     /* Switches to `restart.incarnation`, because peers have seen an incarnation that this member's files lack. */
     REPLOG_NEW_INCARNATION,
-    /* Appends `members` without a leader, as RAFT_FORCE_MEMBERS does. `apply` sees replog_entry.is_recovery, and
+    /* Appends `members` without a leader, as RAFT_FORK does. `apply` sees replog_entry.is_recovery, and
        `wall_clock` as replog_entry.recovered_at. */
-    REPLOG_FORCE_MEMBERS,
+    REPLOG_FORK,
     REPLOG_DISK_FULL, /* Reports `full`, `exhausted` and `state_bytes_max`; see replog_current.disk_full. */
     /* The host is stopping. Pending and future requests fail immediately with ERR_SHUTTING_DOWN, or with ERR_TIMEOUT if
        a command's outcome is unknown. */
@@ -387,7 +384,6 @@ struct replog_event {
         struct {
             uint64_t incarnation; /* the new incarnation to continue with */
             bool stale_disk;      /* the files lack state that peers have seen, so the member is treated as wiped */
-            bool suspected;       /* with stale_disk: treat it as suspected instead (raft/raft.h) */
         } restart;
         struct {
             bool full, exhausted;
@@ -552,8 +548,6 @@ uint64_t replog_incarnation(const struct replog *replog);
 /* Returns how much of replog_config.upgrade_wait has elapsed. The caller saves this value periodically, and passes it
    in replog_config.upgrade_waited at the next start. */
 time_ns replog_upgrade_waited(const struct replog *replog);
-/* While this is set, the leader defers every membership change except MEMBERS_SET_ADDRESSES (join/address_rule.h). */
-void replog_set_unrecorded_move(struct replog *replog, bool has_unrecorded_move);
 /* These work like raft_own_incarnation_record and raft_peer_incarnation_record. */
 struct incarnation_record replog_own_incarnation_record(const struct replog *replog);
 struct incarnation_record replog_peer_incarnation_record(const struct replog *replog, member_id peer);

@@ -302,7 +302,6 @@ struct replog {
     bool load_dedup_seen;
 
     uint64_t proposals_applied, proposals_failed, entries_skipped, leader_changes, reads, read_rounds;
-    bool has_unrecorded_move;    /* see replog_set_unrecorded_move */
     uint64_t wanted_incarnation; /* a new incarnation number, which takes effect once it is saved; 0 if none */
 };
 
@@ -385,8 +384,8 @@ void proposals_complete_deferred(struct replog *replog);
    committed, so they are retried. */
 void proposals_new_term(struct replog *replog, raft_term term);
 void proposals_flush(struct replog *replog, struct replog_effects *effects);
-void proposals_force_members(struct replog *replog, const struct configuration *members, time_ns wall_clock,
-                             struct replog_effects *effects);
+void proposals_fork(struct replog *replog, const struct configuration *members, time_ns wall_clock,
+                    struct replog_effects *effects);
 void proposals_expire(struct replog *replog);
 /* Called after a snapshot is installed. Fails the commands that it covers, because their results are unknown. */
 void proposals_after_install(struct replog *replog);

@@ -203,7 +203,6 @@ static void replog_commit_load(struct replog *replog)
     replog->current.released = false;
     replog->current.applied = header->index;
     replog->current.applied_term = header->term;
-    replog->current.last_write = (struct log_position){header->index, header->term, header->chain};
     replog->applied_chain = header->chain;
     replog->apply_hash = header->apply_hash;
     replog->snapshot_index = header->index;

@@ -5,8 +5,8 @@
 
 #define FIXED_BYTES 73u /* the payload's fixed-size fields, up to and including the node ID's length byte */
 #define BASE_BYTES 20u
+#define HAD_FORCE_FLAG 2u
 #define IS_SUSPECTED 4u
-#define IS_SPLIT 8u
 #define PEER_RECORD_BYTES (5 * sizeof(uint64_t))
 #define MEMBER_BYTES_MAX                                                                                               \
     (8u + 1u + 8u + 1u + NODE_ID_BYTES_MAX + 2u + 1u + 2u + ADDRESS_BYTES_MAX + 2u + KEY_BYTES + 8u)
@@ -94,8 +94,8 @@ void raft_state_append_payload(const struct raft_state *state, struct buffer *ou
     payload[64] = state->recovering;
     payload[65] = state->stopped;
     payload[66] = state->removed;
-    payload[67] = state->spent_settings | (state->recovering && state->suspected ? IS_SUSPECTED : 0);
-    if (state->is_split) payload[67] |= IS_SPLIT;
+    payload[67] =
+        (state->had_force_flag ? HAD_FORCE_FLAG : 0) | (state->recovering && state->suspected ? IS_SUSPECTED : 0);
     put_u32(payload + 68, state->upgrade_release * RAFT_STATE_UPGRADE_SECONDS + state->upgrade_waited_s);
     payload[72] = (uint8_t)id_bytes;
     memcpy(payload + FIXED_BYTES, state->node_id, id_bytes);
@@ -161,8 +161,7 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     out->no_vote_before_term = reader_u64(&reader);
     uint8_t recovering = reader_u8(&reader), stopped = reader_u8(&reader), removed = reader_u8(&reader);
     uint8_t flags = reader_u8(&reader);
-    out->spent_settings = flags & (uint8_t) ~(IS_SUSPECTED | IS_SPLIT);
-    out->is_split = (flags & IS_SPLIT) != 0;
+    out->had_force_flag = (flags & HAD_FORCE_FLAG) != 0;
     uint32_t upgrade = reader_u32(&reader);
     out->upgrade_waited_s = upgrade % RAFT_STATE_UPGRADE_SECONDS;
     out->upgrade_release = upgrade / RAFT_STATE_UPGRADE_SECONDS;
@@ -198,7 +197,7 @@ void raft_state_record_initial_members(const struct configuration *members, stru
 bool raft_state_same_identity(const struct raft_state *a, const struct raft_state *b)
 {
     if (a->cluster_id != b->cluster_id || a->member != b->member || a->bootstrap_nonce != b->bootstrap_nonce ||
-        a->log_id != b->log_id || a->spent_settings != b->spent_settings || strcmp(a->node_id, b->node_id) != 0) {
+        a->log_id != b->log_id || a->had_force_flag != b->had_force_flag || strcmp(a->node_id, b->node_id) != 0) {
         return false;
     }
     struct buffer members[2] = {{0}};

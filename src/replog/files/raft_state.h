@@ -16,8 +16,8 @@
  *          64     1  recovering: 1 until the member has caught up (replog/raft/raft.h)
  *          65     1  stopped: 1 after a clean shutdown, when the files reflect every message that the member sent
  *          66     1  removed: 1 if the member was permanently removed from the cluster
- *          67     1  spent one-time settings (replog/recovery/forced_start.h): 1 force_start, 2 force_new_cluster;
- *                    4 if a recovering member is only suspected; 8 after a split (replog/host/removal_notice.c)
+ *          67     1  flags: 2 if the last start had force_new_cluster (replog/recovery/fork.h); 4 if a recovering member
+ *                    is only suspected. Release 0.7 may have set 1 and 8, which are ignored
  *          68     4  progress of an unfinished upgrade (replog/core/finish_upgrade.c): seconds waited in the low
  *                    25 bits, and the new release modulo 128 above them; zero if there is none
  *          72     1  length of the node ID, followed by the node ID (at most 255 bytes)
@@ -29,8 +29,7 @@
  * - u64 hash of the cluster token, or 0 if the cluster was bootstrapped without one.
  * - u64 identity of this file (port/disk.h), which reveals that the file was copied.
  * - u8 count of peer records (replog/recovery/stale_disk.h), each with u64 member ID, incarnation, term, last term and
- *   last index. A record with member ID 0 has configuration_lineage as its incarnation. That of a
- *   member which a recovery has removed has incarnation 0, and the last entry before the recovery.
+ *   last index. A record with member ID 0 has configuration_lineage as its incarnation.
  * - u64 incarnation below which all of this member's own incarnations are handled, u8 count of its past incarnations,
  *   and a u64 for each, newest first.
  * - The member's private key (port/crypto.h).
@@ -63,8 +62,6 @@
 #define RAFT_STATE_UPGRADE_SECONDS (1u << 25) /* exclusive upper bound of upgrade_waited_s; more than a year */
 #define RAFT_STATE_UPGRADE_RELEASES (1u << 7)
 
-enum { SPENT_FORCE_START = 1, SPENT_FORCE_NEW_CLUSTER = 2 };
-
 struct raft_state {
     uint64_t cluster_id;
     member_id member;
@@ -78,8 +75,7 @@ struct raft_state {
     bool suspected; /* only together with `recovering` */
     bool stopped;
     bool removed;
-    bool is_split;
-    uint8_t spent_settings;    /* SPENT_… bits: the one-time settings that were already used */
+    bool had_force_flag;
     uint32_t upgrade_waited_s; /* seconds waited to finish an upgrade; below RAFT_STATE_UPGRADE_SECONDS */
     /* The release that the cluster is upgrading to, modulo RAFT_STATE_UPGRADE_RELEASES. If it changes, upgrade_waited_s
        restarts at 0. */
@@ -110,7 +106,7 @@ struct incarnation_record *raft_state_peer_record(struct raft_state *state, memb
    its copy of the raft state in this form. Decoding returns false if the payload is malformed. */
 void raft_state_append_payload(const struct raft_state *state, struct buffer *out);
 bool raft_state_decode_payload(struct bytes payload, struct raft_state *out);
-/* Returns true if both states have the same cluster, member, log ID, private key, configuration and spent_settings.
+/* Returns true if both states have the same cluster, member, log ID, private key, configuration and had_force_flag.
    Ignores the term, the vote, and other fields that change in normal operation. */
 bool raft_state_same_identity(const struct raft_state *a, const struct raft_state *b);
 

@@ -461,14 +461,12 @@ static void member_execute_effects(struct member *member)
         if (member->is_witness) PROBE(WITNESS_SENT_SNAPSHOT);
         snapshot_store_send(member->snapshots, effects->snapshot_peers[i], replog_consensus(member->replog).term);
     }
-    if (member->executing.snapshot_due && !member->failed && !member->config->only_recovers)
-        snapshot_store_create(member->snapshots, member->replog);
+    if (member->executing.snapshot_due && !member->failed) snapshot_store_create(member->snapshots, member->replog);
 }
 
 bool member_flush(struct member *member)
 {
     if (!member->stepped || member->failed || member->replog == NULL) return false;
-    member_forced_start_step(member);
     member->stepped = false;
     member_step_replog(member, &(struct replog_event){.type = REPLOG_FLUSH});
     struct replog_effects swap = member->executing;
@@ -530,23 +528,17 @@ void member_tick(struct member *member)
         member_try_bootstrap(member);
         return;
     }
-    quorum_recovery_tick(member);
-    if (member->started_removed) return;
+    recover_request_tick(member);
+    if (member->standing == STANDING_STARTED_REMOVED) return;
     wal_tick(member->wal);
-    if (member->config->only_recovers) {
-        member_step(member, &(struct replog_event){.type = REPLOG_TICK});
-        return;
-    }
     snapshot_create_await_log(member->snapshots);
     snapshot_store_tick(member->snapshots);
     scrub_tick(member->scrub, now);
     if (!member->closing && !timer_is_running(member->timers.check_files, now)) deleted_files_check(member);
     member_correct_own_entry(member);
     member_update_admission(member);
-    member_record_addresses(member);
     member_step(member, &(struct replog_event){.type = REPLOG_TICK});
     save_upgrade_wait_if_due(member);
-    removal_notice_tick(member);
 }
 
 time_ns member_deadline(const struct member *member)
@@ -555,16 +547,14 @@ time_ns member_deadline(const struct member *member)
     if (member->failed) return next;
     if (member->verification.phase == VERIFICATION_COLLECTING && !member->closing)
         next = time_earlier(next, timer_deadline(member->verification.timeout));
-    if (member->recovery.phase != RECOVERY_IDLE && !member->recovery.has_job && !member->closing)
-        next = time_earlier(next, timer_deadline(member->recovery.poll));
-    if (member->replog == NULL || member->started_removed)
+    next = time_earlier(next, recover_request_deadline(member));
+    if (member->replog == NULL || member->standing == STANDING_STARTED_REMOVED)
         return time_earlier(next, timer_deadline(member->obstacle_log.check));
 
     next = time_earlier(next, replog_deadline(member->replog));
     next = time_earlier(next, scrub_deadline(member->scrub));
     next = time_earlier(next, repair_deadline(&member->repair, now));
     if (member->reserve.is_tight || wal_is_full(member->wal)) next = time_earlier(next, now + WAL_SPACE_RETRY);
-    if (member_is_forcing(member)) next = time_earlier(next, timer_deadline(member->timers.forced_wait));
     if (replog_current(member->replog)->leader != 0)
         next = time_earlier(next, timer_deadline(member->timers.own_entry));
     return next;
@@ -572,7 +562,7 @@ time_ns member_deadline(const struct member *member)
 
 /* ---- lifecycle ---- */
 
-struct member *member_new(struct member_config *config, const struct member_ports *ports,
+struct member *member_new(const struct member_config *config, const struct member_ports *ports,
                           const struct replog_machine *functions, void *machine, const struct member_handler *handler,
                           void *user)
 {
@@ -585,8 +575,7 @@ struct member *member_new(struct member_config *config, const struct member_port
         state_file_new(config->raft_state_file, ports->disk, ports->disk_queue, ports->logger, &state_handler, member);
     member->membership = (struct membership){
         .config = config, .ports = &member->ports, .state = &member->state, .state_file = state_file};
-    member->last_seen =
-        (struct last_seen_exchange){.config = config, .state = &member->state, .state_file = state_file};
+    member->last_seen = (struct last_seen_exchange){.state = &member->state, .state_file = state_file};
     struct wal_config wal = {.directory = config->log_directory,
                              .fill_bytes = config->log_fill_bytes,
                              .buffer_bytes = config->log_buffer_bytes,
@@ -672,14 +661,20 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     if (error == ERR_OK) error = startup_recover_state(&member->startup, &member->state, text);
     if (error != ERR_OK) return error;
     membership_init(&member->membership);
-    member_id self = member->state.member;
     member->peers = peers_new(member->config, &member->ports, &member_peers_handler, member, &member->state.key);
-    peers_set_members(member->peers, self, &member->membership.members, member->state.cluster_id == 0);
-    member->removed = member->started_removed = member->state.removed;
-    peers_set_split(member->peers, member->state.is_split);
     if (member->state.cluster_id != 0) member_start_replog(member);
     if (member->failed) return error_format(text, ERR_CORRUPT_FILE, "%s", member->failed_text);
-    if (member->replog != NULL) member_update_peers(member);
+    error = fork_at_startup(&member->startup, &member->state, member->replog, &member->effects, text);
+    if (error != ERR_OK) return error;
+
+    peers_set_members(member->peers, member->state.member, membership_rules(&member->membership).latest,
+                      member->replog == NULL);
+    if (member->state.removed) {
+        member->standing = STANDING_STARTED_REMOVED;
+    } else if (member->replog != NULL) {
+        member_step(member, &(struct replog_event){.type = REPLOG_TICK});
+    }
+    member->recover.polled_at = member_now(member);
     timer_set(&member->obstacle_log.check, member_now(member));
     timer_set(&member->timers.check_files, member_now(member) + DELETED_FILES_INTERVAL);
     member->started = true;
@@ -688,7 +683,10 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
 
 enum error member_listen(struct member *member)
 {
-    return member->config->stands_by ? ERR_OK : peers_start(member->peers);
+    if (member->config->stands_by) return ERR_OK;
+    enum error error = member->standing == STANDING_MEMBER ? peers_listen(member->peers) : ERR_OK;
+    if (error == ERR_OK) peers_start(member->peers);
+    return error;
 }
 
 struct replog *member_replog(const struct member *member)
@@ -719,7 +717,7 @@ static bool member_disk_is_idle(const struct member *member)
 {
     return wal_idle(member->wal) && state_file_idle(member->startup.state_file) &&
            snapshot_store_idle(member->snapshots) && scrub_idle(member->scrub) && member->file_check.count == 0 &&
-           disk_reserve_idle(&member->reserve) && !member->recovery.has_job;
+           disk_reserve_idle(&member->reserve) && !member->recover.has_job;
 }
 
 /* Memory may have the last copy of what a missing file held. Each step is tried only once, so that the stop ends. */
@@ -738,7 +736,7 @@ static void member_take_close_step(struct member *member)
 bool member_is_closed(struct member *member)
 {
     snapshot_create_await_log(member->snapshots);
-    if (member->replog == NULL || member->removed || member->config->only_recovers)
+    if (member->replog == NULL || member_was_removed(member) || member->state.removed)
         member->close_step = CLOSE_RECORD_STOP;
     while (member->close_step != CLOSE_RECORD_STOP && member_disk_is_idle(member)) member_take_close_step(member);
     if (member->failed || !member_disk_is_idle(member)) return false;
@@ -749,7 +747,7 @@ bool member_is_closed(struct member *member)
                      "remedy=\"the next start needs the other members, or a backup\"");
     }
     member->state.stopped = true;
-    member->state.removed = member->removed;
+    member->state.removed |= member_was_removed(member);
     member_record_upgrade_wait(member);
     member->save_began = member_now(member);
     state_file_save(member->startup.state_file, &member->state, SAVE_OF_STOP);
@@ -782,8 +780,8 @@ static void member_check_without_log(const struct member *member)
     /* The node only looks for its cluster. It opens the log in the same event in which it enters one. */
     CHECK(member->membership.phase <= MEMBERSHIP_JOINING && member->state.cluster_id == 0);
     CHECK(!member->stepped && member->write_number == 0);
-    CHECK(!member->removed && !member->removal_notice.lifetime.is_set);
-    CHECK(member->verification.phase != VERIFICATION_DONE && member->recovery.phase == RECOVERY_IDLE);
+    CHECK(member->standing == STANDING_MEMBER && !member->removal_notice.lifetime.is_set);
+    CHECK(member->verification.phase != VERIFICATION_DONE && !member->recover.has_job);
 }
 
 static void member_check_with_log(const struct member *member)
@@ -798,18 +796,14 @@ static void member_check_with_log(const struct member *member)
     CHECK(saved->term <= state->term && state->term <= status.raft.term);
     CHECK(saved->incarnation <= state->incarnation && state->incarnation <= replog_incarnation(member->replog));
     CHECK(state->members.index <= status.members->index);
-    bool is_overruled =
-        member->recovery.phase == RECOVERY_COMMITTING && saved->members.index >= member->recovery.entry_index;
-    is_overruled |= (state->spent_settings & ~saved->spent_settings & SPENT_FORCE_NEW_CLUSTER) != 0;
-    CHECK(saved->members.index <= state->members.index || is_overruled);
+    CHECK(saved->members.index <= state->members.index);
     /* Replaying older entries or snapshots never brings back their release, which this binary might reject. */
     CHECK(state->members.release <= status.members->release);
 
     /* A member follows no leader before it has asked its peers what it has missed. */
     bool follows = status.raft.leader != 0 && status.raft.leader != state->member;
     CHECK(!follows || member->verification.phase >= VERIFICATION_CHECKING);
-    CHECK(!member->started_removed || (member->removed && status.raft.role != RAFT_LEADER));
-    CHECK(!member_is_forcing(member) || member->timers.forced_wait.is_set || member->started_removed);
+    CHECK(member->standing != STANDING_STARTED_REMOVED || status.raft.role != RAFT_LEADER);
 }
 
 void member_check_invariants(const struct member *member)

@@ -4,6 +4,7 @@
  *
  *      configuration/member_config.h   settings and ports
  *      recovery/startup_recovery.h     recovers the Raft state, the snapshot and the WAL at startup
+ *      recovery/fork.h                 continues as a cluster of one, if an operator asks for that
  *      join/membership.h               bootstraps or joins a cluster
  *      core/membership_change.h        membership changes, which clients propose like commands
  *      peers/peers.h                   connections to the other members
@@ -49,9 +50,8 @@ struct member_handler {
     void (*responded)(void *user, uint64_t number, member_id from, struct bytes response);
 };
 
-/* `ports` is copied. All other arguments are borrowed for the member's lifetime. The member clears the one-time
-   settings in `config`, such as force_new_cluster, once it has used them. */
-struct member *member_new(struct member_config *config, const struct member_ports *ports,
+/* `ports` is copied. All other arguments are borrowed for the member's lifetime. */
+struct member *member_new(const struct member_config *config, const struct member_ports *ports,
                           const struct replog_machine *functions, void *machine, const struct member_handler *handler,
                           void *user);
 /* Frees the member without syncing anything, as in a crash. None of its disk jobs may be running. The state machine
@@ -90,13 +90,14 @@ const char *member_failure(const struct member *member);
 /* Returns true if the member was permanently removed from the cluster. The caller must then stop it. With
    member_config.outlives_removal, it may then start the member again, for which this returns false. */
 bool member_was_removed(const struct member *member);
-/* Returns true if the node only reports its status: it stands by, or was removed before it started. The API
-   takes a dormant node with a log for a removed one. */
+/* Returns true if the node only reports its status: it stands by, was removed before it started, or has heard that a
+   fork has removed it. The caller must then serve no data. */
 bool member_is_dormant(const struct member *member);
 /* Says why this node doesn't take part in its cluster. Call it after member_start. */
 void member_get_obstacle(const struct member *member, struct obstacle *out);
-/* Returns true while force_new_cluster is pending (recovery/forced_start.h). */
-bool member_is_forcing(const struct member *member);
+/* Returns true once the member has accepted a request of `coracle recover --run`. The caller must then stop it, and start
+   it again with member_config.fork_requested. */
+bool member_wants_fork(const struct member *member);
 
 /* Transfers leadership to the most up-to-date follower. Does nothing if this member isn't the leader. */
 void member_transfer_leadership(struct member *member);

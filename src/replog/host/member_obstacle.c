@@ -20,12 +20,13 @@
 /* The command fails without a quorum, so a node that has the last copy keeps it. */
 #define REJOIN_ADVICE "if it succeeds, stop this node, move its data aside, and start it with the printed flags."
 
-static void obstacle_write_command(const struct member *member, struct obstacle *out)
+void member_write_command(const struct member *member, struct obstacle *out)
 {
     const struct member_config *config = member->config;
     const struct configured_member *own = member_config_self(config);
-    const char *witness = own->witness ? " --witness" : "", *gone_flag = out->member_count > 0 ? " --gone=" : "";
+    const char *witness = own->witness ? " --witness" : "", *gone_flag = out->names[0] != 0 ? " --gone=" : "";
     const char *data_flag = out->runs_on == member->state.member ? config->commands.data_flag : "";
+    const char *space = data_flag[0] != 0 ? " " : "";
     char address[ADDRESS_TEXT_BYTES];
     address_format(address, sizeof address, own->peer_urls.items[0].host, own->peer_urls.items[0].port);
     const char *quote = address[0] == '[' ? "'" : "";
@@ -55,10 +56,14 @@ static void obstacle_write_command(const struct member *member, struct obstacle 
     case REMEDY_CHOOSE_SIDE:
         COMMAND(out, "coracle backup split.snap");
         break;
+    case REMEDY_COMPARE_LOGS:
+        COMMAND(out, "coracle recover%s%s", space, data_flag);
+        break;
     case REMEDY_RECOVER:
+        COMMAND(out, "coracle recover --run%s%s%s%s", gone_flag, out->names, space, data_flag);
+        break;
     case REMEDY_RESTORE:
-        COMMAND(out, "coracle recover%s%s%s%s%s", out->remedy == REMEDY_RECOVER ? " --run" : "", gone_flag, out->names,
-                data_flag[0] != 0 ? " " : "", data_flag);
+        COMMAND(out, "coracle restore --help");
         break;
     }
 }
@@ -83,10 +88,9 @@ static void obstacle_set_members(struct obstacle *out, const struct configuratio
 
 static bool advise_new_address(struct obstacle *out)
 {
-    ADVISE(out,
-           "The members dial its listed address, and don't find it there. If it is a copy, stop it. If the member "
-           "has moved here, run this command against another member. That needs a leader: if there is none, "
-           "first start the other members, or this one at its old address. If they are lost, stop any copies of them.");
+    ADVISE(out, "The members dial its listed address, and don't find it there. If it is a copy, stop it. If the member "
+                "has moved here, run this command against another member. That needs a leader: if there is none, "
+                "start the other members. If a majority has moved or is lost, `coracle recover` shows the way out.");
     return obstacle_set(out, OBSTACLE_WRONG_ADDRESS, REMEDY_MEMBER_UPDATE);
 }
 
@@ -124,7 +128,8 @@ static bool find_rejection(const struct member *member, struct obstacle *out)
            reason == ERR_JOIN_TOKEN_EXPIRED ? "The join token has expired"
            : member->config->token != NULL  ? "The join token was already used, or its member was removed"
                                             : "This node's key is unknown, and it has no join token",
-           membership_is_joining(membership) ? " (or `coracle member replace`, if this node replaces a member)" : "");
+           membership_is_joining(membership) ? " (or `coracle member replace`, if this node replaces a member)"
+                                             : " (or `coracle member add`, if the cluster no longer lists this node)");
     return obstacle_set(out, OBSTACLE_NO_CREDENTIAL,
                         membership_is_joining(membership) ? REMEDY_MEMBER_ADD : REMEDY_MEMBER_REPLACE);
 }
@@ -180,106 +185,106 @@ static void find_obstacle_without_log(const struct member *member, struct obstac
 
 /* ---- rules for a member with a log ---- */
 
-/* Returns the members that are empty only because no leader has reached them yet. */
-static member_set find_new_members(const struct member *member, const struct presences *presences)
+static void find_lost_quorum(const struct log_survey *survey, struct obstacle *out)
 {
-    const struct configuration *members = replog_members(member->replog);
-    struct peer_survey survey = peers_survey(member->peers);
-    struct raft_status own = replog_consensus(member->replog);
-    bool may_bootstrap = own.last_index == 0 && !own.recovering && presences->sets[PRESENCE_SILENT] == 0;
-    member_set found = 0;
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct peer_identity *peer = peer_survey_find(&survey, members->items[i].id);
-        if (peer == NULL || peer->admitted.credential != ADMITTED_BY_KEY) continue; /* a wiped node has a new key */
-        bool has_log = peer->hello.cluster_state == PEER_IN_CLUSTER;
-        if (has_log ? !peer->log.is_recovering && !peer->log.is_removed : may_bootstrap) found |= 1u << i;
-    }
-    return found & presences->sets[PRESENCE_EMPTY];
-}
-
-static void find_lost_quorum(const struct member *member, const struct presences *presences, struct obstacle *out)
-{
-    const struct configuration *members = replog_members(member->replog);
-    member_set kept_out = presences->sets[PRESENCE_KEPT_OUT] | presences->sets[PRESENCE_REPLACED],
-               missing = presences->sets[PRESENCE_SILENT] | kept_out;
-    member_set voting = (presences->intact & ~presences->removed) | presences->sets[PRESENCE_CONNECTING];
-    voting |= find_new_members(member, presences);
-    obstacle_set_members(out, members, missing);
-    if (configuration_is_quorum(members, voting)) {
-        ADVISE(out,
-               "An election may be in progress. If this lasts, the members can't all reach each other, or their disks "
-               "hang. Their logs say which.");
-        obstacle_set(out, OBSTACLE_NO_LEADER, REMEDY_INSPECT);
+    const struct configuration *members = &survey->members;
+    bool may_return = configuration_is_quorum(members, ~survey->recovering);
+    enum obstacle_reason reason = may_return ? OBSTACLE_NO_QUORUM : OBSTACLE_DATA_LOST;
+    if (survey->newest == 0) {
+        obstacle_set_members(out, members, survey->unconnected);
+        ADVISE(out, "Start any missing members with their data. " MEMBER_RESTORE_ADVICE);
+        obstacle_set(out, reason, REMEDY_RESTORE);
         return;
     }
 
-    struct presence_assessment assessed;
-    presence_assess(member, presences, &assessed);
-    const struct assessment *result = &assessed.result;
-    bool may_return = configuration_is_quorum(members, voting | missing);
     const char *first = "No member is missing, so";
-    if (missing != 0) first = "Start the missing members if they have their data, which may be the newest. Otherwise";
-    if (may_return)
-        first =
-            "Start the missing members with their data, and nothing is lost. If the cluster serves without this node, "
-            "repair its links, or run `coracle member replace` there. Only if they are gone for good,";
-    if (kept_out != 0)
-        first = "A missing member runs, but can't connect; its log says why. If that can't be fixed, stop it, and";
-    if (result->ahead != 0) {
-        first = "The members in --gone that still run have newer changes, which can't be used. Stop them, and";
-        out->member_count = 0;
-        obstacle_set_members(out, members, missing | result->ahead);
+    if (survey->may_be_newer != 0)
+        first = "The missing members may have had the newest data. If it can't be brought back,";
+    if (may_return) {
+        first = "Start the missing members with their data, at their listed addresses, and nothing is lost. If they "
+                "run, their logs say why they can't connect. Only if they are gone for good,";
     }
-    obstacle_set(out, may_return ? OBSTACLE_NO_QUORUM : OBSTACLE_DATA_LOST,
-                 result->way == RECOVERY_CONTINUES ? REMEDY_RECOVER : REMEDY_RESTORE);
+    obstacle_set_members(out, members, survey->may_be_newer);
+    out->runs_on = survey->newest;
+    ADVISE(out,
+           "%s run this command where %.100s runs. That member then continues alone, and writes that never reached it "
+           "are lost.",
+           first, configuration_find(members, survey->newest)->node_id);
+    obstacle_set(out, reason, REMEDY_RECOVER);
+}
 
-    out->runs_on =
-        result->way == RECOVERY_NEEDS_BACKUP ? member->state.member : assessed.members.items[result->source].id;
-    const char *name = configuration_find(&assessed.members, out->runs_on)->node_id;
-    if (result->way == RECOVERY_CONTINUES) {
-        /* Its log may have a change of the members that this one lacks, and it checks --gone against that. */
-        const char *caveat = out->runs_on != member->state.member ? " If it names another --gone, use that." : "";
-        ADVISE(out, "%s run this command where %.100s runs. Writes that never reached it are then lost.%s", first, name,
-               caveat);
-    } else {
-        ADVISE(out,
-               "%s stop %.100s, and run this command where it ran. It can't continue with its files, so the "
-               "command plans a restore.",
-               first, name);
+/* Returns the members that nobody has found at their listed addresses, and that this node's settings put elsewhere. */
+static member_set find_moved_members(const struct member *member, const struct log_survey *survey)
+{
+    if (!member_config_has_address(member->config)) return 0;
+
+    member_set moved = 0;
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        const struct configured_member *listed = &survey->members.items[i];
+        bool is_self = listed->id == member->state.member;
+        const struct configured_member *set = is_self
+                                                  ? member_config_self(member->config)
+                                                  : configuration_find_name(&member->config->members, listed->node_id);
+        if (set == NULL || !configured_member_has_started(set)) continue;
+
+        /* A connection at any time since the start shows that the settings only have another name for the same host. */
+        const struct bootstrap *connected = &member->membership.others;
+        bool was_found = is_self ? connected->count > 0 : bootstrap_find(connected, listed->id) != NULL;
+        if (!was_found && member_urls_find_common(&listed->peer_urls, &set->peer_urls) == NULL) moved |= 1u << i;
     }
+    return moved;
+}
+
+static bool find_changed_addresses(const struct member *member, const struct log_survey *survey, struct obstacle *out)
+{
+    member_set moved = find_moved_members(member, survey);
+    if (configuration_is_quorum(&survey->members, ~moved)) {
+        if (!(moved & configuration_set_of(&survey->members, member->state.member))) return false;
+        /* If a member responds at its listed address, the others may have a leader, which can record the move. */
+        if (membership_is_rejected_for(&member->membership, 0))
+            return find_rejection(member, out) || advise_new_address(out);
+    }
+
+    obstacle_set_members(out, &survey->members, survey->unconnected);
+    out->runs_on = member->state.member;
+    ADVISE(out, "This node's settings have other addresses than its log, and settings can't move a member. If you can, "
+                "restore the old addresses. If a majority has stayed, start it, and run `coracle member update` there. "
+                "Otherwise run this command on every node: it shows how to continue with the newest log.");
+    return obstacle_set(out, OBSTACLE_ADDRESSES_CHANGED, REMEDY_COMPARE_LOGS);
 }
 
 /* Members whose names don't resolve may be healthy. But one counts as down if DNS has deleted its name, and it is silent
    at its last address: that is how a lost pod looks. */
-static bool find_unresolved_quorum(const struct member *member, const struct presences *presences, struct obstacle *out)
+static bool find_unresolved_quorum(const struct member *member, const struct log_survey *survey, struct obstacle *out)
 {
-    const struct configuration *members = replog_members(member->replog);
-    struct peer_survey survey = peers_survey(member->peers);
-    member_set unresolved = 0, voting = presences->intact | presences->sets[PRESENCE_CONNECTING];
-    for (const struct surveyed_peer *peer = survey.items; peer < survey.items + survey.count; peer++) {
-        member_set one = configuration_set_of(members, peer->id);
-        if (peer->name != NAME_RESOLVES || peer->cannot_resolve_us)
-            unresolved |= one & presences->sets[PRESENCE_KEPT_OUT];
-        if (peer->name == NAME_UNRESOLVED) unresolved |= one & presences->sets[PRESENCE_SILENT];
+    struct peer_survey peers = peers_survey(member->peers);
+    member_set unresolved = 0;
+    for (const struct surveyed_peer *peer = peers.items; peer < peers.items + peers.count; peer++) {
+        if (peer->name == NAME_UNRESOLVED || peer->cannot_resolve_us)
+            unresolved |= configuration_set_of(&survey->members, peer->id) & survey->unconnected;
     }
-    if (configuration_is_quorum(members, voting) || !configuration_is_quorum(members, voting | unresolved))
+    if (!configuration_is_quorum(&survey->members, ~(survey->unconnected | survey->recovering) | unresolved))
         return false;
 
-    obstacle_set_members(out, members, unresolved);
+    obstacle_set_members(out, &survey->members, unresolved);
     return advise_repairing_dns(out);
 }
 
 static void find_obstacle_without_leader(const struct member *member, struct obstacle *out)
 {
-    if (find_dispute(member, out) || find_rejection(member, out)) return;
+    struct log_survey survey;
+    log_survey_take(member, &survey);
+    if (find_dispute(member, out) || find_changed_addresses(member, &survey, out) || find_rejection(member, out))
+        return;
 
-    struct presences presences;
-    presence_survey(member, member_now(member) - PEERS_RECONNECT_TIME(member->config->rpc_timeout), &presences);
-    if (presences.sets[PRESENCE_KEPT_OUT] != 0 && peers_own_location(member->peers).state == LOCATION_MOVED) {
-        /* Their rejection takes as long as their dials of the old address, which may time out. */
-        advise_new_address(out);
-    } else if (!find_unresolved_quorum(member, &presences, out)) {
-        find_lost_quorum(member, &presences, out);
+    if (configuration_is_quorum(&survey.members, ~(survey.unconnected | survey.recovering))) {
+        obstacle_set_members(out, &survey.members, survey.unconnected);
+        ADVISE(out,
+               "An election may be in progress. If this lasts, the members can't all reach each other, or their disks "
+               "hang. Their logs say which.");
+        obstacle_set(out, OBSTACLE_NO_LEADER, REMEDY_INSPECT);
+    } else if (!find_unresolved_quorum(member, &survey, out)) {
+        find_lost_quorum(&survey, out);
     }
 }
 
@@ -298,26 +303,27 @@ static void find_awaited_members(const struct member *member, struct obstacle *o
     obstacle_set(out, OBSTACLE_AWAITING_MEMBERS, REMEDY_MEMBER_REMOVE);
 }
 
-/* Without a leader, only a fresh notice counts, so that a split doesn't hide the way out of a lost quorum. */
-static bool is_split(const struct member *member)
+static void advise_on_other_fork(const struct member *member, struct obstacle *out)
 {
-    time_ns now = member_now(member);
-    if (member_has_working_leader(member)) return member->state.is_split || timer_is_running(member->timers.rival, now);
-    return member->state.is_split && timer_is_running(member->removal_notice.lifetime, now);
-}
-
-static void advise_choosing_side(const struct member *member, struct obstacle *out)
-{
-    const struct configuration *members = replog_members(member->replog);
-    member_set reached = peers_connected(member->peers, members) | configuration_set_of(members, member->state.member);
-    if (member->state.is_split) obstacle_set_members(out, members, ~reached);
-    ADVISE(out,
-           "A recovery has removed members that kept serving. This node is on the %s side. Back up both sides. Stop "
-           "the nodes of one, and move their data aside. To keep the original side, run `coracle member replace NAME "
-           "--detach` there for each stopped node; to keep the recovered side, `coracle member add HOST:PORT`. Add "
-           "--witness for a witness. Start each node with the printed flags.",
-           member->state.is_split ? "original" : "recovered");
-    obstacle_set(out, OBSTACLE_SPLIT, REMEDY_CHOOSE_SIDE);
+    char address[ADDRESS_TEXT_BYTES];
+    address_format(address, sizeof address, member->other_fork.address.host, member->other_fork.address.port);
+    if (member->standing == STANDING_FORKED) {
+        ADVISE(
+            out,
+            "The fork runs at %.100s. If it was a mistake, stop all nodes of the fork, and then restart this node and "
+            "the other old members. The fork's writes then remain only in its files. Otherwise add this node to the "
+            "fork, which may lack writes that this node has: run this command there, and " REJOIN_ADVICE,
+            address);
+        obstacle_set(out, OBSTACLE_FORKED, REMEDY_MEMBER_ADD);
+    } else {
+        ADVISE(
+            out,
+            "The other fork runs at %.100s. The two sides exchange no data, and each may accept writes. Back up both "
+            "sides. Then stop the nodes of one, move their data aside, and add them to the other side with `coracle "
+            "member add`, or with `coracle member replace` if it still lists them.",
+            address);
+        obstacle_set(out, OBSTACLE_SPLIT, REMEDY_CHOOSE_SIDE);
+    }
 }
 
 void member_get_obstacle(const struct member *member, struct obstacle *out)
@@ -328,21 +334,22 @@ void member_get_obstacle(const struct member *member, struct obstacle *out)
         obstacle_set(out, OBSTACLE_STANDING_BY, REMEDY_INSPECT);
     } else if (member->replog == NULL) {
         find_obstacle_without_log(member, out);
-    } else if (member->removed) {
-        ADVISE(out, MEMBER_REMOVED_ADVICE " To add it again as a new member, run this command, and " REJOIN_ADVICE);
+    } else if (member->standing == STANDING_REMOVED || member->standing == STANDING_STARTED_REMOVED) {
+        ADVISE(out, "To add it again as a new member, run this command, and " REJOIN_ADVICE);
         obstacle_set(out, OBSTACLE_REMOVED, REMEDY_MEMBER_ADD);
     } else if (replog_current(member->replog)->diverged) {
         ADVISE(out, "Keep a copy of its files, and read 'A node has diverged' in docs/guides/troubleshooting.md. To "
                     "replace the member, stop it, run this command, and " REJOIN_ADVICE);
         obstacle_set(out, OBSTACLE_DIVERGED, REMEDY_MEMBER_REPLACE);
-    } else if (is_split(member)) {
-        advise_choosing_side(member, out);
+    } else if (member->standing == STANDING_FORKED ||
+               timer_is_running(member->other_fork.lifetime, member_now(member))) {
+        advise_on_other_fork(member, out);
     } else if (!member_has_working_leader(member)) {
         find_obstacle_without_leader(member, out);
     } else if (replog_consensus(member->replog).recovering) {
         find_awaited_members(member, out);
     }
-    if (out->reason != OBSTACLE_NONE) obstacle_write_command(member, out);
+    if (out->reason != OBSTACLE_NONE) member_write_command(member, out);
 }
 
 /* ---- the log ---- */

@@ -9,19 +9,12 @@
 #include "base/release.h"
 #include "replog/host/member_internal.h"
 
-/* Much longer than the interval at which the other side of a split dials this one. */
-#define RIVAL_LIFETIME (20 * TIME_NS_PER_S)
-
 static struct admission_decision member_admit_peer(void *user, const struct admission_evidence *evidence,
                                                    const struct admission_claim *claim)
 {
     struct member *member = user;
     struct admission_rules rules = membership_rules(&member->membership);
-    rules.has_moved = peers_own_location(member->peers).state == LOCATION_MOVED;
     struct admission_decision decision = admission_decide(&rules, evidence, claim);
-    presence_record(member, evidence);
-    if (evidence->is_split && admission_find_removed(rules.committed, &evidence->key) != 0)
-        timer_set(&member->timers.rival, member_now(member) + RIVAL_LIFETIME);
     if (decision.error == ERR_PEER_UNAUTHENTICATED && evidence->found_at.count > 0)
         timer_set(&member->membership.distrust, member_now(member) + PEERS_RECONNECT_TIME(member->config->rpc_timeout));
     decision.wants_vouchers = rules.has_log && replog_current(member->replog)->leader == 0;
@@ -33,12 +26,12 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
     return admission_decide(&rules, evidence, claim);
 }
 
-static struct expected_addresses member_expect_peer(void *user, const struct own_location *own,
-                                                    const struct peer_identity *peer, const struct dial_records *dialed)
+static struct expected_addresses member_expect_peer(void *user, const struct peer_identity *peer,
+                                                    const struct dial_records *dialed)
 {
     struct member *member = user;
     struct admission_rules rules = membership_rules(&member->membership);
-    return address_rule_expect(&rules, own, peer, dialed);
+    return address_rule_expect(&rules, peer, dialed);
 }
 
 static void member_get_hello(void *user, struct peer_hello *out)
@@ -125,32 +118,23 @@ static bool member_learn_members(struct member *member, const struct peer_identi
     return peer->members != NULL && is_believed && member_adopt_members(member, peer->members);
 }
 
-static void member_mark_removed(struct member *member)
-{
-    if (member->removed) return;
-    PROBE(MEMBER_REMOVED);
-    member->removed = true;
-    logger_warn(member->ports.logger, "this member was removed from the cluster; it serves no more requests",
-                "node=%s advice=\"" MEMBER_REMOVED_ADVICE "\"", member->config->node_id);
-}
-
-void member_undo_removal(struct member *member)
-{
-    if (!member->removed) return;
-    member->removed = member->started_removed = member->state.removed = false;
-    timer_stop(&member->removal_notice.lifetime);
-    logger_warn(member->ports.logger, "a recovery has made this node a member again", "node=%s",
-                member->config->node_id);
-}
-
 bool member_is_dormant(const struct member *member)
 {
-    return member->config->stands_by || member->started_removed;
+    return member->config->stands_by || member->standing == STANDING_STARTED_REMOVED ||
+           member->standing == STANDING_FORKED;
 }
 
 bool member_was_removed(const struct member *member)
 {
-    return member->removed && !member->started_removed;
+    return member->standing == STANDING_REMOVED;
+}
+
+static void member_check_fork_of_hello(struct member *member, const struct peer_identity *peer)
+{
+    const struct peer_hello *hello = &peer->hello;
+    if (member->replog != NULL && peer_hello_cluster_id(hello) == member->state.cluster_id &&
+        hello->cluster.has_fork_id)
+        member_meet_fork(member, peer, hello->cluster.fork_id);
 }
 
 static void member_on_rejected(void *user, const struct peer_identity *peer, const struct peer_reject *rejection)
@@ -158,16 +142,16 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
     struct member *member = user;
     if (member->failed) return;
 
-    /* Clones reject their originals, too. So a member that hasn't moved ignores a peer that it hasn't found at a
-       member's address, whatever its reason. A notice of removal has its own rules. */
-    bool has_stayed = peers_own_location(member->peers).state == LOCATION_LISTED;
-    if (rejection->reason != ERR_REMOVED && has_stayed && member->replog != NULL &&
-        configuration_find_address(replog_members(member->replog), &peer->found_at) == NULL)
-        return;
+    /* Clones reject their originals, too. So a member ignores a peer that it hasn't found at a listed address. */
+    bool has_log = member->replog != NULL;
+    if (has_log && configuration_find_address(replog_members(member->replog), &peer->found_at) == NULL) return;
 
-    /* A node that has moved may be a clone, and the notice may be meant for its original. */
-    bool is_removed = membership_receive_rejection(&member->membership, peer, rejection);
-    if (is_removed && (peer->is_located || has_stayed)) removal_notice_receive(member, peer, rejection);
+    if (has_log && rejection->reason == ERR_REMOVED) {
+        removal_notice_receive(member, peer, rejection);
+    } else {
+        member_check_fork_of_hello(member, peer);
+        membership_receive_rejection(&member->membership, peer, rejection);
+    }
 }
 
 /* If startup verification still distrusts a peer this many times rpc_timeout after verification.timeout, that is
@@ -206,18 +190,10 @@ static void member_advance_verification(struct member *member)
     }
     if (membership->stale && member->replog != NULL) {
         struct peer_survey survey = peers_survey(member->peers);
-        /* If this node has moved, the others may have too, so it says nothing who is at their listed addresses. */
-        bool has_queried_all = peers_own_location(member->peers).state == LOCATION_LISTED &&
-                               startup_verification_has_queried_all(
-                                   verification, &survey, replog_members(member->replog), member->state.member);
+        bool has_queried_all = startup_verification_has_queried_all(
+            verification, &survey, replog_members(member->replog), member->state.member);
         membership->stale = replog_current(member->replog)->leader == 0 && !has_queried_all;
     }
-
-    bool has_notice = timer_is_running(member->removal_notice.lifetime, member_now(member));
-    if (!has_notice || member->removed || verification->phase != VERIFICATION_DONE) return;
-    struct admission_rules rules = membership_rules(membership);
-    struct admission_decision sender = admission_decide(&rules, &member->removal_notice.sender, NULL);
-    if (admission_is_voter(&rules, &sender) && removal_notice_decide(member)) member_mark_removed(member);
 }
 
 /*
@@ -295,35 +271,6 @@ static void log_policy_change(const struct member *member, const struct configur
                 next->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials", secret);
 }
 
-void member_update_peers(struct member *member)
-{
-    peers_set_members(member->peers, member->state.member, replog_members(member->replog), false);
-    peers_check_location(member->peers, replog_status(member->replog).members);
-}
-
-void member_record_addresses(struct member *member)
-{
-    time_ns now = member_now(member);
-    struct admission_rules rules = membership_rules(&member->membership);
-    struct own_location own = peers_own_location(member->peers);
-    struct peer_survey survey = peers_survey(member->peers);
-    struct member_change change;
-    bool has_unrecorded_move = address_rule_build_change(&rules, &own, &survey, &change);
-    /* A follower notes it too, because it may be elected and get a change before its next tick. */
-    replog_set_unrecorded_move(member->replog, has_unrecorded_move);
-    bool leads = replog_current(member->replog)->leader == member->state.member;
-    if (!has_unrecorded_move || !leads || timer_is_running(member->timers.record_addresses, now)) return;
-
-    /* Without a quorum, the change could forget the very members that must commit it. */
-    if (!member_reaches_quorum(member)) return;
-
-    PROBE(ADDRESSES_RECORDED);
-    timer_set(&member->timers.record_addresses, now + member->config->rpc_timeout);
-    logger_info(member->ports.logger, "recording the addresses of members that have moved", "members=%u",
-                change.address_count);
-    member_propose_change(member, &change);
-}
-
 /* Passes a new or newly committed configuration to the peer connections. A newly committed configuration is also saved
    in the Raft state. */
 void member_sync_membership(struct member *member)
@@ -339,19 +286,16 @@ void member_sync_membership(struct member *member)
         peers_refresh(member->peers);
         return;
     }
+    removal_notice_obey(member);
     member_sync_auth_state(member);
     struct replog_status status = replog_status(member->replog);
     if (status.raft.members_version == member->members_version) return;
     member->members_version = status.raft.members_version;
     member_require_compatible(member, replog_members(member->replog));
-    member_update_peers(member);
+    peers_set_members(member->peers, member->state.member, replog_members(member->replog), false);
     const struct configured_member *committed = configuration_find(status.members, member->state.member);
     if (committed == NULL && configuration_find(replog_members(member->replog), member->state.member) == NULL)
         member_mark_removed(member);
-    /* Only a recovery turns a voter into a joining member (quorum_recovery.c). */
-    bool is_demoted = committed != NULL && committed->role == MEMBER_JOINING;
-    if (member->started_removed && is_demoted && status.members->index > member->state.members.index)
-        member_undo_removal(member);
 
     /* If the configuration doesn't have this member's public key, the log entry that recorded the key may have been
        truncated. Have member_correct_own_entry propose it again. */
@@ -382,21 +326,17 @@ void member_correct_own_entry(struct member *member)
     const struct replog_current *current = replog_current(member->replog);
     struct member_change change;
     if (current->leader == 0 || !timer_has_expired(member->timers.own_entry, now)) return;
-    struct own_location location = peers_own_location(member->peers);
-    if (membership_build_self_update(&member->membership, &location, &change)) {
+    if (membership_build_self_update(&member->membership, &change)) {
         timer_set(&member->timers.own_entry, now + member->config->request_timeout);
         member_propose_change(member, &change);
-    } else if (location.state == LOCATION_LISTED) {
-        timer_stop(&member->timers.own_entry);
     } else {
-        timer_set(&member->timers.own_entry, now + member->config->rpc_timeout);
+        timer_stop(&member->timers.own_entry);
     }
 }
 
 /* Switches this member to a new incarnation number (configuration/incarnation.h). This is needed when a peer has seen an
    incarnation or state of this member that this member's files don't record. */
-static void member_begin_incarnation(struct member *member, const struct peer_identity *peer,
-                                     const struct last_seen_comparison *comparison)
+static void member_begin_incarnation(struct member *member, const struct last_seen_comparison *comparison)
 {
     if (comparison->forgotten != NULL) {
         logger_error(member->ports.logger,
@@ -404,14 +344,11 @@ static void member_begin_incarnation(struct member *member, const struct peer_id
                      "it has caught up",
                      "missing=\"%s\"", comparison->forgotten);
     }
-    /* Clones that were made one after the other remember starts and terms of each other's originals. */
-    bool are_copies = peer->hello.has_moved && peers_own_location(member->peers).state == LOCATION_MOVED;
     uint64_t known = comparison->known_incarnation, now = member->state.incarnation, random;
     loop_entropy(member->ports.loop, &random, sizeof random);
     struct replog_event event = {REPLOG_NEW_INCARNATION,
                                  .restart = {.incarnation = incarnation_next(known > now ? known : now, 0, random),
-                                             .stale_disk = comparison->forgotten != NULL,
-                                             .suspected = are_copies}};
+                                             .stale_disk = comparison->forgotten != NULL}};
     member_step(member, &event);
 }
 
@@ -420,28 +357,27 @@ static enum handshake_state member_evaluate_peer(void *user, const struct peer_i
 {
     struct member *member = user;
     enum handshake_state state = membership_evaluate_peer(&member->membership, peer, rejection);
+    member_check_fork_of_hello(member, peer);
     /* An empty node gets no configuration from a cluster that is too old, so it goes by its contact's Hello. */
     bool is_contact =
         member->replog == NULL && peer->hello.cluster_state == PEER_IN_CLUSTER && peer->found_at.host[0] != 0;
     if (is_contact && rejection->reason == ERR_OLD_MEMBERS) member_fail(member, rejection->detail);
     if (state == HANDSHAKE_CLOSED || member->failed || !peer->is_located) return state;
-    if (member->replog != NULL && removal_notice_is_other_side(member, peer)) return HANDSHAKE_WAITING;
     if (member_peer_is_unverified(member, peer)) return HANDSHAKE_WAITING;
     if (member_learn_members(member, peer)) state = membership_evaluate_peer(&member->membership, peer, rejection);
     if (state == HANDSHAKE_CLOSED) return state;
 
-    if (peer->has_last_seen) member_forced_start_check_peer(member, peer->last_seen.known.incarnation);
     if (member->replog == NULL) return state;
     if (state == HANDSHAKE_WAITING) member_add_joining_node(member, peer);
     if (state != HANDSHAKE_COMPARING) return state;
 
     struct last_seen_comparison comparison = last_seen_compare(&member->last_seen, peer, member->replog);
-    if (comparison.needs_new_incarnation) member_begin_incarnation(member, peer, &comparison);
+    if (comparison.needs_new_incarnation) member_begin_incarnation(member, &comparison);
     if (comparison.save) member_request_save(member);
     return comparison.is_complete ? HANDSHAKE_ESTABLISHED : HANDSHAKE_COMPARING;
 }
 
-/* Replays the WAL and starts the replicated log. */
+/* Replays the WAL into a new replicated log. The caller sends that its first tick. */
 void member_start_replog(struct member *member)
 {
     CHECK(member->replog == NULL && member->state.cluster_id != 0);
@@ -456,10 +392,6 @@ void member_start_replog(struct member *member)
     member->state.file_identity = disk_identity(member->ports.disk, member->config->raft_state_file);
     timer_set(&member->timers.own_entry, member_now(member));
     scrub_start(member->scrub, member_now(member));
-    if (member->started_removed) return;
-    member_forced_start_begin(member);
-    if (member->failed) return;
-    member_step(member, &(struct replog_event){.type = REPLOG_TICK});
 }
 
 /* Bootstraps or joins the cluster, or detects that this member's disk was wiped, once enough peers are connected. */
@@ -473,6 +405,7 @@ void member_try_bootstrap(struct member *member)
     if (member->state.cluster_id == 0) return;
     member_start_replog(member);
     if (member->failed) return;
+    member_step(member, &(struct replog_event){.type = REPLOG_TICK});
     member->verification.phase = VERIFICATION_DONE; /* the configuration was just obtained, so it can't be stale */
     peers_refresh(member->peers);
     member->handler->joined(member->user);
@@ -504,7 +437,6 @@ static void member_on_peer_lost(void *user, member_id peer, bool crashed)
 {
     struct member *member = user;
     membership_lost(&member->membership, peer);
-    presence_lose(member, peer);
     if (member->replog == NULL || member->failed) return;
     snapshot_store_peer_lost(member->snapshots, peer);
     struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_PEER_LOST, .lost = {.peer = peer, .crashed = crashed}}};
@@ -547,8 +479,7 @@ static void member_respond_to_question(struct member *member, const struct peer_
 static void member_on_peer_message(void *user, const struct peer_message *message)
 {
     struct member *member = user;
-    if (member->replog == NULL || member->failed || member->started_removed) return;
-    if (timer_is_running(member->removal_notice.abstention, member_now(member))) return;
+    if (member->replog == NULL || member->failed || member_is_dormant(member)) return;
     if (message->type == PEER_QUESTION) {
         member_respond_to_question(member, message);
         return;

@@ -42,7 +42,9 @@
     X(OBSTACLE_UNRESOLVED,        "unresolved_names",      ERROR, DELAYED, "can't connect to other members, because DNS doesn't resolve a host name") \
     X(OBSTACLE_DISPUTE,           "peers_disagree",        WARN,  DELAYED, "not trusting a peer, because other members contradict it") \
     /* A node with a log. */ \
-    X(OBSTACLE_SPLIT,             "split",                 ERROR, AT_ONCE, "the cluster has split into two clusters with different data") \
+    X(OBSTACLE_SPLIT,             "split",                 ERROR, AT_ONCE, "the cluster has split: a node of another fork runs at a member's address") \
+    X(OBSTACLE_FORKED,            "forked",                ERROR, AT_ONCE, "another member has forked the cluster and removed this one, so it serves no requests") \
+    X(OBSTACLE_ADDRESSES_CHANGED, "addresses_changed",     ERROR, DELAYED, "no leader; members aren't at the addresses that the cluster lists") \
     X(OBSTACLE_NO_LEADER,         "no_leader",             ERROR, DELAYED, "no leader, although a majority of the members is connected") \
     X(OBSTACLE_NO_QUORUM,         "no_quorum",             ERROR, DELAYED, "no leader; reads and writes are blocked until a majority of the members is available") \
     X(OBSTACLE_DATA_LOST,         "data_lost",             ERROR, DELAYED, "no leader; a majority of the members may have lost data, and can't vote") \
@@ -64,9 +66,10 @@ enum obstacle_remedy {
     REMEDY_MEMBER_REPLACE, /* replace this node's member; then start it without data, with the join token */
     REMEDY_MEMBER_UPDATE,  /* record the address in this node's settings as that of its member */
     REMEDY_MEMBER_REMOVE,  /* remove members[0] */
+    REMEDY_COMPARE_LOGS,   /* `coracle recover` on every node, to find the one that should fork */
     REMEDY_RECOVER,        /* `coracle recover --run` on the node of `runs_on`, with `names` as --gone */
     REMEDY_CHOOSE_SIDE,    /* stop one side of a split, and add its nodes to the other one */
-    REMEDY_RESTORE,        /* no connected member can continue with its files; `coracle recover` plans a restore */
+    REMEDY_RESTORE,        /* no connected member can fork; restore a backup */
 };
 
 /* Holds the IDs of all members, as hex digits with commas. */
@@ -82,7 +85,7 @@ struct obstacle {
     char names[OBSTACLE_NAMES_BYTES];
     member_id runs_on; /* REMEDY_RECOVER: the connected member with the newest data, which may be this one */
 
-    char advice[480];  /* complete sentences */
+    char advice[560];  /* complete sentences */
     char command[576]; /* for a POSIX shell */
 };
 

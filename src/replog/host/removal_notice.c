@@ -1,169 +1,92 @@
 /*
- * removal_notice.c - what a member does when a voter tells it that it was removed.
+ * removal_notice.c - tells a removed member of its removal, and acts on such a notice.
  *
- * After `member remove`, the cluster stops talking to the member, so it no longer serves, and it yields. But the notice
- * may also come from a member that was only cut off, and was recovered by mistake. If the others have served meanwhile,
- * there are two histories, and only a person may choose. That is a *split*. The first row that applies decides:
+ * A member that was away doesn't know that it was removed. It keeps dialing the others, and their rejection is the
+ * *notice*. It counts only if it comes from a voter that this member has found at a listed address. What follows depends
+ * on the sender's fork ID:
  *
- *      if                                                                  this member
- *      it, or a connected voter, has recorded a split                      records it, and stays
- *      it doesn't serve, and hasn't served since the sender's recovery     yields
- *      it has a client's write that the sender lacks                       records a split
- *      otherwise                                                           yields, after the leader
- *
- * A member that was away may be all that its side needs to serve again. So if anything is at stake, it first waits for
- * news of a split. It abstains meanwhile, so that members which all return elect nobody.
- *
- * A member never yields to a configuration that is older than its own.
- *
- * The record is durable, and ends once all voters are connected again: the operator has removed or replaced the other
- * side. Until then, the member says in each handshake that it is split. The other side only reports that, since anybody
- * with a removed member's key could say so. node_scripts/split.txt shows both sides.
+ * - The same one: the cluster has committed the removal. The member records that, and leaves for good.
+ * - Another one: an operator has forked the sender (recovery/fork.h), and so has given this member up. The member stops
+ *   serving, even if it is part of a majority. Otherwise repaired machines would boot into a second cluster behind the
+ *   same endpoints. But the operator may have forked the wrong member, so this one saves nothing and doesn't exit. It
+ *   serves again once the fork is stopped, and it is restarted.
  */
-#include <sys/param.h>
-
 #include "base/probe.h"
 #include "replog/host/member_internal.h"
 
-/* Longer than a running voter takes to connect, even if it is still dialing this machine from before its restart. */
-#define ABSTENTION_TIME (6 * TIME_NS_PER_S)
-
-/* Returns a time that is longer than an election, and longer than a removed member can believe in its leader. */
-static time_ns settling_time(const struct member *member)
+void member_mark_removed(struct member *member)
 {
-    return 3 * MAX(member->config->election_timeout, member->config->rpc_timeout);
+    if (member->standing != STANDING_MEMBER) return;
+    PROBE(MEMBER_REMOVED);
+    member->standing = STANDING_REMOVED;
+    logger_warn(member->ports.logger, "this member was removed from the cluster; it serves no more requests", "node=%s",
+                member->config->node_id);
 }
 
-static bool member_serves(const struct member *member)
+void member_meet_fork(struct member *member, const struct peer_identity *peer, uint32_t fork_id)
 {
     const struct configuration *members = replog_members(member->replog);
-    member_set connected =
-        peers_connected(member->peers, members) | configuration_set_of(members, member->state.member);
-    const struct replog_current *current = replog_current(member->replog);
-    return (connected & configuration_set_of(members, current->leader)) != 0 &&
-           configuration_is_quorum(members, connected) &&
-           current->applied_term == replog_consensus(member->replog).term;
-}
-
-static void member_set_split(struct member *member, bool is_split)
-{
-    if (is_split == member->state.is_split) return;
-    if (is_split) PROBE(SPLIT_RECORDED);
-    member->state.is_split = is_split;
-    peers_set_split(member->peers, is_split);
-    member_request_save(member);
-}
-
-/* Adopts a split that a connected voter has recorded. Returns true if one of them has served since it started. */
-static bool consult_voters(struct member *member)
-{
-    struct peer_survey survey = peers_survey(member->peers);
-    bool has_served = false;
-    for (const struct surveyed_peer *peer = survey.items; peer < survey.items + survey.count; peer++) {
-        if (peer->identity == NULL || !configuration_is_voter(replog_members(member->replog), peer->id)) continue;
-        if (peer->identity->log.is_split) member_set_split(member, true);
-        has_served |= peer->identity->log.has_served;
-    }
-    return has_served;
-}
-
-void removal_notice_tick(struct member *member)
-{
-    if (!member_serves(member)) return;
-    member->served_at = member_now(member);
-
-    const struct configuration *members = replog_members(member->replog);
-    member_set missing =
-        ~peers_connected(member->peers, members) & ~configuration_set_of(members, member->state.member);
-    if (configuration_count_voters(members, missing) > 0) {
-        consult_voters(member);
-    } else if (!timer_is_running(member->removal_notice.lifetime, member_now(member))) {
-        member_set_split(member, false);
-    }
-}
-
-bool removal_notice_is_other_side(const struct member *member, const struct peer_identity *peer)
-{
-    /* If the recovery came after the Hello, this member hasn't missed it. */
-    const struct configuration *members = replog_members(member->replog);
-    if (peer->members == NULL || peer->hello.cluster.members_index <= members->index) return false;
-
-    /* Only a recovery turns a voter into a joining member. */
-    const struct configured_member *own = configuration_find(peer->members, member->state.member);
-    if (own == NULL || own->role != MEMBER_JOINING) return false;
-
-    /* A write at or after the index of that configuration, which this log lacks, belongs to another history. */
-    bool has_other_write = replog_current(member->replog)->last_write.index >= peer->members->index;
-    return configuration_is_voter(members, own->id) &&
-           (has_other_write || member->state.is_split || member_serves(member));
+    const struct configured_member *listed = configuration_find_address(members, &peer->found_at);
+    if (listed == NULL || fork_id == members->fork_id) return;
+    member->other_fork.address = peer->found_at;
+    timer_set(&member->other_fork.lifetime, member_now(member) + PEERS_RECONNECT_TIME(member->config->rpc_timeout));
 }
 
 void removal_notice_describe(void *user, struct peer_reject *rejection)
 {
     const struct member *member = user;
     const struct configuration *committed = membership_committed(&member->membership);
+    const struct configured_member *self = configuration_find(committed, member->state.member);
     rejection->members_index = committed->index;
     rejection->fork_id = committed->fork_id;
-    for (uint32_t i = 0; i < member->state.other_count; i++) {
-        const struct peer_incarnation *other = &member->state.others[i];
-        if (other->member != rejection->removed_member || other->record.incarnation != 0) continue;
-        rejection->kept = (struct log_position){.index = other->record.last_index, .term = other->record.last_term};
-        if (member->recovery.forced_at != 0)
-            rejection->recovered_ms_ago =
-                (uint64_t)((member_now(member) - member->recovery.forced_at) / TIME_NS_PER_MS);
-    }
+    if (self != NULL) rejection->sender_url = self->peer_urls.items[0];
+}
+
+/* Returns true if the fork is the very member that this one has dialed. A forked copy, such as a staging cluster, has
+   the same key, and a stale DNS record may lead there. But it lists itself at its own address. */
+static bool fork_is_listed_member(const struct configuration *members, const struct peer_identity *peer,
+                                  const struct peer_reject *rejection)
+{
+    const struct configured_member *listed = configuration_find(members, peer->admitted.member);
+    return listed != NULL && peer->admitted.credential == ADMITTED_BY_KEY &&
+           member_urls_contain(&listed->peer_urls, &peer->found_at) &&
+           member_urls_contain(&listed->peer_urls, &rejection->sender_url);
 }
 
 void removal_notice_receive(struct member *member, const struct peer_identity *peer,
                             const struct peer_reject *rejection)
 {
+    struct admission_rules rules = membership_rules(&member->membership);
+    member_meet_fork(member, peer, rejection->fork_id);
+    if (rejection->removed_member != member->state.member || !admission_is_voter(&rules, &peer->admitted)) return;
+
+    /* The indexes of two forks can't be compared. */
+    bool is_from_fork = rejection->fork_id != rules.latest->fork_id;
+    if (is_from_fork ? !fork_is_listed_member(rules.latest, peer, rejection)
+                     : rejection->members_index < rules.committed->index)
+        return;
+
     struct removal_notice *notice = &member->removal_notice;
-    time_ns now = member_now(member);
-    if (!timer_is_running(notice->lifetime, now))
-        *notice = (struct removal_notice){.since = now, .recovered_at = MAX(now - ABSTENTION_TIME, 0)};
-    timer_set(&notice->lifetime, now + PEERS_RECONNECT_TIME(member->config->rpc_timeout));
-
-    notice->has_lasted = now >= notice->since + settling_time(member);
-    notice->sender = *peer->evidence;
-    notice->members_index = rejection->members_index;
-    notice->is_from_fork |= rejection->kept.index != 0 || rejection->fork_id != replog_members(member->replog)->fork_id;
-
-    /* Only the member that was recovered knows these. Without them, recent service and any write may have come later. */
-    if (rejection->kept.index != 0) notice->kept = rejection->kept;
-    if (rejection->recovered_ms_ago != 0 && rejection->recovered_ms_ago < (uint64_t)(now / TIME_NS_PER_MS))
-        notice->recovered_at = now - (time_ns)rejection->recovered_ms_ago * TIME_NS_PER_MS;
+    *notice = (struct removal_notice){.sender = *peer->evidence, .is_from_fork = is_from_fork};
+    timer_set(&notice->lifetime, member_now(member) + PEERS_RECONNECT_TIME(member->config->rpc_timeout));
 }
 
-static bool sender_lacks(const struct removal_notice *notice, raft_term term, raft_index index)
+void removal_notice_obey(struct member *member)
 {
-    return term > notice->kept.term || index > notice->kept.index;
-}
+    const struct removal_notice *notice = &member->removal_notice;
+    if (member->standing != STANDING_MEMBER || !timer_is_running(notice->lifetime, member_now(member))) return;
 
-bool removal_notice_decide(struct member *member)
-{
-    struct removal_notice *notice = &member->removal_notice;
-    struct raft_status status = replog_consensus(member->replog);
-    bool side_has_served = notice->is_from_fork && consult_voters(member);
-    timer_stop(&notice->abstention);
-    if (member->state.is_split) return false;
+    /* A member that has just started first asks the others, which may know that the sender was itself removed. */
+    if (member->verification.phase != VERIFICATION_DONE) return;
+    struct admission_rules rules = membership_rules(&member->membership);
+    struct admission_decision sender = admission_decide(&rules, &notice->sender, NULL);
+    if (!admission_is_voter(&rules, &sender)) return;
 
-    bool may_yield = notice->members_index >= member->state.members.index;
-    bool has_served_since = notice->is_from_fork && member->served_at > notice->recovered_at;
-    if (!has_served_since && !member_serves(member)) {
-        if (side_has_served && member->served_at == 0) return false; /* that voter decides */
-        bool has_more = notice->is_from_fork && sender_lacks(notice, status.last_term, status.last_index);
-        if (side_has_served || has_more) timer_set(&notice->abstention, notice->since + ABSTENTION_TIME);
-        return may_yield && !timer_is_running(notice->abstention, member_now(member));
+    if (!notice->is_from_fork) {
+        member_mark_removed(member);
+        return;
     }
-
-    struct log_position written = replog_current(member->replog)->last_write;
-    if (sender_lacks(notice, written.term, written.index) || !may_yield) {
-        /* Unless the recovered member has spoken, this may be an ordinary removal, or it may have the write. */
-        member_set_split(member, notice->kept.index != 0 || notice->has_lasted);
-        return false;
-    }
-
-    /* A follower may lack the last write, so it gives the others time to record a split. */
-    if (status.role == RAFT_LEADER) return status.applied == status.last_index;
-    return member_now(member) > MAX(member->served_at, notice->since) + 2 * settling_time(member);
+    member->standing = STANDING_FORKED;
+    peers_stop(member->peers);
+    member_step(member, &(struct replog_event){.type = REPLOG_STOP});
 }

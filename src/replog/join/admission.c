@@ -82,7 +82,7 @@ static bool is_listed_in_token(const struct admission_rules *rules, const struct
 static bool is_of_own_fork(const struct admission_rules *rules, const struct voucher_claim *voucher)
 {
     uint64_t fork_id = voucher->index >> VOUCHER_FORK_SHIFT;
-    return fork_id == rules->committed->fork_id || fork_id == rules->latest->fork_id || rules->has_moved;
+    return fork_id == rules->committed->fork_id || fork_id == rules->latest->fork_id;
 }
 
 /* Returns the voucher that makes `key` a voter's, if one counts and is from before the log index `before`. */
@@ -165,7 +165,8 @@ static struct admission_decision decide_by_address(const struct admission_rules 
 
 /* ---- the decision ---- */
 
-member_id admission_find_removed(const struct configuration *committed, const struct public_key *key)
+/* Returns the ID of the removed member that had this key, or 0. */
+static member_id admission_find_removed(const struct configuration *committed, const struct public_key *key)
 {
     for (uint32_t i = 0; i < committed->removed_count; i++) {
         if (key_id_matches(&committed->removed_keys[i], key)) return committed->removed[i];

@@ -26,8 +26,7 @@
  * missed, and a majority can elect a leader without the members that this node knows. A key that this node knows to be
  * revoked gains nothing: its voucher is older than the configuration that revokes it.
  *
- * A cluster that was made from copies signs with the same keys, so a voucher must also have this node's fork ID
- * (configuration_fork). Only a node that has moved takes any: it may have missed the record of a joint move.
+ * A fork (recovery/fork.h) signs with the same keys, so a voucher must also have this node's fork ID.
  *
  * No decision needs a leader, so admission can't deadlock: an admitted node's key is pinned as soon as there is a
  * leader. The policy and the cluster secret's public key are part of the configuration. Until the leader has replicated
@@ -61,8 +60,6 @@ struct admission_rules {
     uint32_t join_token_member_count;
     bool has_log;
     bool has_users;
-    bool has_moved;     /* LOCATION_MOVED */
-    bool follows_moves; /* see member_config */
     bool stale;
     /* Admit only public keys that the configuration records; set during startup verification
        (startup_verification.h). */
@@ -91,8 +88,5 @@ bool admission_is_voter(const struct admission_rules *rules, const struct admiss
  */
 bool admission_next_policy(const struct admission_rules *rules, const struct public_key secret_keys[static MEMBERS_MAX],
                            member_set connected, struct member_change *out);
-
-/* Returns the ID of the removed member that had this key, or 0. */
-member_id admission_find_removed(const struct configuration *committed, const struct public_key *key);
 
 #endif

@@ -49,7 +49,7 @@ static bool has_lost_raft_state(const struct peer_hello *hello)
 }
 
 struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, const struct configuration *members,
-                                           const struct raft_state *state, bool forced)
+                                           const struct raft_state *state)
 {
     const struct bootstrap_decision wait = {.cluster_id = 0};
     struct initial_member initial_members[MEMBERS_MAX] = {{0}};
@@ -71,16 +71,15 @@ struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, co
     }
     if (count == members->count) {
         uint64_t id = configuration_cluster_id(initial_members, count);
-        bool wiped = known_id != 0 && known_id != id && !forced;
+        bool wiped = known_id != 0 && known_id != id;
         return (struct bootstrap_decision){.cluster_id = known_id == 0 ? id : known_id, .wiped = wiped};
     }
     /* Some initial members are missing, but a quorum has already bootstrapped the cluster. Join it as if this disk had
        been wiped, which means not voting until caught up. That can't block the cluster, because the quorum can elect a
        leader without this member. */
     if (configuration_is_quorum(members, bootstrapped)) {
-        return (struct bootstrap_decision){.cluster_id = known_id, .wiped = !forced};
+        return (struct bootstrap_decision){.cluster_id = known_id, .wiped = true};
     }
-    if (known_id != 0 && forced) return (struct bootstrap_decision){.cluster_id = known_id};
     return wait;
 }
 

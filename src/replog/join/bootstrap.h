@@ -36,10 +36,9 @@ struct bootstrap_decision {
     uint64_t cluster_id; /* 0: wait for more members */
     bool wiped; /* the cluster was bootstrapped before this disk was initialized, so this member must catch up first */
 };
-/* Decides whether this node can enter a cluster now. `forced` is true if the operator wants this member to vote without
-   waiting (--force-start). */
+/* Decides whether this node can enter a cluster now. */
 struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, const struct configuration *members,
-                                           const struct raft_state *state, bool forced);
+                                           const struct raft_state *state);
 
 /* Returns the release (base/release.h) whose data formats a new cluster uses: the oldest release that any initial
    member runs. `own` is the release that this member runs. */

@@ -105,8 +105,7 @@ void membership_init(struct membership *membership)
         return;
     }
 
-    membership->stale =
-        state->past_incarnation_count > 0 && !is_freshly_restored(&state->members) && !config->force_start;
+    membership->stale = state->past_incarnation_count > 0 && !is_freshly_restored(&state->members);
     const struct public_key *replicated = &state->members.secret_key;
     if (config->secret != NULL && !public_key_is_none(replicated) &&
         !public_key_equal(replicated, &membership->secret_key)) {
@@ -144,6 +143,8 @@ struct peer_hello membership_hello(const struct membership *membership)
         hello.cluster.cluster_token = state->cluster_token;
         hello.cluster.id = state->cluster_id;
         hello.cluster.members_index = membership_committed(membership)->index;
+        hello.cluster.has_fork_id = true;
+        hello.cluster.fork_id = membership_committed(membership)->fork_id;
     } else if (membership_is_joining(membership)) {
         hello.cluster_state = PEER_JOINING;
         hello.join_role = own->witness     ? PEER_JOINS_AS_WITNESS
@@ -174,26 +175,27 @@ struct admission_rules membership_rules(const struct membership *membership)
                                     .join_token_member_count = config->token != NULL ? config->token->member_count : 0,
                                     .has_log = membership_has_log(membership),
                                     .has_users = membership->has_users,
-                                    .follows_moves = config->follows_moves,
                                     .stale = membership->stale,
                                     .now_s = (uint64_t)(loop_wall_clock(loop) / TIME_NS_PER_S)};
 }
 
-/* Returns true if the peer was removed from this cluster: this node's configuration doesn't list the peer, and is at
-   least as new as the peer's own. If the peer's configuration is newer, the peer may instead have been added
-   recently, unless its removal is on record: a recovery removes members that may know later configurations. */
-static bool was_removed(const struct membership *membership, const struct peer_identity *peer)
+/* A member of release 0.7 sends no fork ID, and so matches any. */
+static bool is_of_other_fork(const struct membership *membership, const struct peer_hello *hello)
+{
+    return hello->cluster.has_fork_id && hello->cluster.fork_id != membership_committed(membership)->fork_id;
+}
+
+/* Returns true if the peer was removed from this cluster. Only the last few removals are on record. An older one shows
+   in that this node's configuration lacks the peer, although it is at least as new as the peer's own. */
+static bool was_removed(const struct membership *membership, const struct peer_hello *hello)
 {
     const struct configuration *committed = membership_committed(membership);
-    member_id id = peer->hello.member;
+    member_id id = hello->member;
     if (configuration_find(committed, id) != NULL || configuration_find(replog_members(membership->replog), id) != NULL)
         return false;
 
-    /* If a newer configuration has a removed member, the peer has joined the other side of a split. */
-    for (uint32_t i = 0; peer->members != NULL && i < peer->members->count; i++) {
-        if (configuration_has_removed(committed, peer->members->items[i].id)) return true;
-    }
-    return committed->index >= peer->hello.cluster.members_index || configuration_has_removed(committed, id);
+    bool is_outdated = !is_of_other_fork(membership, hello) && committed->index >= hello->cluster.members_index;
+    return is_outdated || configuration_has_removed(committed, id);
 }
 
 /* Builds the configuration entry for a joining node from its Hello. */
@@ -292,8 +294,8 @@ static enum handshake_state evaluate_peer_without_log(const struct membership *m
     if (hello->cluster_state == PEER_IN_CLUSTER) {
         if (!membership_is_joining(membership) && hello->cluster.cluster_token != token)
             return reject_settings(membership, hello, rejection);
-        bool knows_members =
-            membership->has_received_members && membership->members.index >= hello->cluster.members_index;
+        bool knows_members = membership->has_received_members && !is_of_other_fork(membership, hello) &&
+                             membership->members.index >= hello->cluster.members_index;
         return knows_members && peer->has_last_seen && !membership_is_excluded(membership) ? HANDSHAKE_BOOTSTRAPPING
                                                                                            : HANDSHAKE_WAITING;
     }
@@ -313,9 +315,14 @@ enum handshake_state membership_evaluate_peer(const struct membership *membershi
 
     if (hello->cluster_state == PEER_IN_CLUSTER) {
         if (hello->cluster.id != membership->state->cluster_id) return reject_for(ERR_WRONG_CLUSTER, rejection);
-        if (!was_removed(membership, peer)) return HANDSHAKE_COMPARING;
-        rejection->removed_member = hello->member;
-        return reject_for(ERR_REMOVED, rejection);
+        if (was_removed(membership, hello)) {
+            rejection->removed_member = hello->member;
+            return reject_for(ERR_REMOVED, rejection);
+        }
+        if (!is_of_other_fork(membership, hello)) return HANDSHAKE_COMPARING;
+        text_format(rejection->detail, sizeof rejection->detail, "%s and %s belong to different forks of the cluster",
+                    hello->node_id, membership->config->node_id);
+        return reject_for(ERR_WRONG_CLUSTER, rejection);
     }
 
     if (hello->cluster_state == PEER_BOOTSTRAPPING &&
@@ -328,11 +335,13 @@ enum handshake_state membership_evaluate_peer(const struct membership *membershi
 
 bool membership_receive_configuration(struct membership *membership, const struct configuration *members)
 {
-    bool is_first = !membership_has_log(membership) && !membership->has_received_members;
     const struct configuration *known = membership_committed(membership);
-    if (!is_first && members->index <= known->index) return false;
-    if (membership_has_log(membership))
-        return known->policy != ADMISSION_CREDENTIALS || members->policy == ADMISSION_CREDENTIALS;
+    bool is_same_fork = members->fork_id == known->fork_id;
+    if (membership_has_log(membership)) {
+        bool keeps_policy = known->policy != ADMISSION_CREDENTIALS || members->policy == ADMISSION_CREDENTIALS;
+        return is_same_fork && members->index > known->index && keeps_policy;
+    }
+    if (membership->has_received_members && is_same_fork && members->index <= known->index) return false;
 
     membership->members = *members;
     membership->has_received_members = true;
@@ -365,31 +374,19 @@ bool membership_is_rejected_for(const struct membership *membership, time_ns dur
            membership->rejected.last_at >= membership->rejected.since + duration;
 }
 
-/* Returns true if the peer is a voter, and no clone of one: this node has dialed a member's address, and found it. */
-static bool may_announce_removal(const struct membership *membership, const struct peer_identity *peer)
-{
-    struct admission_rules rules = membership_rules(membership);
-    bool is_located = configuration_find_address(rules.latest, &peer->found_at) != NULL;
-    return is_located && admission_is_voter(&rules, &peer->admitted);
-}
-
-bool membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
+void membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
                                   const struct peer_reject *rejection)
 {
-    if (membership_has_log(membership) && rejection->reason == ERR_REMOVED)
-        return may_announce_removal(membership, peer) && rejection->removed_member == membership->state->member;
-
     /* An empty node may know no key at all. Its rejection must not hide that this member has lost its quorum. */
     bool is_member = peer->admitted.credential == ADMITTED_BY_KEY || peer->admitted.credential == ADMITTED_BY_VOUCHER;
     if (membership_has_log(membership) && rejection->reason == ERR_PEER_UNAUTHENTICATED &&
         !(is_member && peer->evidence->has_log))
-        return false;
+        return;
 
     time_ns now = loop_now(membership->ports->loop);
     if (!membership_is_rejected_for(membership, 0)) membership->rejected.since = now;
     membership->rejected.reason = rejection->reason;
     membership->rejected.last_at = now;
-    return false;
 }
 
 /* ---- this member's own entry ---- */
@@ -422,8 +419,7 @@ static bool is_etcd_default_peer_url(const struct member_url *url)
     return !url->https && url->port == 2380 && strcmp(url->host, "localhost") == 0;
 }
 
-bool membership_build_self_update(const struct membership *membership, const struct own_location *location,
-                                  struct member_change *out)
+bool membership_build_self_update(const struct membership *membership, struct member_change *out)
 {
     const struct configured_member *own = member_config_self(membership->config);
     /* Until the log contains a configuration, the other members know only the details of this member that were recorded
@@ -437,8 +433,8 @@ bool membership_build_self_update(const struct membership *membership, const str
     bool clients_differ = own->client_urls.count > 0 && !clients_known;
     bool keeps_urls = membership->config->members.assumed &&
                       !(members->count == 1 && is_etcd_default_peer_url(&listed->peer_urls.items[0]));
-    bool leader_records_move = location->state != LOCATION_LISTED && members->count > 1;
-    bool peers_differ = !keeps_urls && !leader_records_move && !member_urls_equal(&own->peer_urls, &listed->peer_urls);
+    bool needs_operator = members->count > 1 && member_urls_find_common(&own->peer_urls, &listed->peer_urls) == NULL;
+    bool peers_differ = !keeps_urls && !needs_operator && !member_urls_equal(&own->peer_urls, &listed->peer_urls);
     bool key_differs = !public_key_equal(&membership->key, &listed->key);
     if (!clients_differ && !peers_differ && !key_differs && strcmp(own->node_id, listed->node_id) == 0) return false;
     *out = (struct member_change){.kind = MEMBER_UPDATE, .member = *own};
@@ -568,8 +564,7 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
     if (membership_is_joining(membership)) return try_to_join(membership, text);
     if (membership_is_excluded(membership)) return ERR_OK;
     if (is_unlisted(membership)) return switch_to_joining(membership, text);
-    struct bootstrap_decision decision =
-        bootstrap_decide(&membership->others, &membership->members, state, config->force_start);
+    struct bootstrap_decision decision = bootstrap_decide(&membership->others, &membership->members, state);
     if (decision.cluster_id == 0) return ERR_OK;
     /* Fill in the release and the public keys only if this node built the configuration from its own settings. A
        configuration received from a peer must stay exactly as the other members recorded it. This node's new public key
@@ -592,9 +587,7 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
         logger_warn(membership->ports->logger, "this node's disk was wiped; it must catch up before it can vote again",
                     "cluster_id=%016" PRIx64, state->cluster_id);
     } else {
-        const char *event =
-            config->force_start ? "voting without catching up, because of --force-start" : "bootstrapped the cluster";
-        logger_info(membership->ports->logger, event, "cluster_id=%016" PRIx64, state->cluster_id);
+        logger_info(membership->ports->logger, "bootstrapped the cluster", "cluster_id=%016" PRIx64, state->cluster_id);
     }
     return ERR_OK;
 }

@@ -99,11 +99,12 @@ enum handshake_state membership_evaluate_peer(const struct membership *membershi
                                               struct peer_reject *rejection);
 
 /* Processes the committed configuration that a peer has sent; if this node has a log, only a voter's. Returns true if it
-   is newer than this node's. In that case, if this node has a log, the caller must pass it to the replicated log. */
+   replaces this node's: it is newer, or this node has no log, and it is from another fork. If this node has a log, the
+   caller must then pass it to the replicated log. */
 bool membership_receive_configuration(struct membership *membership, const struct configuration *members);
 
-/* Records that a peer rejected this node. Returns true if it is a voter's notice that this member was removed. */
-bool membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
+/* Records that a peer rejected this node. */
+void membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
                                   const struct peer_reject *rejection);
 
 /* Returns true, and the change in `out`, if this peer in HANDSHAKE_WAITING should be added to the cluster. The caller
@@ -111,9 +112,8 @@ bool membership_receive_rejection(struct membership *membership, const struct pe
 bool membership_build_join_request(const struct peer_identity *peer, const struct replog *replog,
                                    struct member_change *out, uint64_t *requester);
 /* Returns true if this member's entry in the configuration differs from its settings, and fills `out` with the change
-   that corrects it. If this member has moved, its address is left to the leader (address_rule.h). */
-bool membership_build_self_update(const struct membership *membership, const struct own_location *location,
-                                  struct member_change *out);
+   that corrects it. The peer URLs change only if one address stays, or if there is no other member. */
+bool membership_build_self_update(const struct membership *membership, struct member_change *out);
 
 void membership_connected(struct membership *membership, const struct peer_identity *peer);
 void membership_lost(struct membership *membership, member_id member);

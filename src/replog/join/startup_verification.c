@@ -190,7 +190,9 @@ bool startup_verification_has_queried_all(const struct startup_verification *ver
     member_set queried = configuration_set_of(members, self);
     for (uint32_t i = 0; i < survey->count; i++) {
         const struct surveyed_peer *peer = &survey->items[i];
-        if (has_reported(peer) || (peer->identity == NULL && peer->last_dial == DIAL_FOUND_OTHER))
+        const struct configured_member *listed = configuration_find(members, peer->id);
+        bool awaits_first_key = listed != NULL && public_key_is_none(&listed->key);
+        if (has_reported(peer) || (awaits_first_key && peer->identity == NULL && peer->last_dial == DIAL_FOUND_OTHER))
             queried |= configuration_set_of(members, peer->id);
     }
     return configuration_count_voters(members, queried) == configuration_count_voters(members, MEMBERS_ALL);

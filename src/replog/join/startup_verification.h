@@ -23,8 +23,7 @@
  * reject it.
  *
  * Independently of these phases, a restarted member is `stale` (admission_rules) until it knows a leader, or until
- * every voter has either reported its configuration or presented an unknown key. In the latter case, no member is left
- * that could know a newer policy. This state has no timeout, since an attacker could simply wait for it.
+ * every voter has reported its configuration. This state has no timeout, since an attacker could simply wait for it.
  */
 #ifndef CORACLE_REPLOG_JOIN_STARTUP_VERIFICATION_H
 #define CORACLE_REPLOG_JOIN_STARTUP_VERIFICATION_H
@@ -66,8 +65,8 @@ bool startup_verification_blocks(const struct startup_verification *verification
    all peers. A node without a log never gets past CHECKING. */
 bool startup_verification_advance(struct startup_verification *verification, const struct peer_survey *survey,
                                   const struct admission_rules *rules, time_ns now);
-/* Returns true if, for every voter other than `self`, either the voter has reported its configuration, or a different
-   node was found at the voter's address. No voter is then left that could report a newer configuration. */
+/* Returns true if every voter other than `self` has reported its configuration. A restored voter whose key isn't pinned
+   yet can't report before it is admitted, so it is enough that a node responds at its address. */
 bool startup_verification_has_queried_all(const struct startup_verification *verification,
                                           const struct peer_survey *survey, const struct configuration *members,
                                           member_id self);

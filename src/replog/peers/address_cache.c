@@ -59,20 +59,6 @@ void address_cache_put(struct address_cache *cache, const struct member_url *url
     cache->items[0] = item;
 }
 
-void address_cache_put_alias(struct address_cache *cache, const struct member_url *own)
-{
-    struct member_url alias = *own;
-    alias.port = 0;
-    address_cache_put(cache, &alias, "", &(struct public_key){0});
-}
-
-bool address_cache_has_alias(const struct address_cache *cache, const struct member_url *own)
-{
-    struct member_url alias = *own;
-    alias.port = 0;
-    return address_cache_find(cache, &alias) != NULL;
-}
-
 static void address_cache_save_job(struct disk_job *job, struct disk *disk)
 {
     struct address_cache *cache = CONTAINER_OF(job, struct address_cache, job);

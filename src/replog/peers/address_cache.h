@@ -44,10 +44,6 @@ void address_cache_free(struct address_cache *cache);
 const struct cached_address *address_cache_find(const struct address_cache *cache, const struct member_url *url);
 void address_cache_put(struct address_cache *cache, const struct member_url *url, const char *address,
                        const struct public_key *key);
-/* These record and tell that this node was found at its listed address although its settings said `own`. The item for
-   that has port 0 and no address. */
-void address_cache_put_alias(struct address_cache *cache, const struct member_url *own);
-bool address_cache_has_alias(const struct address_cache *cache, const struct member_url *own);
 /* Starts a save if one is needed. After a failure, the next address_cache_put makes it try again. */
 void address_cache_save(struct address_cache *cache, struct disk_queue *queue);
 

@@ -49,7 +49,7 @@ static void send_hello(struct peer_connection *connection, const struct peer_hel
     connection->sent.member = hello->member;
     connection->sent.incarnation = hello->incarnation;
     connection->sent.cluster_state = hello->cluster_state;
-    connection->sent.has_moved = hello->has_moved;
+    connection->sent.fork_id = peer_hello_fork_id(hello);
     connection->sent.has_last_seen = false; /* a Hello makes the receiver discard the last LastSeen */
 }
 
@@ -57,23 +57,16 @@ static struct peer_hello own_hello(const struct peers *peers)
 {
     struct peer_hello hello;
     peers->handler->hello(peers->user, &hello);
-    hello.peer_url = peers->own.url;
-    hello.has_moved = peers->own.state == LOCATION_MOVED;
-    hello.listed_index =
-        member_urls_contain(&peers->listed, &hello.peer_url) && !peers->assumed ? peers->listed_index : 0;
+    hello.peer_url = peers->claimed_url;
+    hello.listed_index = peers->listed_index;
     return hello;
 }
 
-static void send_located_if_new(struct peer_connection *connection)
+static void send_located_once(struct peer_connection *connection)
 {
-    const struct member_url *found_at = &connection->identity.found_at;
-    bool is_new = !connection->sent.has_located || !member_url_is_same_address(&connection->sent.located, found_at);
-    if (!is_new) return;
-    struct peer_located located = {.url = *found_at, .is_in_settings = connection->is_in_settings};
-    located.is_cached = connection->identity.is_found_by_cache;
-    handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_LOCATED, .located = located}, &connection->out);
+    if (connection->sent.has_located) return;
+    handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_LOCATED}, &connection->out);
     connection->sent.has_located = true;
-    connection->sent.located = *found_at;
 }
 
 /* Such a peer isn't rejected, because it is the configuration that makes it exit, and name the release. */
@@ -126,15 +119,13 @@ static void send_handshake_updates(struct peer_connection *connection)
         return;
     }
     if (hello.incarnation != connection->sent.incarnation || hello.cluster_state != connection->sent.cluster_state ||
-        hello.has_moved != connection->sent.has_moved)
+        peer_hello_fork_id(&hello) != connection->sent.fork_id)
         send_hello(connection, &hello);
 
     if (!peer_connection_is_identified(connection)) return;
-    send_located_if_new(connection);
+    send_located_once(connection);
     if (hello.cluster_state != PEER_IN_CLUSTER) return;
-    /* A clone's configuration still has the originals' addresses. An empty node would follow them, and join there. */
-    bool is_empty = connection->identity.hello.cluster_state != PEER_IN_CLUSTER;
-    if (!is_empty || connection->peers->own.state == LOCATION_LISTED) send_members_if_new(connection);
+    send_members_if_new(connection);
     send_last_seen_if_new(connection);
 }
 
@@ -175,7 +166,6 @@ static void send_authenticate(struct peer_connection *connection, bool with_cred
     }
     if (with_credentials) message.authenticate.vouchers = peers->vouchers;
     message.authenticate.is_empty = peers->assumed;
-    message.authenticate.is_split = peers->is_split;
     handshake_encode(&message, &connection->out);
 }
 
@@ -213,7 +203,6 @@ static void collect_evidence(struct peer_connection *connection, const struct pe
     const char *name = net_common_name(peers->ports->net, connection->stream);
     if (name != NULL && strlen(name) < sizeof evidence->common_name) memcpy(evidence->common_name, name, strlen(name));
     evidence->has_log = !verified->is_empty;
-    evidence->is_split = verified->is_split;
     evidence->has_node_certificate = peers->config->only_nodes_connect;
 
     if (connection->outgoing) location_record_found(connection);
@@ -370,7 +359,7 @@ static bool is_known_member(const struct peer_identity *peer)
 /*
  * Returns true if the peer's certificate is valid for a host at which this node expects the peer:
  *
- * - for a member, one of its configured hosts, or the one to which it has moved;
+ * - for a member, one of its configured hosts, or the one at which a newer configuration lists it;
  * - for a node admitted only by its certificate's common name, one of the hosts of the member with that name;
  * - for any other node, the host in its Hello message.
  *
@@ -386,7 +375,7 @@ static bool has_certificate_for_address(const struct peer_connection *connection
         return net_certificate_covers_host(net, connection->stream, connection->identity.hello.peer_url.host);
     const struct peer_identity *identity = &connection->identity;
     struct member_urls found = {is_known_member(identity) && identity->found_at.host[0] != 0, {identity->found_at}};
-    const struct member_urls *lists[] = {&found, &peer->hints, &peer->member.peer_urls};
+    const struct member_urls *lists[] = {&found, &peer->member.peer_urls};
     for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
         for (uint32_t j = 0; j < lists[i]->count; j++) {
             if (net_certificate_covers_host(net, connection->stream, lists[i]->items[j].host)) return true;
@@ -446,7 +435,7 @@ static bool keeps_current_connection(const struct peer_connection *connection, c
     const struct peers *peers = connection->peers;
     const struct peer_connection *current = peer->connection;
     bool is_recent = peers_now(peers) < current->since + peers->config->rpc_timeout;
-    return connection->outgoing || (current->outgoing && is_recent && peers->own.member < peer->id);
+    return connection->outgoing || (current->outgoing && is_recent && peers->self < peer->id);
 }
 
 /* Returns true if this node has dialed the same process, and sent Located. The peer may have adopted that connection. */
@@ -484,8 +473,7 @@ static bool has_valid_name(struct peer_connection *connection, const struct peer
     bool may_know_better = connection->peers->assumed && hello->cluster_state == PEER_IN_CLUSTER;
     bool is_named = peer != NULL && !peer->guest && configured_member_has_started(&peer->member) && !may_know_better &&
                     !is_known_member(&connection->identity);
-    if (hello->member != connection->peers->own.member &&
-        !(is_named && strcmp(peer->member.node_id, hello->node_id) != 0))
+    if (hello->member != connection->peers->self && !(is_named && strcmp(peer->member.node_id, hello->node_id) != 0))
         return true;
     reject_peer(connection, &(struct peer_reject){.reason = ERR_UNKNOWN_MEMBER}, hello->node_id);
     return false;
@@ -504,7 +492,7 @@ static bool may_adopt_connection(struct peer_connection *connection, struct peer
                    keeps_current_connection(connection, peer)) {
             peer_connection_close(connection);
         }
-    } else if (!connection->outgoing && connection->peers->own.member < connection->identity.hello.member &&
+    } else if (!connection->outgoing && connection->peers->self < connection->identity.hello.member &&
                has_offered(connection)) {
         peer_connection_close(connection);
     }
@@ -530,11 +518,6 @@ static void adopt_connection(struct peer_connection *connection, struct peer *pe
         return;
     }
 
-    const struct member_url *found_at = &connection->identity.found_at;
-    if (!peer->guest && !member_urls_contain(&peer->member.peer_urls, found_at)) {
-        logger_info(peers->ports->logger, "accepted a member that has moved", "node=%s host=%s rule=%s", hello->node_id,
-                    found_at->host, connection->address_row);
-    }
     if (peer->connection != NULL && peer->connection != connection) peer_connection_reset(peer->connection, false);
     connection->peer = peer;
     peer->connection = connection;
@@ -576,7 +559,7 @@ static void continue_locating(struct peer_connection *connection)
     }
     send_handshake_updates(connection);
     if (handshake_is_closed(connection)) return;
-    if (is_found && connection->outgoing) send_located_if_new(connection);
+    if (is_found && connection->outgoing) send_located_once(connection);
     if (!is_found) reject_for_other_reason(connection, peer);
 }
 
@@ -622,17 +605,6 @@ static void receive_first_hello(struct peer_connection *connection, const struct
     peer_connection_set_state(connection, HANDSHAKE_LOCATING);
     connection->since = connection->status_sent_at = peers_now(peers);
     locate_peer(connection);
-}
-
-static void receive_located(struct peer_connection *connection, const struct peer_located *located)
-{
-    connection->has_received_located = true;
-    /* A cached address may lead here under the name that this node has left. A clone's settings have that name, too. */
-    bool is_old_name = located->is_cached &&
-                       !member_urls_contain(&member_config_self(connection->peers->config)->peer_urls, &located->url);
-    connection->identity.has_us_in_settings = located->is_in_settings && !is_old_name;
-    if (!is_old_name) location_found_self(connection->peers, &located->url);
-    continue_locating(connection);
 }
 
 void handshake_refresh(struct peer_connection *connection)
@@ -682,14 +654,14 @@ void handshake_give_up(struct peer_connection *connection)
 
     bool is_listed = peer != NULL && !peer->guest;
     if (is_listed && is_known_member(&connection->identity)) location_record_copy(&peer->copy, connection);
-    const struct member_url *url = is_listed ? &peer->member.peer_urls.items[0] : &hello->peer_url;
+    bool has_log = !connection->peers->assumed;
+    const struct member_url *url = is_listed && has_log ? &peer->member.peer_urls.items[0] : &hello->peer_url;
     char address[ADDRESS_TEXT_BYTES];
     address_format(address, sizeof address, url->host, url->port);
     struct peer_reject rejection = {.reason = ERR_WRONG_ADDRESS};
     snprintf(rejection.detail, sizeof rejection.detail,
-             "dialing %s doesn't lead to this process; it is a copy of the member, has moved, or is unreachable there "
-             "(address rule: %s)",
-             address, connection->address_row);
+             "dialing %s doesn't lead to this process; it is a copy of the member, has moved, or is unreachable there",
+             address);
     reject_peer(connection, &rejection, rejection.detail);
 }
 
@@ -711,10 +683,6 @@ static void receive_later_hello(struct peer_connection *connection, const struct
     connection->address_changes += !member_url_is_same_address(&hello->peer_url, &identity->hello.peer_url);
     if (connection->address_changes > ADDRESS_CHANGES_MAX) {
         peer_connection_drop(connection, ERR_BAD_PROTOCOL, "it keeps changing its address");
-        return;
-    }
-    if (identity->is_found_by_cache && peer_hello_has_left(hello, &identity->found_at)) { /* see dial_record_shows */
-        peer_connection_reset(connection, false);
         return;
     }
     identity->hello = *hello;
@@ -805,7 +773,8 @@ void handshake_receive(struct peer_connection *connection, const struct peer_fra
     } else if (state >= HANDSHAKE_LOCATING && message.kind == HANDSHAKE_HELLO) {
         receive_later_hello(connection, &message.hello);
     } else if (state >= HANDSHAKE_LOCATING && message.kind == HANDSHAKE_LOCATED) {
-        receive_located(connection, &message.located);
+        connection->has_received_located = true;
+        continue_locating(connection);
     } else if (state == HANDSHAKE_LOCATING) {
         /* The peer hasn't waited for this node's Located. If it is too old for that, the evaluation says so. */
         if (message.kind != HANDSHAKE_UNKNOWN && evaluate_peer(connection) != HANDSHAKE_CLOSED)

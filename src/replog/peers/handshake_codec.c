@@ -12,6 +12,11 @@ uint64_t peer_hello_cluster_id(const struct peer_hello *hello)
     return hello->cluster_state == PEER_IN_CLUSTER ? hello->cluster.id : 0;
 }
 
+uint32_t peer_hello_fork_id(const struct peer_hello *hello)
+{
+    return hello->cluster_state == PEER_IN_CLUSTER ? hello->cluster.fork_id : 0;
+}
+
 uint64_t peer_hello_nonce(const struct peer_hello *hello)
 {
     if (hello->cluster_state == PEER_JOINING) return 0;
@@ -74,7 +79,6 @@ static void encode_authenticate(const struct peer_authenticate *from, struct buf
     to.version_min = from->version_min;
     to.version_max = from->version_max;
     to.is_empty = from->is_empty;
-    to.is_split = from->is_split;
     to.member_key = pack_proof(&from->proofs[PROOF_OF_MEMBER_KEY], &member_key);
     to.cluster_secret = pack_proof(&from->proofs[PROOF_OF_CLUSTER_SECRET], &cluster_secret);
     to.join_token = pack_proof(&from->proofs[PROOF_OF_JOIN_TOKEN], &join_token);
@@ -95,8 +99,6 @@ static void encode_hello(const struct peer_hello *from, struct buffer *out)
     to.incarnation = from->incarnation;
     to.version = binary_of_text(from->version);
     to.peer_url = pack_url(&from->peer_url, &peer_url);
-    to.locates = true;
-    to.has_moved = from->has_moved;
     to.listed_index = from->listed_index;
     to.client_urls = client_url_list;
     to.n_client_urls = from->client_urls.count;
@@ -125,6 +127,8 @@ static void encode_hello(const struct peer_hello *from, struct buffer *out)
         in_cluster.cluster_token = from->cluster.cluster_token;
         in_cluster.cluster_id = from->cluster.id;
         in_cluster.members_index = from->cluster.members_index;
+        in_cluster.fork_id = from->cluster.fork_id;
+        in_cluster.has_fork_id = from->cluster.has_fork_id;
         to.cluster_state_case = CORACLE__PEER__HELLO__CLUSTER_STATE_IN_CLUSTER;
         to.in_cluster = &in_cluster;
         break;
@@ -154,13 +158,9 @@ static void encode_last_seen(const struct peer_last_seen *from, struct buffer *o
     APPEND_HANDSHAKE(LAST_SEEN, last_seen, &to, out);
 }
 
-static void encode_located(const struct peer_located *from, struct buffer *out)
+static void encode_located(struct buffer *out)
 {
     Coracle__Peer__Located to = CORACLE__PEER__LOCATED__INIT;
-    Coracle__Peer__Url url;
-    if (from->url.host[0] != 0) to.url = pack_url(&from->url, &url);
-    to.is_in_settings = from->is_in_settings;
-    to.is_cached = from->is_cached;
     APPEND_HANDSHAKE(LOCATED, located, &to, out);
 }
 
@@ -173,13 +173,7 @@ static void encode_peer_status(const struct peer_status *from, struct buffer *ou
     to.last_index = from->log.last_index;
     to.is_recovering = from->log.is_recovering;
     to.is_corrupt = from->log.is_corrupt;
-    to.is_removed = from->log.is_removed;
-    to.has_recover_request = from->log.has_recover_request;
     to.has_leader = from->log.has_leader;
-    to.is_split = from->log.is_split;
-    to.has_served = from->log.has_served;
-    to.is_diverged = from->log.is_diverged;
-    to.lacks_state = from->log.lacks_state;
     APPEND_HANDSHAKE(STATUS, status, &to, out);
 }
 
@@ -190,9 +184,8 @@ static void encode_reject(const struct peer_reject *from, struct buffer *out)
     to.removed_member = from->removed_member;
     to.members_index = from->members_index;
     to.fork_id = from->fork_id;
-    to.recovered_ms_ago = from->recovered_ms_ago;
-    to.kept_term = from->kept.term;
-    to.kept_index = from->kept.index;
+    Coracle__Peer__Url sender_url;
+    if (from->sender_url.host[0] != 0) to.sender_url = pack_url(&from->sender_url, &sender_url);
     to.detail = binary_of_text(from->detail);
     APPEND_HANDSHAKE(REJECT, reject, &to, out);
 }
@@ -204,7 +197,7 @@ void handshake_encode(const struct handshake_message *message, struct buffer *ou
     if (message->kind == HANDSHAKE_HELLO) encode_hello(&message->hello, out);
     if (message->kind == HANDSHAKE_MEMBERS) encode_peer_members(&message->members, out);
     if (message->kind == HANDSHAKE_LAST_SEEN) encode_last_seen(&message->last_seen, out);
-    if (message->kind == HANDSHAKE_LOCATED) encode_located(&message->located, out);
+    if (message->kind == HANDSHAKE_LOCATED) encode_located(out);
     if (message->kind == HANDSHAKE_STATUS) encode_peer_status(&message->status, out);
     if (message->kind == HANDSHAKE_REJECT) encode_reject(&message->reject, out);
 }
@@ -258,7 +251,6 @@ static bool decode_authenticate(const Coracle__Peer__Authenticate *from, struct 
     out->version_min = from->version_min;
     out->version_max = from->version_max;
     out->is_empty = from->is_empty;
-    out->is_split = from->is_split;
     return decode_peer_vouchers(from, &out->vouchers) &&
            decode_proof(from->member_key, &out->proofs[PROOF_OF_MEMBER_KEY]) &&
            decode_proof(from->cluster_secret, &out->proofs[PROOF_OF_CLUSTER_SECRET]) &&
@@ -285,6 +277,8 @@ static bool decode_cluster_state(const Coracle__Peer__Hello *from, struct peer_h
         out->cluster.cluster_token = from->in_cluster->cluster_token;
         out->cluster.id = from->in_cluster->cluster_id;
         out->cluster.members_index = from->in_cluster->members_index;
+        out->cluster.fork_id = from->in_cluster->fork_id;
+        out->cluster.has_fork_id = from->in_cluster->has_fork_id;
         return out->cluster.id != 0;
     default:
         return false;
@@ -293,10 +287,8 @@ static bool decode_cluster_state(const Coracle__Peer__Hello *from, struct peer_h
 
 static bool decode_hello(const Coracle__Peer__Hello *from, struct peer_hello *out)
 {
-    *out = (struct peer_hello){.member = from->member,
-                               .incarnation = from->incarnation,
-                               .has_moved = from->has_moved,
-                               .listed_index = from->listed_index};
+    *out = (struct peer_hello){
+        .member = from->member, .incarnation = from->incarnation, .listed_index = from->listed_index};
     if (from->member == 0 || from->incarnation == 0 || from->n_client_urls > MEMBER_URLS_MAX) return false;
     if (!node_id_is_valid(bytes_of(from->node_id.data, from->node_id.len))) return false;
     memcpy(out->node_id, from->node_id.data, from->node_id.len);
@@ -336,12 +328,6 @@ static bool decode_status(const Coracle__Peer__Status *from, struct peer_status 
                                  .last_index = from->last_index,
                                  .is_recovering = from->is_recovering,
                                  .is_corrupt = from->is_corrupt,
-                                 .is_removed = from->is_removed,
-                                 .has_recover_request = from->has_recover_request,
-                                 .is_split = from->is_split,
-                                 .has_served = from->has_served,
-                                 .is_diverged = from->is_diverged,
-                                 .lacks_state = from->lacks_state,
                                  .has_leader = from->has_leader};
     out->report_bytes = (uint32_t)from->report.len;
     if (from->report.len > 0) memcpy(out->report, from->report.data, from->report.len);
@@ -354,9 +340,8 @@ static bool decode_reject(const Coracle__Peer__Reject *from, struct peer_reject 
     *out = (struct peer_reject){.reason = (enum error)from->reason,
                                 .removed_member = from->removed_member,
                                 .members_index = from->members_index,
-                                .fork_id = from->fork_id,
-                                .recovered_ms_ago = from->recovered_ms_ago,
-                                .kept = {.index = from->kept_index, .term = from->kept_term}};
+                                .fork_id = from->fork_id};
+    if (from->sender_url != NULL && !decode_peer_url(from->sender_url, &out->sender_url)) return false;
     for (size_t i = 0; i < from->detail.len; i++) {
         uint8_t c = from->detail.data[i];
         /* Replace quotes and unprintable bytes, because this text will be logged inside double quotes. */
@@ -383,9 +368,7 @@ static bool decode_handshake(const Coracle__Peer__Handshake *from, struct handsh
         return true;
     case CORACLE__PEER__HANDSHAKE__KIND_LOCATED:
         out->kind = HANDSHAKE_LOCATED;
-        out->located = (struct peer_located){.is_in_settings = from->located->is_in_settings,
-                                             .is_cached = from->located->is_cached};
-        return from->located->url == NULL || decode_peer_url(from->located->url, &out->located.url);
+        return true;
     case CORACLE__PEER__HANDSHAKE__KIND_STATUS:
         out->kind = HANDSHAKE_STATUS;
         return decode_status(from->status, &out->status);

@@ -23,7 +23,6 @@ struct peer_authenticate {
     struct proof proofs[PROOF_PURPOSE_COUNT];
     struct vouchers vouchers; /* those of the sender's latest configuration (join/admission.h) */
     bool is_empty;            /* the sender has no log */
-    bool is_split;            /* it continues although it was told of its removal (host/removal_notice.c) */
 };
 
 enum peer_cluster_state {
@@ -33,7 +32,7 @@ enum peer_cluster_state {
 };
 enum peer_join_role { PEER_JOINS_AS_VOTER, PEER_JOINS_AS_LEARNER, PEER_JOINS_AS_WITNESS };
 
-/* The Hello message, which identifies the sender. It is sent again whenever `incarnation`, `has_moved` or
+/* The Hello message, which identifies the sender. It is sent again whenever `incarnation`, the fork ID or
    `cluster_state` changes. */
 struct peer_hello {
     member_id member; /* never 0 */
@@ -41,7 +40,6 @@ struct peer_hello {
     uint64_t incarnation;
     char version[PEER_VERSION_BYTES]; /* of the sender's binary, such as "0.5.0" */
     struct member_url peer_url;       /* where the sender claims to be (join/address_rule.h) */
-    bool has_moved;
     raft_index listed_index; /* of the sender's latest configuration, if that lists it at peer_url; otherwise 0 */
     struct member_urls client_urls;
     enum peer_cluster_state cluster_state;
@@ -57,12 +55,15 @@ struct peer_hello {
             uint64_t id;                   /* never 0 */
             /* The log index of the sender's committed configuration when it sent this Hello. */
             raft_index members_index;
+            uint32_t fork_id; /* see recovery/fork.h */
+            bool has_fork_id; /* false if the sender runs release 0.7 */
         } cluster;
     };
 };
 
-/* These return the Hello's cluster id and bootstrap nonce, or 0 if a Hello in this cluster state has no such field. */
+/* These return the cluster ID, the fork ID and the bootstrap nonce, or 0 if a Hello in this cluster state has no such field. */
 uint64_t peer_hello_cluster_id(const struct peer_hello *hello);
+uint32_t peer_hello_fork_id(const struct peer_hello *hello);
 uint64_t peer_hello_nonce(const struct peer_hello *hello);
 
 /* The LastSeen message. It reports what the sender knows about the receiver, so that the receiver can detect that its
@@ -76,27 +77,14 @@ struct peer_last_seen {
     uint64_t compared;
 };
 
-/* Says that the sender has found the receiver's process (join/address_rule.h). */
-struct peer_located {
-    struct member_url url; /* where */
-    bool is_in_settings;   /* the sender's settings give the receiver's address */
-    bool is_cached;        /* the name didn't resolve, so it may no longer lead there (address_cache.h) */
-};
-
-/* The end of the sender's log, from which a cluster without a leader finds its newest data (host/presence.c). */
+/* The end of the sender's log, from which a cluster without a leader finds its newest data (host/log_survey.c). */
 struct peer_log {
     bool is_known; /* false if the sender has no log */
     raft_term last_term;
     raft_index last_index;
     bool is_recovering;
     bool is_corrupt; /* its files may hold more than it could read, or it has diverged */
-    bool is_diverged;
-    bool lacks_state; /* it is a witness, and has dropped entries that its snapshot doesn't cover */
-    bool is_split;
-    bool has_served; /* as part of a quorum, since it started */
     bool has_leader; /* one that has committed an entry of its term */
-    bool has_recover_request;
-    bool is_removed; /* it believes that it was removed, and so doesn't vote */
 };
 
 /* The sender's status report (member_handler.report). It also serves as a keep-alive. */
@@ -113,10 +101,9 @@ struct peer_reject {
 
     /* Only with ERR_REMOVED (host/removal_notice.c): */
     member_id removed_member;
-    raft_index members_index;  /* of the sender's committed configuration */
-    uint32_t fork_id;          /* likewise */
-    struct log_position kept;  /* if the sender's own recovery has removed the member: its last entry before that */
-    uint64_t recovered_ms_ago; /* and how long ago that was; 0 if the sender has restarted since */
+    raft_index members_index;     /* of the sender's committed configuration */
+    uint32_t fork_id;             /* likewise */
+    struct member_url sender_url; /* the sender's listed address; all zero if it has none */
 };
 
 enum handshake_kind {
@@ -124,7 +111,7 @@ enum handshake_kind {
     HANDSHAKE_HELLO,
     HANDSHAKE_MEMBERS,
     HANDSHAKE_LAST_SEEN,
-    HANDSHAKE_LOCATED,
+    HANDSHAKE_LOCATED, /* the sender has found the receiver's process (join/address_rule.h); it has no fields */
     HANDSHAKE_STATUS,
     HANDSHAKE_REJECT,
     HANDSHAKE_UNKNOWN, /* a message kind from a later release; it can be decoded, but not encoded */
@@ -138,7 +125,6 @@ struct handshake_message {
         /* The sender's latest committed configuration. It has at least one member, and each member has a peer URL. */
         struct configuration members;
         struct peer_last_seen last_seen;
-        struct peer_located located;
         struct peer_status status;
         struct peer_reject reject;
     };

@@ -99,7 +99,7 @@ void peer_connections_free_closed(struct peers *peers)
 bool peer_should_dial_us(const struct peers *peers, const struct peer *peer)
 {
     if (peers->unnamed || (peers->assumed && peers->config->members.joins)) return false;
-    return peer->id < peers->own.member || !configured_member_has_started(&peer->member);
+    return peer->id < peers->self || !configured_member_has_started(&peer->member);
 }
 
 void peer_schedule_retry(struct peers *peers, struct peer *peer)
@@ -306,7 +306,7 @@ static void peer_check_invariants(const struct peers *peers, const struct peer *
     } else if (peers->started && !peers->stopped) {
         /* A member is never given up: it has either a connection, or a time for the next dial. */
         CHECK(peer->retry.is_set == (connection == NULL));
-        CHECK(peer->id != peers->own.member);
+        CHECK(peer->id != peers->self);
     }
 }
 

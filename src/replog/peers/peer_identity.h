@@ -35,8 +35,6 @@ struct peer_identity {
        configurations that other peers report. */
     const struct admission_evidence *evidence;
     struct member_url found_at; /* where this node has dialed the peer and found it; all zero if it hasn't */
-    bool is_found_by_cache;     /* that name didn't resolve, so its last address was dialed */
-    bool has_us_in_settings;    /* from the last Located: the peer's settings give this node's address */
     bool is_located;            /* both sides have accepted each other's address */
 };
 
@@ -52,8 +50,6 @@ struct dial_record {
     struct member_url url; /* all zero if the record is unused */
     struct public_key key; /* all zero if nobody has responded yet */
     uint64_t incarnation;  /* 0 if no Hello followed */
-    member_id member;      /* from the same Hello */
-    bool is_by_cache;      /* that peer was found at a cached address, whatever the name has resolved to since */
     time_ns found_at, dialed_at;
     enum name_state name;
     struct timer backoff; /* no dial-back while it runs */
@@ -73,38 +69,16 @@ static inline const struct dial_record *dial_records_find(const struct dial_reco
     return &unused;
 }
 
-static inline bool peer_hello_has_left(const struct peer_hello *hello, const struct member_url *url)
-{
-    return hello->has_moved && !member_url_is_same_address(&hello->peer_url, url);
-}
-
-/* Returns true if the dial has found this very process at the record's address. A cached IP address doesn't stand in for
-   a name that the peer has left. Otherwise, those who have it cached would hide a move that locks out the others. */
+/* Returns true if the dial has found this very process at the record's address. */
 static inline bool dial_record_shows(const struct dial_record *record, const struct peer_identity *peer)
 {
-    if (record->is_by_cache && peer_hello_has_left(&peer->hello, &record->url)) return false;
     return public_key_equal(&record->key, &peer->key) && record->incarnation == peer->hello.incarnation;
 }
 
 /* Where a peer may be found (join/address_rule.h). */
 struct expected_addresses {
-    const char *row;     /* the name of the rule's row that applied; a static string */
-    bool is_in_settings; /* this node's settings give the peer's address */
     uint32_t count;
     struct member_url items[2 * MEMBER_URLS_MAX + 1];
-};
-
-/* Only set_location (location.c) changes it. Any state may follow any other, but CHECKING follows only LISTED. */
-enum location_state {
-    LOCATION_LISTED,   /* this node is at the address that the configuration lists, as far as it knows */
-    LOCATION_CHECKING, /* its settings have another address, so it is dialing the listed one */
-    LOCATION_MOVED,    /* the listed address doesn't lead to it */
-};
-struct own_location {
-    member_id member;
-    enum location_state state;
-    struct member_url url; /* where this node claims to be: its settings' address if it has moved or has no log */
-    bool was_found;        /* a dial of its settings' address has led to this process */
 };
 
 /* The last time that a process with a member's key was kept out, because it wasn't at the member's address. */

@@ -3,14 +3,10 @@
  */
 #include "base/mem.h"
 #include "base/probe.h"
-#include "base/release.h"
 #include "replog/peers/handshake.h"
 #include "replog/peers/peers_internal.h"
 
 #include <stdio.h>
-
-/* Earlier releases close the connection if they receive a PEER_QUESTION. */
-#define FIRST_RELEASE_WITH_QUESTIONS 7
 
 static const struct net_stream_handler stream_handler;
 
@@ -70,7 +66,7 @@ static void peers_receive_message(struct peer_connection *connection, const stru
         return;
     }
     log_peer_message(peers, "<-", peer, &message);
-    if (message.from != peer->id || message.to != peers->own.member) {
+    if (message.from != peer->id || message.to != peers->self) {
         peer_connection_drop(connection, ERR_BAD_FRAME, "message with the wrong sender or recipient");
     } else if (message.type == PEER_GOODBYE) {
         connection->goodbye = true;
@@ -232,21 +228,13 @@ static void peers_on_accepted(void *user, struct net_stream *stream, const char 
 
 static const struct net_listener_handler listener_handler = {.accepted = peers_on_accepted};
 
-/* Each attempt dials the next of the member's addresses: those in the configuration, then those in this node's
-   settings. */
+/* Each attempt dials the next of the member's listed addresses. */
 static void dial_peer(struct peers *peers, struct peer *peer)
 {
-    const struct member_urls *urls = &peer->member.peer_urls, *hints = &peer->hints;
-    uint32_t attempt = peer->failures % (urls->count + hints->count);
-    const struct member_url *url = attempt < urls->count ? &urls->items[attempt] : &hints->items[attempt - urls->count];
+    const struct member_urls *urls = &peer->member.peer_urls;
     peer->dialed_at = peers_now(peers);
-    if (!location_may_dial(peers, url)) {
-        peer->last_dial = DIAL_FOUND_NOTHING;
-        peer_record_failure(peers, peer, false);
-        return;
-    }
     timer_stop(&peer->retry);
-    peer->connection = peer_connection_dial(peers, url);
+    peer->connection = peer_connection_dial(peers, &urls->items[peer->failures % urls->count]);
     peer->connection->peer = peer;
 }
 
@@ -300,23 +288,17 @@ static void remove_peer(struct peers *peers, uint32_t number)
     peers->peers[number] = peers->peers[--peers->count];
 }
 
-/* Returns the member's addresses from this node's settings, if they differ from those in the configuration. */
-static struct member_urls configured_hints_of(const struct peers *peers, const struct configured_member *member)
-{
-    const struct configured_member *listed = configuration_find_name(&peers->config->members, member->node_id);
-    bool further = listed != NULL && configured_member_has_started(listed) &&
-                   member_urls_find_common(&listed->peer_urls, &member->peer_urls) == NULL;
-    return further ? listed->peer_urls : (struct member_urls){0};
-}
-
 void peers_set_members(struct peers *peers, member_id self, const struct configuration *members, bool assumed)
 {
-    peers->own.member = self;
+    peers->self = self;
     peers->assumed = assumed;
     const struct configured_member *listed = configuration_find(members, self);
     peers->unnamed = listed != NULL && !configured_member_has_started(listed);
     peers->vouchers = members->vouchers;
-    location_set_listed(peers, members);
+    bool is_listed = listed != NULL && !assumed;
+    peers->claimed_url = (is_listed ? listed : member_config_self(peers->config))->peer_urls.items[0];
+    peers->listed_index = is_listed ? members->index : 0;
+
     for (uint32_t i = peers->count; i > 0; i--) {
         struct peer *peer = peers->peers[i - 1];
         /* A joining node takes its own entry for a peer's until it adopts that ID. */
@@ -335,18 +317,12 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
             *peer = (struct peer){.id = member->id, .lost_at = peers_now(peers)};
         }
         peer->member = *member;
-        peer->hints = configured_hints_of(peers, member);
         peer->guest = false;
-        if (is_new && peers->started && peer->connection == NULL) dial_or_await_peer(peers, peer);
+        if (is_new && peers->started && !peers->stopped && peer->connection == NULL) dial_or_await_peer(peers, peer);
     }
 }
 
 /* ---- public functions ---- */
-
-void peers_set_split(struct peers *peers, bool is_split)
-{
-    peers->is_split = is_split;
-}
 
 static void peers_close_listeners(struct peers *peers)
 {
@@ -356,7 +332,7 @@ static void peers_close_listeners(struct peers *peers)
     }
 }
 
-enum error peers_start(struct peers *peers)
+enum error peers_listen(struct peers *peers)
 {
     const struct member_urls *listen = &peers->config->listen;
     for (uint32_t i = 0; i < listen->count; i++) {
@@ -364,17 +340,20 @@ enum error peers_start(struct peers *peers)
                                       &listener_handler, peers, &peers->listeners[i]);
         if (error != ERR_OK) return error;
     }
+    return ERR_OK;
+}
+
+void peers_start(struct peers *peers)
+{
     if (peers->ports->disk != NULL)
         address_cache_load(&peers->addresses, peers->ports->disk, peers->config->raft_state_file);
     for (uint32_t i = 0; i < peers->count; i++) dial_or_await_peer(peers, peers->peers[i]);
     peers->started = true;
-    return ERR_OK;
 }
 
 void peers_refresh(struct peers *peers)
 {
     struct peer_connection *connection;
-    peers->has_location_changed = false;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         handshake_refresh(connection);
     }
@@ -406,7 +385,6 @@ bool peers_may_exchange_questions(struct peers *peers, member_id member)
     if (peer == NULL || peer->guest || peer->member.witness) return false;
     const struct peer_connection *connection = peer->connection;
     if (connection == NULL || connection->state != HANDSHAKE_ESTABLISHED) return false;
-    if (release_of(connection->identity.hello.version) < FIRST_RELEASE_WITH_QUESTIONS) return false;
 
     size_t waiting_bytes = connection->out.size + connection->bulk.size - connection->bulk_sent;
     return waiting_bytes + net_queued_bytes(peers->ports->net, connection->stream) < PEERS_QUESTION_BACKLOG_BYTES;
@@ -431,7 +409,7 @@ void peers_stop(struct peers *peers)
     struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         if (peer_connection_is_identified(connection)) {
-            struct peer_message goodbye = {.type = PEER_GOODBYE, .from = peers->own.member, .to = connection->peer->id};
+            struct peer_message goodbye = {.type = PEER_GOODBYE, .from = peers->self, .to = connection->peer->id};
             peer_message_encode(&goodbye, &connection->out);
             peer_connection_flush(connection);
         }
@@ -494,9 +472,7 @@ void peers_tick(struct peers *peers, time_ns now)
             handshake_tick(connection);
         }
     }
-    location_tick(peers, now);
     address_cache_save(&peers->addresses, peers->ports->disk_queue);
-    if (peers->has_location_changed) peers_refresh(peers);
     for (uint32_t i = 0; i < peers->count; i++) {
         struct peer *peer = peers->peers[i];
         if (timer_has_expired(peer->retry, now)) dial_peer(peers, peer);
@@ -514,7 +490,7 @@ time_ns peers_deadline(const struct peers *peers)
         next = time_earlier(next, time_earlier(peer_connection_deadline(connection), next_tick_time(connection)));
     }
     for (uint32_t i = 0; i < peers->count; i++) next = time_earlier(next, timer_deadline(peers->peers[i]->retry));
-    return time_earlier(next, location_deadline(peers));
+    return next;
 }
 
 struct peer_survey peers_survey(const struct peers *peers)

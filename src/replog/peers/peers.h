@@ -62,7 +62,7 @@ struct peers_handler {
     struct admission_decision (*admit)(void *user, const struct admission_evidence *evidence,
                                        const struct admission_claim *claim);
     /* See address_rule_expect. */
-    struct expected_addresses (*expect)(void *user, const struct own_location *own, const struct peer_identity *peer,
+    struct expected_addresses (*expect)(void *user, const struct peer_identity *peer,
                                         const struct dial_records *dialed);
 
     /* These four callbacks provide the current content of this node's handshake messages. `hello` need not fill in
@@ -103,18 +103,14 @@ void peers_free(struct peers *peers);
  * because this node isn't in a cluster yet. Don't call this from a peers_handler callback.
  */
 void peers_set_members(struct peers *peers, member_id self, const struct configuration *members, bool assumed);
-/* Sets what later handshakes send as peer_authenticate.is_split. */
-void peers_set_split(struct peers *peers, bool is_split);
 
-/* Compares this node's settings with its address in the committed configuration. Call it before peers_start, which
-   then finds out whether the node has moved, and after each change of that configuration, which may record the move. */
-void peers_check_location(struct peers *peers, const struct configuration *committed);
-struct own_location peers_own_location(const struct peers *peers);
 /* Returns when a process with this node's own key last connected. */
 struct copy_sighting peers_own_copy(const struct peers *peers);
 
-/* Starts listening and dialing. Returns the errors of net_listen, described in ports->net->error_text. */
-enum error peers_start(struct peers *peers);
+/* Opens the peer port. Returns the errors of net_listen, described in ports->net->error_text. */
+enum error peers_listen(struct peers *peers);
+/* Starts dialing. */
+void peers_start(struct peers *peers);
 /* Reevaluates all connections, and sends updates to their peers. Call this when the admission rules or the content of
    this node's handshake messages have changed. */
 void peers_refresh(struct peers *peers);
@@ -123,8 +119,8 @@ void peers_refresh(struct peers *peers);
    borrowed. */
 void peers_send(struct peers *peers, const struct peer_message *message);
 void peers_flush(struct peers *peers);
-/* Returns true if a question, or the reply to one, may be sent to this peer. It must be a connected data member of a
-   release that knows these messages, and less than PEERS_QUESTION_BACKLOG_BYTES may be waiting for it. */
+/* Returns true if a question, or the reply to one, may be sent to this peer. It must be a connected data member,
+   and less than PEERS_QUESTION_BACKLOG_BYTES may be waiting for it. */
 #define PEERS_QUESTION_BACKLOG_BYTES (4u * PEER_QUESTION_REPLY_BYTES_MAX)
 bool peers_may_exchange_questions(struct peers *peers, member_id member);
 

@@ -34,8 +34,6 @@ struct peer_connection {
     bool reported;            /* peers_handler.connected was called, so `lost` must follow */
     uint32_t address_changes; /* by later Hello messages */
     bool has_received_located;
-    const char *address_row;      /* as in struct expected_addresses */
-    bool is_in_settings;          /* likewise */
     bool goodbye;                 /* the peer has announced a graceful shutdown */
     struct member_url url;        /* the dialed address; for an accepted connection, `host` is the remote address */
     uint64_t origin;              /* the remote host of an accepted connection (address_origin) */
@@ -51,8 +49,8 @@ struct peer_connection {
         member_id member;
         uint64_t incarnation;
         enum peer_cluster_state cluster_state;
-        bool has_moved, has_located, has_members, has_last_seen;
-        struct member_url located;
+        uint32_t fork_id;
+        bool has_located, has_members, has_last_seen;
         raft_index members_index;
         struct peer_last_seen last_seen;
     } sent;
@@ -87,7 +85,6 @@ struct deferred_rejection {
 
 struct peer {
     struct configured_member member;
-    struct member_urls hints; /* additional addresses that are only in this node's settings */
     member_id id;
     bool guest;
     struct peer_connection *connection; /* the active connection, or the attempt in progress */
@@ -127,13 +124,9 @@ struct peers {
     bool assumed;             /* the member ids are provisional, because this node isn't in a cluster yet */
     bool unnamed;             /* this node's name isn't in the configuration yet */
     struct vouchers vouchers; /* of the latest configuration */
-    bool is_split;
-    struct own_location own;
-    bool has_location_changed; /* own.state has, and the connections don't know yet */
-    struct member_urls listed; /* this node's addresses in the latest configuration, which has listed_index */
+    member_id self;
+    struct member_url claimed_url; /* these two are sent as peer_hello.peer_url and listed_index */
     raft_index listed_index;
-    struct timer search;    /* until the listed address and those in the settings are dialed again; stopped at first */
-    struct timer isolation; /* expires once that search has lasted for a while without any connection */
     struct copy_sighting own_copy;
     bool started;
     LIST_HEAD(, peer_connection) connections;  /* newest first */
@@ -156,21 +149,13 @@ void location_record_found(const struct peer_connection *connection);
 const struct cached_address *location_record_lookup(struct peer_connection *connection);
 /* Returns the addresses at which a peer with this key was found recently. */
 struct member_urls location_addresses_of_key(const struct peers *peers, const struct public_key *key);
-/* Returns false for the unknown address, and for the original's pods if this pod runs on a copy of a volume. */
-bool location_may_dial(const struct peers *peers, const struct member_url *url);
 /* Updates identity.found_at, and dials back if the peer hasn't been found yet. Returns true if it has. */
 bool location_find_peer(struct peer_connection *connection);
 void location_record_copy(struct copy_sighting *sighting, const struct peer_connection *connection);
-/* Call it with each new latest configuration. */
-void location_set_listed(struct peers *peers, const struct configuration *members);
-/* Call it when a dial of `url`, by a peer or by this node, has led to this node. */
-void location_found_self(struct peers *peers, const struct member_url *url);
 /* Closes a connection whose other end has this node's own key. That is this node, or a copy of it. */
 void location_receive_own_key(struct peer_connection *accepted);
 /* Dials each of these nodes that isn't this one, isn't at a member's address, and isn't being dialed. */
 void location_dial_unlisted(struct peers *peers, const struct configuration *nodes);
-void location_tick(struct peers *peers, time_ns now);
-time_ns location_deadline(const struct peers *peers);
 
 /* ---- peer_connections.c ---- */
 time_ns peers_now(const struct peers *peers);

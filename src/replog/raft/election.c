@@ -143,7 +143,7 @@ static void election_request_votes(struct raft *raft, enum peer_message_type typ
 
 static enum ballot ballot_of(const struct peer_message *reply)
 {
-    if (reply->rejected) return reply->recovering ? BALLOT_LOST : BALLOT_DENIED;
+    if (reply->rejected) return BALLOT_DENIED;
     return reply->recovering ? BALLOT_SUSPECTED : BALLOT_GRANTED;
 }
 
@@ -170,15 +170,12 @@ static bool is_won_with_all_voters(const struct raft *raft, enum peer_message_ty
     const struct configuration *members = raft_members(raft);
     member_set granted =
         members_with_ballot(raft, request, BALLOT_GRANTED) | members_with_ballot(raft, request, BALLOT_SUSPECTED);
-    member_set present = granted | members_with_ballot(raft, request, BALLOT_LOST);
-    return configuration_count_voters(members, ~present) == 0 && configuration_is_quorum(members, granted);
+    return configuration_count_voters(members, ~granted) == 0;
 }
 
 static bool election_is_lost(const struct raft *raft, enum peer_message_type request)
 {
-    member_set denied =
-        members_with_ballot(raft, request, BALLOT_DENIED) | members_with_ballot(raft, request, BALLOT_LOST);
-    return configuration_is_quorum(raft_members(raft), denied);
+    return configuration_is_quorum(raft_members(raft), members_with_ballot(raft, request, BALLOT_DENIED));
 }
 
 /* Becomes the leader if this member has won the vote, and its vote for itself is durable. */
@@ -302,8 +299,7 @@ static void election_reply(struct raft *raft, const struct peer_message *request
     struct peer_message message = raft_message_to(raft, type, request->from);
     message.term = term;
     message.rejected = decision != VOTE_GRANTED;
-    bool abstains = decision == VOTE_DENIED_RECOVERING && log_is_up_to_date(raft, request->index, request->log_term);
-    message.recovering = raft->suspected ? !message.rejected : abstains;
+    message.recovering = raft->suspected && !message.rejected;
     raft_send(raft, &message, effects);
 }
 

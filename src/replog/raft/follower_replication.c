@@ -174,11 +174,11 @@ void raft_set_recovering(struct raft *raft, const struct raft_uncertainty *uncer
 
 /* Treats this member like one whose disk was wiped, because the term and vote on a stale (rolled-back) disk may be as
    outdated as its log. The peers' terms must be collected again, as they are after a restart. */
-void recovering_on_stale_disk(struct raft *raft, bool suspected, struct raft_effects *effects)
+void recovering_on_stale_disk(struct raft *raft, struct raft_effects *effects)
 {
     PROBE(STALE_DISK_DETECTED);
     raft_become_follower(raft, raft->term, 0, effects);
-    raft->suspected = suspected && (raft->suspected || !raft->recovering);
+    raft->suspected = false;
     raft->clearing_index = 0;
     raft->recovering = true;
     raft->extent_known = false;

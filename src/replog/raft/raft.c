@@ -123,41 +123,21 @@ static void raft_on_state_saved(struct raft *raft, uint64_t number, struct raft_
     election_on_state_saved(raft, effects);
 }
 
-static void raft_force_members(struct raft *raft, struct entry *entry, struct raft_effects *effects)
+static void raft_fork(struct raft *raft, struct entry *entry, struct raft_effects *effects)
 {
-    CHECK(!raft->installing);
-    raft_term term = raft->term;
-    for (uint32_t i = 0; i < raft->peer_count; i++) {
-        if (raft->peers[i].incarnation_record.term > term) term = raft->peers[i].incarnation_record.term;
-    }
-    raft_become_follower(raft, term + 1, 0, effects);
-    raft_set_vote(raft, raft->term, raft->config.self);
+    raft_become_follower(raft, raft->term + 1, 0, effects);
 
-    /* A configuration that was learned from a peer may be ahead of this log, and would hide the new one. It still
-       supersedes the older ones in the log, in case a crash loses the new entry. */
-    if (raft->configurations[0]->index > raft->log.last_index) raft->configurations[0]->index = raft->log.last_index;
+    /* A configuration that was learned from a peer may be ahead of this log, and would hide the new one. */
+    raft->configurations[0]->index = 0;
     entry_seal(entry, raft->log.last_index + 1, raft->term, raft_log_chain(&raft->log, raft->log.last_index));
     raft_append(raft, entry);
-    raft->forced_index = raft->log.last_index;
-}
+    raft_members_commit(raft, raft->log.last_index);
+    CHECK(configuration_is_sole_voter(raft_committed_members(raft), raft->config.self));
 
-/* A sole voter has nobody to catch up from, and its earlier votes no longer matter. */
-static void raft_waive_recovery(struct raft *raft)
-{
-    CHECK(configuration_is_sole_voter(raft_members(raft), raft->config.self));
+    /* A sole voter has nobody to catch up from, and its earlier votes no longer matter. */
     raft->recovering = raft->suspected = false;
     raft->no_vote_before_term = 0;
-}
-
-/* A recovering member stays so until the forced configuration is durable. Otherwise it could vote in the old one after
-   a crash. */
-static void raft_lead_after_forcing(struct raft *raft, struct raft_effects *effects)
-{
-    if (raft->forced_index == 0 || raft->log.durable_index < raft->forced_index) return;
-    raft->forced_index = 0;
-    if (!configuration_is_sole_voter(raft_members(raft), raft->config.self)) return; /* a leader has truncated it */
-    raft_waive_recovery(raft);
-    if (raft->role != RAFT_LEADER) election_campaign(raft, false, effects);
+    election_campaign(raft, false, effects);
 }
 
 static void raft_on_log_written(struct raft *raft, uint64_t number, struct raft_effects *effects)
@@ -166,7 +146,6 @@ static void raft_on_log_written(struct raft *raft, uint64_t number, struct raft_
     raft->ack_due = true;
     leader_advance_commit(raft);
     recovering_continue(raft, effects);
-    raft_lead_after_forcing(raft, effects);
 }
 
 /* Evicts applied and durable entries from memory. Some stay cached, up to a budget, for peers that may lack them. */
@@ -324,15 +303,10 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
         if (raft->role != RAFT_FOLLOWER) raft_become_follower(raft, raft->term, 0, effects);
         break;
     case RAFT_STALE_DISK:
-        recovering_on_stale_disk(raft, event->suspected, effects);
+        recovering_on_stale_disk(raft, effects);
         break;
-    case RAFT_FORCE_MEMBERS:
-        raft_force_members(raft, event->entry, effects);
-        break;
-    case RAFT_MEMBERS_OVERRULED:
-        raft->configurations[0]->index = 0;
-        raft_learn_members(raft, event->members);
-        raft_waive_recovery(raft);
+    case RAFT_FORK:
+        raft_fork(raft, event->entry, effects);
         break;
     case RAFT_RESUMED:
         election_on_resume(raft);

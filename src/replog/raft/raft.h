@@ -70,8 +70,7 @@
  *
  * A member that runs on a copy of its files may have lost nothing, but can't know. It is *suspected*, and recovers like
  * a wiped one. If a majority is suspected, no ordinary election is possible. So a candidate, which may be suspected
- * itself, also wins if it has a ballot from *every* voter, and those that grant it are a quorum. The only other ballot
- * that counts is that of a member with a proven loss, if it knows of no entry that the candidate lacks.
+ * itself, also wins if *every* voter grants its vote.
  *
  * That is safe if only a minority has really lost data. Each committed entry and each earlier leader's term is then on
  * an intact voter, which has to agree. The winner is no longer suspected. Each suspected member that voted for it is
@@ -188,15 +187,10 @@ enum raft_event_type {
     /* The state machine has diverged, so this member must not lead again until it restarts. Its votes and
        acknowledgments still count, because its log is intact. */
     RAFT_STEP_DOWN,
-    /* suspected: the disk lacks state that peers have seen, so the member is treated as wiped, or else as suspected */
-    RAFT_STALE_DISK,
-    /* entry: a configuration in which this member is the only voter. It is appended in a new term, without a leader or
-       a quorum, and the member leads once it is durable. This breaks Raft's guarantees, unless the caller has checked
-       what host/quorum_recovery.c does. The member must not be installing a snapshot. */
-    RAFT_FORCE_MEMBERS,
-    /* members: a configuration with only this member. It also replaces a learned one with a higher index, and the
-       member stops recovering. So the caller must save it together with the next state. */
-    RAFT_MEMBERS_OVERRULED,
+    RAFT_STALE_DISK, /* the disk lacks state that peers have seen, so the member is treated as wiped */
+    /* entry: a configuration with only this member, which the caller has already saved (recovery/fork.h). It is appended
+       in a new term, without a leader or a quorum. This must be the first event after the log's replay. */
+    RAFT_FORK,
     /* This process was paused or busy, so the lack of messages doesn't mean that its peers are down. Raft restarts the
        election and CheckQuorum timers. A second RAFT_RESUMED has no effect unless the peers have been in contact since
        the first. The caller must send this event before any events that queued up during the pause. */
@@ -216,7 +210,6 @@ struct raft_event {
         uint64_t number;
         raft_index index;
         member_id target;
-        bool suspected;
         struct {
             member_id peer;
             struct entry *const *entries; /* borrowed */

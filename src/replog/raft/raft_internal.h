@@ -122,8 +122,7 @@ enum ballot {
     BALLOT_NONE,
     BALLOT_GRANTED,
     BALLOT_DENIED,
-    BALLOT_SUSPECTED, /* granted and `recovering`: it counts only if every voter takes part */
-    BALLOT_LOST,      /* denied and `recovering`: the peer has lost data, and knows of no newer entry */
+    BALLOT_SUSPECTED, /* granted and `recovering`: it counts only if every voter grants its vote */
 };
 
 struct inflight {
@@ -240,7 +239,6 @@ struct raft {
     raft_index contradicted_index;
     struct timer recovery_read_retry; /* runs while the read index that ends recovery is awaited */
     raft_index recovery_read_index;   /* 0 if none is confirmed yet */
-    raft_index forced_index;          /* the entry of RAFT_FORCE_MEMBERS until it is durable; otherwise 0 */
 
     /* Elections. */
     struct timer election_timer;      /* the first tick sets it, because the time isn't known before */
@@ -472,7 +470,7 @@ void recovering_continue(struct raft *raft, struct raft_effects *effects);
 /* Returns true if this member was wiped and needs the peer's term before it can finish recovering. */
 bool recovering_awaits(const struct raft *raft, const struct progress *peer);
 /* Handles RAFT_STALE_DISK. */
-void recovering_on_stale_disk(struct raft *raft, bool suspected, struct raft_effects *effects);
+void recovering_on_stale_disk(struct raft *raft, struct raft_effects *effects);
 
 void follower_on_append(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 /* Sends a cumulative acknowledgment to the leader. */

@@ -79,8 +79,7 @@ static void detect_stale_disk(struct last_seen_exchange *exchange, const struct 
     bool is_in_recovery = status.raft.recovering && status.raft.no_vote_before_term > 0 && !status.raft.suspected;
     /* Skip the check on a sole voter: it has no other member to catch up from. */
     bool votes_alone = configuration_is_sole_voter(replog_members(replog), state->member);
-    if (!is_in_recovery && !votes_alone && !exchange->config->force_start)
-        out->forgotten = stale_disk_detect(state, &exchange->files, known);
+    if (!is_in_recovery && !votes_alone) out->forgotten = stale_disk_detect(state, &exchange->files, known);
     out->needs_new_incarnation = out->forgotten != NULL || known->incarnation > state->incarnation;
     out->known_incarnation = known->incarnation;
     if (!is_in_recovery && out->forgotten == NULL) return;

@@ -9,14 +9,12 @@
 #ifndef CORACLE_REPLOG_RECOVERY_LAST_SEEN_H
 #define CORACLE_REPLOG_RECOVERY_LAST_SEEN_H
 
-#include "replog/configuration/member_config.h"
 #include "replog/core/replog.h"
 #include "replog/files/raft_state_file.h"
 #include "replog/peers/peer_identity.h"
 
 /* The caller sets the pointers, which are borrowed, and zeroes the other fields. */
 struct last_seen_exchange {
-    const struct member_config *config;
     struct raft_state *state;
     const struct state_file *state_file;
 

@@ -3,12 +3,29 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 
+const char *recover_state_name(enum recover_state state)
+{
+    static const char *const names[] = {
+        [RECOVER_CHECKING] = "checking",
+        [RECOVER_CONFIRMING] = "confirming",
+        [RECOVER_FORKING] = "forked",
+        [RECOVER_POSSIBLE] = "can_fork",
+        [RECOVER_HAS_QUORUM] = "has_quorum",
+        [RECOVER_UNACCOUNTED] = "not_all_seen",
+        [RECOVER_NEWER_DATA] = "newer_data",
+        [RECOVER_ELSEWHERE] = "recovered_elsewhere",
+        [RECOVER_NEEDS_RESTORE] = "needs_backup",
+    };
+    return names[state];
+}
+
 void recover_message_encode(const struct recover_message *message, struct buffer *out)
 {
     size_t begin = out->size;
     buffer_append_u64(out, message->id);
     buffer_append_u64(out, message->challenge);
     buffer_append_byte(out, (uint8_t)message->state);
+    buffer_append_byte(out, message->is_dry_run);
     buffer_append_u16(out, (uint16_t)strlen(message->text));
     buffer_append_string(out, message->text);
     buffer_append_u32(out, crc32c(0, out->data + begin, out->size - begin));
@@ -18,18 +35,19 @@ bool recover_message_decode(struct bytes slot, struct recover_message *out)
 {
     struct reader reader = reader_of(slot);
     uint64_t id = reader_u64(&reader), challenge = reader_u64(&reader);
-    uint8_t state = reader_u8(&reader);
+    uint8_t state = reader_u8(&reader), is_dry_run = reader_u8(&reader);
     struct bytes text = reader_bytes(&reader, reader_u16(&reader));
     size_t checked_bytes = slot.size - reader_left(&reader);
     uint32_t checksum = reader_u32(&reader);
     if (reader.failed || checksum != crc32c(0, slot.data, checked_bytes)) return false;
-    if (state > RECOVER_NEEDS_RESTORE || text.size >= sizeof out->text) return false;
+    if (state > RECOVER_NEEDS_RESTORE || is_dry_run > 1 || text.size >= sizeof out->text) return false;
 
     /* Root's terminal shows the text. */
     for (size_t i = 0; i < text.size; i++) {
         if ((text.data[i] < ' ' && text.data[i] != '\n') || text.data[i] == 0x7f) return false;
     }
-    *out = (struct recover_message){.id = id, .challenge = challenge, .state = (enum recover_state)state};
+    *out = (struct recover_message){
+        .id = id, .challenge = challenge, .state = (enum recover_state)state, .is_dry_run = is_dry_run};
     memcpy(out->text, text.data, text.size);
     return true;
 }

@@ -1,9 +1,9 @@
 /*
- * recover_mailbox.h - the file through which `coracle recover --run` talks to a node. host/quorum_recovery.c acts on it.
+ * recover_mailbox.h - the file through which `coracle recover` talks to a node. host/recover_request.c acts on it.
  *
  * A node without a leader knows only outdated passwords, so write access to its files authorizes a request. The file is
- * STATE.mailbox, beside the Raft state file. The node creates it when it starts, and both sides overwrite it in place,
- * so it works on a full disk. Nothing in it needs to be durable.
+ * STATE.mailbox, beside the Raft state file. The node empties both slots once it has started, and both sides overwrite
+ * them in place, so it works on a full disk. Nothing in it needs to be durable. A command locks the file while it runs.
  *
  * A request acts only while its command runs. Each response has a new random *challenge*, and the node takes its next
  * step only once the request repeats that. So whatever a killed command leaves behind, or a copy of the files carries
@@ -12,8 +12,8 @@
  * The file has a slot of RECOVER_SLOT_BYTES for the request, and then one for the response. Each is:
  *
  *      offset  size
- *           0    17  u64 id, u64 challenge, u8 state
- *          17     2  length of the text, which follows
+ *           0    18  u64 id, u64 challenge, u8 state, u8 is_dry_run
+ *          18     2  length of the text, which follows
  *           …     4  CRC-32C of everything before it; zeros fill the slot
  */
 #ifndef CORACLE_REPLOG_RECOVERY_RECOVER_MAILBOX_H
@@ -33,20 +33,28 @@ enum recover_state {
     RECOVER_CHECKING,
     RECOVER_CONFIRMING,
     /* The other states are final. */
-    RECOVER_DONE,
-    RECOVER_INVALID,      /* the request makes no sense, or the node can't act on it now */
+    RECOVER_FORKING,      /* the node restarts as a fork */
+    RECOVER_POSSIBLE,     /* only for a dry run: this is the member that should fork */
     RECOVER_HAS_QUORUM,   /* there is nothing to recover */
-    RECOVER_RESPONDS,     /* a member in --gone responds with its data */
-    RECOVER_UNACCOUNTED,  /* another member's data is unknown */
-    RECOVER_NEWER_DATA,   /* another member has newer data */
-    RECOVER_ELSEWHERE,    /* another member was recovered, or is being recovered */
-    RECOVER_NEEDS_RESTORE /* this node's files can't be used as they are */
+    RECOVER_UNACCOUNTED,  /* a member may have newer data, and --gone doesn't name it */
+    RECOVER_NEWER_DATA,   /* another member should fork */
+    RECOVER_ELSEWHERE,    /* another fork runs, or the cluster continues without this member */
+    RECOVER_NEEDS_RESTORE /* no connected member can fork */
 };
+
+static inline bool recover_state_is_final(enum recover_state state)
+{
+    return state >= RECOVER_FORKING;
+}
+
+/* Returns the static word for a state in the log, and in the output of --json. */
+const char *recover_state_name(enum recover_state state);
 
 struct recover_message {
     uint64_t id; /* random, and repeated by the response; 0 in an empty slot */
     uint64_t challenge;
     enum recover_state state; /* only in a response */
+    bool is_dry_run;          /* only in a request: report, and change nothing */
     /* A request has the members in --gone, separated by commas: names, or IDs of 16 hex digits. A response has
        newline-terminated lines for the operator. There are no other control characters. */
     char text[RECOVER_SLOT_BYTES - 32];

@@ -7,7 +7,7 @@
 #include "base/probe.h"
 #include "replog/configuration/incarnation.h"
 #include "replog/files/disk_tools.h"
-#include "replog/recovery/forced_start.h"
+#include "replog/recovery/fork.h"
 #include "replog/recovery/stale_disk.h"
 
 #include <inttypes.h>
@@ -203,7 +203,7 @@ static bool is_copied_single_node(const struct startup *startup, const struct ra
 {
     const struct member_config *config = startup->config;
     bool has_run_alone = state->members.count == 1 && state->file_identity != 0;
-    if (!has_run_alone || config->members.count == 1 || config->may_join || config->force_new_cluster) return false;
+    if (!has_run_alone || config->members.count == 1 || config->may_join || fork_is_wanted(config, state)) return false;
     bool has_new_name = strcmp(state->node_id, config->node_id) != 0 && state->members.removed_count == 0;
     return has_new_name || is_other_file(startup, state);
 }
@@ -222,7 +222,7 @@ static void detect_live_copy(const struct startup *startup, struct raft_state *s
         return;
     }
     state->file_identity = disk_identity(startup->ports->disk, config->raft_state_file);
-    if (!copied || config->force_start) return;
+    if (!copied) return;
     PROBE(COPIED_FILES);
     logger_warn(startup->ports->logger,
                 "the data directory was copied while the member was running; catching up before voting", "file=%s",
@@ -258,7 +258,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     enum error loaded = state_file_load(startup->state_file, state, text), error = loaded;
     if (loaded == ERR_NO_FILE || loaded == ERR_CORRUPT_FILE) error = rebuild_raft_state(startup, loaded, state, text);
     if (error != ERR_OK) return error;
-    if (state->removed && !config->outlives_removal) {
+    if (state->removed && !config->outlives_removal && !fork_is_wanted(config, state)) {
         return error_format(
             text, ERR_REMOVED,
             "%s shows that this node was removed from its cluster. To add it again as a new member, move its data "
@@ -283,7 +283,6 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         logger_info(startup->ports->logger, "this node was renamed", "before=%s", state->node_id);
         snprintf(state->node_id, sizeof state->node_id, "%s", config->node_id);
     }
-    bool forced = forced_start_review(startup->config, state, startup->ports->logger);
     bool named_alone = config->members.count == 1 && !config->members.joins;
     if (state->cluster_id == 0 && named_alone && state->member != name_hash(state->node_id)) {
         /* The member ID is random, so this node was joining a cluster. Its files don't record which members it
@@ -304,7 +303,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     }
     bool bootstrapped_alone = state->cluster_id != 0 && state->members.count == 1 && state->members.index == 0;
     if (bootstrapped_alone && config->names_initial_members && config->members.count > 1 &&
-        !config->force_new_cluster) {
+        !fork_is_wanted(config, state)) {
         return error_format(
             text, ERR_CONFIG,
             "%s shows that this node is a single-node cluster, but the configuration lists %u members. To add the "
@@ -322,12 +321,6 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     } else if (loaded == ERR_OK && state_file_slots(startup->state_file)->slot_corrupt) {
         startup->corruption->found[CORRUPT_RAFT_STATE]++;
         startup->corruption->repaired++; /* state_file_save_now below rewrites the corrupt slot */
-    }
-    if (state->cluster_id != 0 && state->recovering && config->force_start) {
-        logger_warn(startup->ports->logger,
-                    "forced start: voting without catching up, although earlier votes are unknown", "");
-        state->recovering = state->suspected = false;
-        state->no_vote_before_term = 0;
     }
     /* no_vote_before_term forbids voting in earlier terms after this member lost its record of votes. Clear it once
        that term is reached. If it stayed set and the WAL later turned out to be corrupt, recovery would wrongly
@@ -348,7 +341,6 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     state->stopped = false;
     stale_disk_begin_incarnation(state, (uint64_t)(loop_wall_clock(startup->ports->loop) / TIME_NS_PER_S),
                                  random_nonzero(startup));
-    state->incarnation = incarnation_set_forced(state->incarnation, forced);
     return state_file_save_now(startup->state_file, state, text);
 }
 
@@ -436,12 +428,6 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
                             "the WAL is corrupt (%s): entry %" PRIu64
                             " can't be read, and there is no other member to recover it from",
                             scan->corruption, scan->last_index + 1);
-    }
-    if (startup->config->force_start) {
-        logger_warn(logger, "forced start: voting although log entries are missing; acknowledged writes may be lost",
-                    "last_index=%" PRIu64 " damage=\"%s\"", scan->last_index, scan->corruption);
-        wal_clear_uncertainty(startup->wal);
-        return ERR_OK;
     }
     /* Record the last entry that this member had before the loss. If the member was already recovering before this
        restart, treat that entry as unknown. */

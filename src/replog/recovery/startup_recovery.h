@@ -47,7 +47,7 @@
  * too, it first learns every peer's term, and votes only in later terms.
  *
  * The recovering flag is saved in the raft state before the first new append, so a crash during the repair can't make
- * the member look healthy. An operator can override these rules with one-time settings (forced_start.h).
+ * the member look healthy. If no quorum is left to catch up from, an operator forks one member (fork.h).
  */
 #ifndef CORACLE_REPLOG_RECOVERY_STARTUP_RECOVERY_H
 #define CORACLE_REPLOG_RECOVERY_STARTUP_RECOVERY_H
@@ -61,9 +61,7 @@
 #include "replog/snapshot/snapshot_store.h"
 
 struct startup {
-    /* The member's settings. startup_recover_state clears force_start and force_new_cluster in them if those one-time
-       settings were already used. */
-    struct member_config *config;
+    const struct member_config *config;
     const struct configuration *members; /* the configuration at the start of the log, if there is no snapshot */
     const struct member_ports *ports;
     struct state_file *state_file;

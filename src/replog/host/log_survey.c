@@ -1,0 +1,129 @@
+/*
+ * log_survey.c - compares this member's log with those of its peers, to find the member that should fork when the quorum
+ * is lost. The advice of member_obstacle.c and the checks of recover_request.c both follow from this, so they agree.
+ *
+ * The newest log wins, since it has every committed entry that any of the others has (Raft dissertation §3.6.1). Among
+ * equal logs, the lowest member ID wins. So two members that are connected never both take themselves for the winner.
+ */
+#include <inttypes.h>
+
+#include "replog/host/member_internal.h"
+
+/* A longer name is replaced by the ID, so that the names of all members fit into one command. */
+#define COMMAND_NAME_BYTES_MAX 63u
+
+struct peer_log member_own_log(const struct member *member)
+{
+    if (member->replog == NULL) return (struct peer_log){0};
+    struct raft_status status = replog_consensus(member->replog);
+    return (struct peer_log){.is_known = true,
+                             .last_term = status.last_term,
+                             .last_index = status.last_index,
+                             .is_recovering = status.recovering,
+                             .is_corrupt = fork_data_is_corrupt(&member->startup, member->replog),
+                             .has_leader =
+                                 status.leader != 0 && replog_current(member->replog)->applied_term == status.term};
+}
+
+static bool log_is_newer(const struct peer_log *log, const struct peer_log *than)
+{
+    return incarnation_log_is_newer(log->last_term, log->last_index, than->last_term, than->last_index);
+}
+
+static void log_survey_add(struct configuration *members, const struct configured_member *node, member_id id)
+{
+    if (node == NULL || members->count == MEMBERS_MAX || configuration_find(members, id) != NULL) return;
+    struct configured_member *added = &members->items[members->count++];
+    *added = *node;
+    added->id = id;
+    added->role = MEMBER_LEARNER; /* it counts toward no quorum */
+}
+
+static void log_survey_choose(struct log_survey *survey)
+{
+    const struct configuration *members = &survey->members;
+    const struct peer_log *newest = &(struct peer_log){0};
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct peer_log *log = &survey->logs[i];
+        bool can_fork = log->last_index > 0 && !log->is_corrupt && !members->items[i].witness;
+        bool wins_tie = !log_is_newer(newest, log) && members->items[i].id < survey->newest;
+        if (!can_fork || !(log_is_newer(log, newest) || wins_tie)) continue;
+        newest = log;
+        survey->newest = members->items[i].id;
+    }
+
+    /* A node without entries may only have failed to mount its disk, and corrupt files may hold more than is read. */
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct peer_log *log = &survey->logs[i];
+        if (log->last_index == 0 || log->is_corrupt || log_is_newer(log, newest)) survey->may_be_newer |= 1u << i;
+    }
+}
+
+void log_survey_take(const struct member *member, struct log_survey *out)
+{
+    struct peer_survey peers = peers_survey(member->peers);
+    *out = (struct log_survey){.members = *replog_members(member->replog)};
+    log_survey_add(&out->members, member_config_self(member->config), member->state.member);
+    for (const struct surveyed_peer *peer = peers.items; peer < peers.items + peers.count; peer++) {
+        if (peer->identity != NULL && peer->identity->members != NULL)
+            log_survey_add(&out->members, configuration_find(peer->identity->members, peer->id), peer->id);
+    }
+
+    for (uint32_t i = 0; i < out->members.count; i++) {
+        bool is_self = out->members.items[i].id == member->state.member;
+        const struct peer_identity *peer = peer_survey_find(&peers, out->members.items[i].id);
+        if (!is_self && peer == NULL) {
+            out->unconnected |= 1u << i;
+            continue;
+        }
+        out->logs[i] = is_self ? member_own_log(member) : peer->log;
+
+        /* An empty node that still has its pinned key hasn't been wiped: it is completing the bootstrap. */
+        bool is_wiped =
+            !is_self && peer->hello.cluster_state != PEER_IN_CLUSTER && peer->admitted.credential != ADMITTED_BY_KEY;
+        if (is_wiped || out->logs[i].is_recovering) out->recovering |= 1u << i;
+    }
+    log_survey_choose(out);
+}
+
+bool member_has_working_leader(const struct member *member)
+{
+    struct raft_status status = replog_consensus(member->replog);
+    if (status.leader == 0 || member_is_dormant(member)) return false;
+    if (replog_current(member->replog)->applied_term == status.term) return true;
+
+    /* Recovering members can elect a leader, but it commits nothing with them. */
+    struct log_survey survey;
+    log_survey_take(member, &survey);
+    return survey.recovering == 0 ||
+           configuration_is_quorum(&survey.members, ~(survey.recovering | survey.unconnected));
+}
+
+/* Returns true if the name identifies the member, and needs no quotes in a shell. */
+static bool has_usable_name(const struct configuration *members, const struct configured_member *one)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (&members->items[i] != one && strcmp(members->items[i].node_id, one->node_id) == 0) return false;
+    }
+    return node_id_is_valid(bytes_of_string(one->node_id)) && strlen(one->node_id) <= COMMAND_NAME_BYTES_MAX;
+}
+
+void member_set_names(const struct configuration *members, member_set set, char out[static OBSTACLE_NAMES_BYTES])
+{
+    struct buffer names = {0};
+    for (int uses_ids = 0; uses_ids <= 1 && (uses_ids == 0 || names.size >= OBSTACLE_NAMES_BYTES); uses_ids++) {
+        buffer_clear(&names);
+        for (uint32_t i = 0; i < members->count; i++) {
+            const struct configured_member *one = &members->items[i];
+            if (!(set >> i & 1)) continue;
+            if (names.size > 0) buffer_append_byte(&names, ',');
+            if (!uses_ids && has_usable_name(members, one)) {
+                buffer_append_string(&names, one->node_id);
+            } else {
+                buffer_append_format(&names, "%016" PRIx64, one->id);
+            }
+        }
+    }
+    text_format(out, OBSTACLE_NAMES_BYTES, "%s", buffer_string(&names));
+    buffer_free(&names);
+}

@@ -1,0 +1,251 @@
+/*
+ * recover_request.c - the node's side of `coracle recover`: checks whether this member is the right one to fork
+ * (recovery/fork.h). recovery/recover_mailbox.h has the dialog, and docs/reference/recover.md the operator's view.
+ *
+ *      a new request ──▶ CHECKING ──the checks pass──▶ CONFIRMING ──they still pass──▶ FORKING
+ *                           └─────────────rejected, or withdrawn─┴──▶ another final state
+ *
+ * CHECKING lasts long enough for every running member to connect. Nothing here changes the member's data: after
+ * FORKING, its owner restarts it (member_wants_fork).
+ */
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "replog/host/member_internal.h"
+
+/* How often a node looks for a request. With a leader, it can only respond that there is nothing to recover. */
+#define POLL_INTERVAL_WITHOUT_LEADER (500 * TIME_NS_PER_MS)
+#define POLL_INTERVAL_WITH_LEADER (5 * TIME_NS_PER_S)
+/* After this many polls, a silent command counts as killed. If it was only paused, its request starts over. */
+#define SILENT_POLLS_MAX 30u
+
+/* ---- the response's text ---- */
+
+__attribute__((format(printf, 2, 3))) static void recover_explain(struct member *member, const char *format, ...)
+{
+    char *text = member->recover.response.text;
+    size_t size = strlen(text);
+    va_list arguments;
+    va_start(arguments, format);
+    text_vformat(text + size, sizeof member->recover.response.text - size, format, arguments);
+    va_end(arguments);
+}
+
+static const char *recover_describe_log(const struct log_survey *survey, uint32_t slot)
+{
+    const struct peer_log *log = &survey->logs[slot];
+    if (survey->unconnected >> slot & 1) return "not connected";
+    if (log->is_corrupt) return "corrupt; can't fork";
+    if (log->last_index == 0) return "reports no entries";
+    if (survey->members.items[slot].witness) return "witness; can't fork";
+    return log->is_recovering ? "may have lost entries" : "intact";
+}
+
+static void recover_explain_logs(struct member *member, const struct log_survey *survey)
+{
+    recover_explain(member, "%-20s %9s %12s  %s\n", "MEMBER", "LAST TERM", "LAST INDEX", "STATE");
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        const struct peer_log *log = &survey->logs[i];
+        char name[OBSTACLE_NAMES_BYTES];
+        member_set_names(&survey->members, 1u << i, name);
+        if (log->is_known) {
+            recover_explain(member, "%-20s %9" PRIu64 " %12" PRIu64, name, log->last_term, log->last_index);
+        } else {
+            recover_explain(member, "%-20s %9s %12s", name, "-", "-");
+        }
+        bool is_self = survey->members.items[i].id == member->state.member;
+        recover_explain(member, "  %s%s\n", recover_describe_log(survey, i), is_self ? " (this node)" : "");
+    }
+    recover_explain(member, "\n");
+}
+
+static void recover_explain_command(struct member *member, const struct log_survey *survey)
+{
+    struct obstacle advice = {.remedy = REMEDY_RECOVER, .runs_on = survey->newest};
+    member_set_names(&survey->members, survey->may_be_newer, advice.names);
+    member_write_command(member, &advice);
+    if (survey->may_be_newer != 0) {
+        recover_explain(member, "These members may have newer writes, which a fork gives up: %s.\n", advice.names);
+    }
+    if (survey->unconnected != 0) {
+        recover_explain(member,
+                        "If they can come back at their listed addresses, start them instead, and nothing is lost.\n"
+                        "If they run elsewhere, run `coracle recover` there, too. Fork only the member with the "
+                        "highest last term,\nand among those, with the highest last index.\n");
+    }
+
+    char name[OBSTACLE_NAMES_BYTES];
+    member_set_names(&survey->members, configuration_set_of(&survey->members, survey->newest), name);
+    recover_explain(member,
+                    "To continue with the data of %s alone, copy its data directory, and then run %s:\n    %s\n", name,
+                    survey->newest == member->state.member ? "here" : "where it runs", advice.command);
+}
+
+/* ---- the checks ---- */
+
+/* Returns the members that --gone names. An unknown name is skipped, since a member with another configuration may have
+   advised it. A misspelled one leaves its member unaccounted for. */
+static member_set recover_parse_gone(const struct configuration *members, const char *list)
+{
+    member_set gone = 0;
+    for (const char *rest = list; rest[0] != 0; rest += rest[0] == ',') {
+        struct bytes name = bytes_of(rest, strcspn(rest, ","));
+        for (uint32_t i = 0; i < members->count; i++) {
+            char id[sizeof "0123456789abcdef"];
+            snprintf(id, sizeof id, "%016" PRIx64, members->items[i].id);
+            bool has_name = name.size > 0 && bytes_equal(name, bytes_of_string(members->items[i].node_id));
+            if (has_name || bytes_equal(name, bytes_of_string(id))) gone |= 1u << i;
+        }
+        rest += name.size;
+    }
+    return gone;
+}
+
+/* Returns RECOVER_POSSIBLE unless a cluster still exists, which a fork would compete with. */
+static enum recover_state recover_check_cluster(struct member *member, const struct log_survey *survey)
+{
+    time_ns now = member_now(member);
+    if (member->standing == STANDING_FORKED || timer_is_running(member->other_fork.lifetime, now)) {
+        recover_explain(member, "This node has met another fork of its cluster. Its log says how to choose between the "
+                                "two.\n");
+        return RECOVER_ELSEWHERE;
+    }
+    if (timer_is_running(member->removal_notice.lifetime, now)) {
+        recover_explain(member, "This member was removed, and the others still run. Recover one of them, or stop them "
+                                "first.\n");
+        return RECOVER_ELSEWHERE;
+    }
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        if (!survey->logs[i].has_leader) continue;
+        recover_explain(member, "The cluster has a leader and a quorum, so there is nothing to recover.\n");
+        if (!member_has_working_leader(member))
+            recover_explain(member, "This node can't reach that leader. Repair its connections.\n");
+        return RECOVER_HAS_QUORUM;
+    }
+    return RECOVER_POSSIBLE;
+}
+
+/* Returns RECOVER_POSSIBLE if a fork of this member loses nothing but what the operator has given up. */
+static enum recover_state recover_check_data(struct member *member, const struct log_survey *survey)
+{
+    const struct recover_message *request = &member->recover.request;
+    if (survey->newest == 0) {
+        recover_explain(member, "No connected member can fork. " MEMBER_RESTORE_ADVICE "\n");
+        return RECOVER_NEEDS_RESTORE;
+    }
+
+    enum recover_state state = RECOVER_POSSIBLE;
+    member_set unaccounted = survey->may_be_newer & ~recover_parse_gone(&survey->members, request->text);
+    if (survey->newest != member->state.member) {
+        recover_explain(member, "Another member must fork: the one with the newest usable log, or among equal logs, "
+                                "with the lowest ID.\n");
+        state = RECOVER_NEWER_DATA;
+    } else if (unaccounted != 0 && !request->is_dry_run) {
+        recover_explain(member, "--gone doesn't name all members whose data would be given up.\n");
+        state = RECOVER_UNACCOUNTED;
+    }
+    if (state != RECOVER_POSSIBLE || request->is_dry_run) recover_explain_command(member, survey);
+    return state;
+}
+
+/* Returns the next state, after the command has shown that it still runs. */
+static enum recover_state recover_decide(struct member *member)
+{
+    struct recover_dialog *dialog = &member->recover;
+    struct log_survey survey;
+    log_survey_take(member, &survey);
+    dialog->response.text[0] = 0;
+    recover_explain_logs(member, &survey);
+
+    enum recover_state state = recover_check_cluster(member, &survey);
+    bool waits = !dialog->request.is_dry_run && timer_is_running(dialog->wait_for_peers, member_now(member));
+    if (state == RECOVER_POSSIBLE && waits) return RECOVER_CHECKING;
+    if (state == RECOVER_POSSIBLE) state = recover_check_data(member, &survey);
+    if (state != RECOVER_POSSIBLE || dialog->request.is_dry_run) return state;
+    return dialog->response.state == RECOVER_CHECKING ? RECOVER_CONFIRMING : RECOVER_FORKING;
+}
+
+/* ---- the dialog ---- */
+
+static bool recover_is_pending(const struct recover_dialog *dialog)
+{
+    return dialog->response.id != 0 && !recover_state_is_final(dialog->response.state);
+}
+
+static void recover_respond(struct member *member, enum recover_state state)
+{
+    struct recover_dialog *dialog = &member->recover;
+    dialog->response.state = state;
+    loop_entropy(member->ports.loop, &dialog->response.challenge, sizeof dialog->response.challenge);
+    dialog->must_respond = true;
+    if (!recover_state_is_final(state) || dialog->request.is_dry_run) return;
+
+    logger_warn(member->ports.logger,
+                state == RECOVER_FORKING ? "restarting as a fork, as `coracle recover` has requested"
+                                         : "rejected a request of `coracle recover`",
+                "verdict=%s gone=\"%s\"", recover_state_name(state), dialog->request.text);
+}
+
+/* Runs on the disk's thread. After an error, the next poll tries again. */
+static void recover_poll_job(struct disk_job *job, struct disk *disk)
+{
+    struct member *member = CONTAINER_OF(job, struct member, recover.job);
+    struct recover_dialog *dialog = &member->recover;
+    const char *file = member->config->raft_state_file;
+    if (dialog->must_respond)
+        dialog->must_respond = recover_mailbox_write(disk, file, RECOVER_RESPONSE, &dialog->response) != ERR_OK;
+    if (dialog->silent_polls < SILENT_POLLS_MAX) {
+        recover_mailbox_read(disk, file, RECOVER_REQUEST, &dialog->request);
+    } else {
+        recover_mailbox_write(disk, file, RECOVER_REQUEST, NULL);
+        dialog->request.id = 0;
+    }
+}
+
+static void recover_on_polled(struct disk_job *job)
+{
+    struct member *member = CONTAINER_OF(job, struct member, recover.job);
+    struct recover_dialog *dialog = &member->recover;
+    dialog->has_job = false;
+    if (member->failed || member->closing) return;
+
+    if (dialog->response.state == RECOVER_FORKING) {
+        dialog->wants_fork = true;
+    } else if (dialog->request.id != dialog->response.id) {
+        /* The last request was withdrawn, or another one has replaced it. */
+        dialog->response = (struct recover_message){.id = dialog->request.id};
+        dialog->silent_polls = 0;
+        timer_set(&dialog->wait_for_peers, member_now(member) + PEERS_RECONNECT_TIME(member->config->rpc_timeout));
+        if (dialog->request.id != 0) recover_respond(member, RECOVER_CHECKING);
+    } else if (recover_is_pending(dialog)) {
+        dialog->silent_polls = dialog->request.challenge == dialog->response.challenge ? 0 : dialog->silent_polls + 1;
+        if (dialog->silent_polls == 0) recover_respond(member, recover_decide(member));
+    }
+}
+
+time_ns recover_request_deadline(const struct member *member)
+{
+    const struct recover_dialog *dialog = &member->recover;
+    if (member->replog == NULL || member->closing || dialog->has_job) return TIME_NS_NEVER;
+    if (recover_is_pending(dialog) || dialog->must_respond)
+        return dialog->polled_at + RECOVER_POLL_INTERVAL_MS * TIME_NS_PER_MS;
+
+    bool has_leader = replog_current(member->replog)->leader != 0;
+    return dialog->polled_at + (has_leader ? POLL_INTERVAL_WITH_LEADER : POLL_INTERVAL_WITHOUT_LEADER);
+}
+
+void recover_request_tick(struct member *member)
+{
+    struct recover_dialog *dialog = &member->recover;
+    if (member_now(member) < recover_request_deadline(member)) return;
+    dialog->polled_at = member_now(member);
+    dialog->has_job = true;
+    dialog->job = (struct disk_job){.run = recover_poll_job, .done = recover_on_polled};
+    disk_submit(member->ports.disk_queue, &dialog->job);
+}
+
+bool member_wants_fork(const struct member *member)
+{
+    return member->recover.wants_fork;
+}

@@ -4,6 +4,7 @@ every member must have every acknowledged write, and no container may have crash
 
 # needs: go helm containerd:containerd runc:runc containernetworking-plugins busybox-static umoci iptables openssl python3-venv ca-certificates
 
+import concurrent.futures
 import datetime
 import gzip
 import hashlib
@@ -781,24 +782,32 @@ class DisasterTest(OwnReleasesTest):
         self.start_writer(release, "all members have all writes", writer.acknowledged).stop()
         self.namespace.kubectl("delete", "pvc/data-coracle-0", "pvc/data-coracle-1", "pod/coracle-0", "pod/coracle-1")
 
-        def advised_command(*arguments):
-            done = attempt("kubectl", f"--namespace={self.namespace.name}", "exec", "coracle-2", "--", "coracle", *arguments)
+        def advised_command():
+            done = attempt("kubectl", f"--namespace={self.namespace.name}", "exec", "coracle-2", "--", "coracle", "doctor")
             self.assertNotIn("systemctl", done.stdout + done.stderr)
             found = re.search(rf"kubectl -n {self.namespace.name} exec coracle-2 -- coracle recover --run.*", done.stdout)
             self.assertTrue(found, done)
             return found[0]
 
-        eventually(lambda: advised_command("recover", "--gone=coracle-0,coracle-1"))
-        eventually(lambda: run(*advised_command("doctor").split()))
+        eventually(lambda: run(*advised_command().split()))
         self.start_writer(release, "two volumes lost", writer.acknowledged)
         self.assertNotIn("systemctl", self.namespace.logs("coracle"))
 
-    def copy_volumes(self, original, copy):
-        """Copies the files of the running members, one after another."""
-        for ordinal in range(3):
-            claim = f"data-{copy.name}-{ordinal}"
-            copy.namespace.create("persistentvolumeclaims", claim, spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}})
-            run("cp", "-a", f"{original.namespace.volume(f'data-{original.name}-{ordinal}')}/.", copy.namespace.volume(claim))
+    def copy_volume(self, original, copy):
+        """Copies the files of pod 0 while it runs. The copy's other pods start empty."""
+        claim = f"data-{copy.name}-0"
+        copy.namespace.create("persistentvolumeclaims", claim, spec={"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}})
+        run("cp", "-a", f"{original.namespace.volume(f'data-{original.name}-0')}/.", copy.namespace.volume(claim))
+
+    def fork(self, copy):
+        def follow_advice():
+            advice = copy.coracle("recover")
+            found = re.search(r"coracle (recover --run.*)", advice.stdout)
+            self.assertTrue(found, advice)
+            done = copy.coracle(*found[1].split())
+            self.assertEqual(done.returncode, 0, done)
+
+        eventually(follow_advice)
 
     def copy_objects(self, source, target):
         """Only the namespace changes, and what Kubernetes has assigned."""
@@ -827,19 +836,25 @@ class DisasterTest(OwnReleasesTest):
         writer.verify("the copy is deleted")
         self.assertNotRegex(original.coracle("doctor").stdout, "copy|stale")
 
-    def test_volumes_restored_in_another_namespace(self):
+    def test_a_volume_restored_in_another_namespace(self):
         original, writer = self.install()
         copy, copied = Release(self.new_namespace(), "coracle"), writer.acknowledged.copy()
-        self.copy_volumes(original, copy)
+        writer.verify("pod 0 has these writes")
+        self.copy_volume(original, copy)
         self.copy_objects(original.namespace, copy.namespace)
+        self.fork(copy)
         self.assert_separate(original, writer, copy, copied)
 
-    def test_volumes_restored_under_another_name(self):
+    def test_a_volume_restored_under_another_name(self):
         original, writer = self.install()
         copy = Release(self.namespace, "coracle-copy", image=images[e2e.BINARY], auth={"existingSecret": "coracle"})
         copied, copy.root = writer.acknowledged.copy(), original.root
-        self.copy_volumes(original, copy)
-        copy.install()
+        writer.verify("pod 0 has these writes")
+        self.copy_volume(original, copy)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            install = pool.submit(copy.install)  # Helm waits for the fork
+            self.fork(copy)
+            install.result()
         self.assert_separate(original, writer, copy, copied)
 
     def test_a_job_reaches_another_cluster(self):

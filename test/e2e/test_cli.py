@@ -688,6 +688,17 @@ class CoordinationTest(CommandLine):
         finally:
             os.close(terminal)
 
+    def test_signals_that_arrive_together_are_all_forwarded(self):
+        self.begin(1)
+        script = "trap a=1 INT; trap b=1 TERM; echo begun; until [ x$a$b = x11 ]; do sleep 0.1; done; exit 0"
+        holder = self.launch("lock", "l", "sh", "-c", script)
+        e2e.wait_until(lambda: "begun" in holder.output(), "the child runs")
+        holder.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, holder.pid, os.WSTOPPED | os.WNOWAIT)
+        for number in signal.SIGINT, signal.SIGTERM, signal.SIGCONT:
+            holder.send_signal(number)
+        self.assertEqual(holder.wait(e2e.WAIT_S), 0)
+
     def test_elections(self):
         self.begin(1)
         listener = self.launch("elect", "e", "--listen")

@@ -22,9 +22,8 @@ bool subprocess_start(struct subprocess *child, struct session *session, char **
 
 void subprocess_forward_signal(struct subprocess *child)
 {
-    int signal_number = session_signal(child->session);
+    int signal_number = session_take_signal(child->session);
     if (signal_number == 0) return;
-    session_clear_signal(child->session);
     child->signalled = true;
     os_process_signal(child->process, signal_number);
 }

@@ -13,6 +13,8 @@
 #include "os/net/net.h"
 #include "os/net/tls.h"
 
+#define PENDING_SIGNALS_MAX 8u
+
 struct session {
     struct session_options options; /* owns copies of the credentials */
     struct os_loop *loop;
@@ -27,7 +29,8 @@ struct session {
 
     time_ns until; /* the deadline of session_wait */
     bool woken;
-    int signal_number;
+    int signals[PENDING_SIGNALS_MAX]; /* oldest first; several may arrive in one loop iteration */
+    uint32_t signal_count;
 
     struct buffer response; /* the encoded response to the last request */
     struct arena arena;
@@ -45,7 +48,7 @@ struct session {
 
 static bool is_wait_over(struct session *session)
 {
-    return session->woken || session->signal_number != 0 || session_now(session) >= session->until;
+    return session->woken || session->signal_count != 0 || session_now(session) >= session->until;
 }
 
 static void session_timer(void *user)
@@ -73,7 +76,7 @@ static const struct loop_handler loop_handler = {.timer = session_timer, .iterat
 static void session_on_signal(void *user, int signal_number)
 {
     struct session *session = user;
-    if (session->signal_number == 0) session->signal_number = signal_number;
+    if (session->signal_count < PENDING_SIGNALS_MAX) session->signals[session->signal_count++] = signal_number;
 }
 
 /* ---- credentials ---- */
@@ -188,12 +191,21 @@ void session_wait(struct session *session, time_ns until)
 
 int session_signal(const struct session *session)
 {
-    return session->signal_number;
+    return session->signal_count > 0 ? session->signals[0] : 0;
+}
+
+int session_take_signal(struct session *session)
+{
+    if (session->signal_count == 0) return 0;
+    int signal_number = session->signals[0];
+    session->signal_count--;
+    memmove(session->signals, session->signals + 1, session->signal_count * sizeof session->signals[0]);
+    return signal_number;
 }
 
 void session_clear_signal(struct session *session)
 {
-    session->signal_number = 0;
+    session->signal_count = 0;
 }
 
 /* ---- failures ---- */
@@ -411,7 +423,7 @@ static bool wait_for_response(struct session *session, struct client_request *re
     client_send(grpc, message);
     client_end(grpc);
     session->abort_error = ERR_OK;
-    while (!call.closed && session->signal_number == 0 && session->abort_error == ERR_OK) {
+    while (!call.closed && session->signal_count == 0 && session->abort_error == ERR_OK) {
         session_wait(session, TIME_NS_NEVER);
     }
     if (call.closed && session->error == ERR_OK && !call.has_message)
@@ -638,7 +650,7 @@ static void *wait_for_stream_message(struct session_stream *stream, time_ns unti
     struct session *session = stream->session;
     for (;;) {
         void *message = session_stream_poll(stream);
-        if (message != NULL || stream->grpc == NULL || session->signal_number != 0) return message;
+        if (message != NULL || stream->grpc == NULL || session->signal_count != 0) return message;
         if (session_now(session) >= until) {
             session->error = ERR_TIMEOUT;
             abort_stream(stream);

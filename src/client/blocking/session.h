@@ -165,6 +165,9 @@ void session_wake(struct session *session);
 /* Returns the number of the first signal that arrived, or 0. After a signal, the session's blocking functions return
    immediately until session_clear_signal is called. */
 int session_signal(const struct session *session);
+/* Like session_signal, but also clears that one signal. Later ones stay pending. */
+int session_take_signal(struct session *session);
+/* Clears all pending signals. */
 void session_clear_signal(struct session *session);
 time_ns session_now(struct session *session);
 

@@ -450,6 +450,38 @@ class ReplaceTest(e2e.TestCase):
         self.replace_in_a_row(3, 6, with_an_empty_disk)
 
 
+class RemovedLeaderTest(e2e.TestCase):
+    """The election timeout is longer than a request may take, so a write fails if the members wait for it."""
+
+    def setUp(self):
+        settings = {"election-timeout": 50000, "api-timeout": 30000, "api-fwd-timeout": 30000, "strict-reconfig-check": "false"}
+        self.machines = Machines(self, 5, settings, secret=True)
+
+    def without_leader(self, nodes):
+        leader = next(node for node in nodes if node.cluster()["role"] == "leader")
+        return leader, [node for node in nodes if node is not leader]
+
+    def assert_writable(self, nodes):
+        for node in nodes:
+            self.assertEqual(node.request("PUT", "/v1/data/k", b"v").status, 200)
+
+    def test_a_removed_leader_has_a_successor_at_once(self):
+        nodes = self.machines.bootstrap(5)
+        while len(nodes) > 1:
+            leader, nodes = self.without_leader(nodes)
+            done = member_command("remove", leader.name, "--timeout=30000", nodes=[leader] if len(nodes) == 3 else nodes)
+            self.assertEqual(done.returncode, 0, done)
+            self.assert_writable(nodes)
+
+    def test_a_replaced_leader_has_a_successor_at_once(self):
+        leader, others = self.without_leader(self.machines.bootstrap(3))
+        new = self.machines.nodes[3]
+        self.machines.start(new, "node-4", *join_flags(change_members("replace", leader.name, f"--with={peer_address(new)}", "--detach", nodes=others)))
+        e2e.wait_until(lambda: "this member was removed" in leader.log(), "the leader has left")
+        self.assert_writable(others)
+        wait_for_members([*others, new])
+
+
 class LearnerTest(e2e.TestCase):
     def test_a_learner_votes_once_it_is_promoted(self):
         machines = Machines(self, 3, secret=True)

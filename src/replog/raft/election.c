@@ -377,7 +377,11 @@ void election_on_vote_reply(struct raft *raft, const struct peer_message *messag
 void election_peer_lost(struct raft *raft, member_id peer, bool crashed)
 {
     if (raft->role == RAFT_LEADER || peer != raft->leader) return;
-    if (!crashed) return;
+
+    /* Members close their connections to a leader once its removal is committed, so its TimeoutNow rarely arrives.
+       Don't wait an election timeout for a leader that can't return. */
+    bool is_removed = configuration_has_removed(raft_members(raft), peer);
+    if (!crashed && !is_removed) return;
     raft->leader_crashed = true;
     raft->quick_tries = 0;
     time_ns soon = raft->now + raft_random_time(raft, 0, QUICK_WAIT_MAX);

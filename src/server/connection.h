@@ -201,7 +201,6 @@ struct connections {
     bool leader_is_away; /* no leader for one election timeout: new calls that require a leader are rejected */
     bool leader_is_lost; /* no leader for three election timeouts: open streams that require a leader are aborted */
     bool is_impaired;    /* at the last tick, this member was shedding clients, or was unavailable */
-    struct timer failover_timer;   /* the first failover_check_deadline */
     struct hash_table shed_rounds; /* by address */
     struct staying_clients staying;
     struct timer staying_log;          /* set while this member sheds */
@@ -374,8 +373,6 @@ void connection_park_if_shed(struct client_connection *client);
 void connections_forget_shed_rounds(struct connections *clients, time_ns now);
 /* Continues the failover check, and acts on its verdict. Call it after input, and at each sweep. */
 void connection_review_shedding(struct client_connection *client);
-/* Does that for the checks that can't wait for the next sweep. */
-void connections_continue_failover_checks(struct connections *clients, time_ns now);
 /* Counts the clients that aren't shed, and logs why. Call it after each sweep. */
 void connections_count_staying(struct connections *clients, time_ns now);
 

@@ -358,8 +358,7 @@ static void begin_failover_check(struct http2_call *call)
     time_ns pause = replog_current(call->client->clients->api->replog)->pause;
     if (call->deadline - connection_now(call->client) < REPEAT_TIME_MIN + 2 * pause) return;
     http2->failover.is_local = call->client->is_on_loopback;
-    failover_check_begin(&http2->failover, call->fingerprint, call->method->stream != NULL,
-                         connection_now(call->client));
+    failover_check_begin(&http2->failover, call->fingerprint, call->method->stream != NULL);
     http2_ping(http2->grpc);
 }
 
@@ -524,7 +523,7 @@ static bool note_arrival(struct http2_call *call, struct bytes request)
     if (call->failover != FAILS_OVER_IF_POSSIBLE || clients->api->replog == NULL) return false;
     if (!clients->is_impaired && !lacks_a_leader(clients)) return false;
     call->fingerprint.hash = bytes_hash(request, etcd_method_number(call->method)) | 1;
-    return failover_check_match(&call->client->http2->failover, call->fingerprint, call->began);
+    return failover_check_match(&call->client->http2->failover, call->fingerprint);
 }
 
 /* Returns true if this member is slow, and the client will repeat the call at another one. */

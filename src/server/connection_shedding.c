@@ -122,23 +122,8 @@ void connection_review_shedding(struct client_connection *client)
     }
 
     if (failover_check_poll(&http2->failover, http2_awaits_ping(http2->grpc), now)) http2_ping(http2->grpc);
-    time_ns due = failover_check_deadline(&http2->failover);
-    if (due > now && due != TIME_NS_NEVER) timer_set_earliest(&client->clients->failover_timer, due);
     bool may_leave = http2->failover.verdict == FAILOVER_OTHERS && client->flow.owner != 0;
     if (sheds && may_leave && !http2->is_sent_away) send_away(client, now);
-}
-
-void connections_continue_failover_checks(struct connections *clients, time_ns now)
-{
-    if (!timer_has_expired(clients->failover_timer, now)) return;
-    timer_stop(&clients->failover_timer);
-    struct client_connection *client;
-    LIST_FOREACH (client, &clients->all, in_all) {
-        if (client->dead || client->closing || client->http2 == NULL) continue;
-        if (failover_check_deadline(&client->http2->failover) == TIME_NS_NEVER) continue;
-        connection_review_shedding(client);
-        connection_notify_output(client);
-    }
 }
 
 void connections_count_staying(struct connections *clients, time_ns now)

@@ -646,7 +646,6 @@ static void sweep_client(struct client_connection *client, time_ns now)
 void connections_tick(struct connections *clients, time_ns now)
 {
     connections_advance_load(clients, now);
-    connections_continue_failover_checks(clients, now);
     bool was_impaired = clients->is_impaired;
     clients->is_impaired = connections_shed(clients) || api_is_unavailable(clients->api);
     if (!timer_has_expired(clients->sweep, now) && clients->is_impaired == was_impaired) return;
@@ -676,7 +675,7 @@ void connections_tick(struct connections *clients, time_ns now)
 
 time_ns connections_deadline(const struct connections *clients)
 {
-    return time_earlier(timer_deadline(clients->sweep), timer_deadline(clients->failover_timer));
+    return timer_deadline(clients->sweep);
 }
 
 void connections_report(const struct connections *clients, struct api_host *host)

@@ -14,9 +14,8 @@
  * reopens one. Eight calls in a row that return mean "none", and that is final. A call that its client cancels just
  * then looks gone, too. So a client on the member's own host, which is probably kubeadm's API server, needs five.
  *
- * A repeated call has a shorter timeout than a new one. If a client *polls*, with the same request and no deadline, only
- * the timing tells the two apart. A call that arrives before the 25 ms is new, and so is one that arrives behind an extra
- * PING that is sent after them. The client may merely have been busy, so eight such rounds count as one call that is gone.
+ * A repeated call has a shorter timeout than a new one. If a client polls, with the same request and no deadline, its
+ * next call looks like the repetition. Such a client seems to have no other endpoint, and stays.
  */
 #ifndef CORACLE_SERVER_FAILOVER_CHECK_H
 #define CORACLE_SERVER_FAILOVER_CHECK_H
@@ -38,11 +37,8 @@ struct failover_check {
     struct call_fingerprint rejected;
     bool is_stream;
     bool is_local; /* set by the caller */
-    /* For a client that polls. */
-    enum { POLL_NONE, POLL_DUE, POLL_OVERDUE } poll;
-    bool has_early_call;
-    time_ns rejected_at, confirmed_at, fenced_at;
-    uint32_t gone_eighths, returned_count;
+    time_ns wait_until;
+    uint32_t gone_count, returned_count;
 };
 
 /* Returns true if the check can use another rejected call. */
@@ -51,12 +47,10 @@ bool failover_check_wants_call(const struct failover_check *check);
    sends one at a time would hold up the check for as long. */
 bool failover_check_is_closing(const struct failover_check *check);
 /* Begins a round, which failover_check_wants_call must allow. The caller sends a PING behind the rejection. */
-void failover_check_begin(struct failover_check *check, struct call_fingerprint call, bool is_stream, time_ns now);
-/* Call it with each call that arrives. Returns true if it may be the one that was rejected, and must be served. */
-bool failover_check_match(struct failover_check *check, struct call_fingerprint call, time_ns arrived_at);
+void failover_check_begin(struct failover_check *check, struct call_fingerprint call, bool is_stream);
+/* Call it with each call that arrives. Returns true if it is the one that was rejected. */
+bool failover_check_match(struct failover_check *check, struct call_fingerprint call);
 /* Call it after input, and a few times a second. Returns true if the caller must send a PING. */
 bool failover_check_poll(struct failover_check *check, bool awaits_ping, time_ns now);
-/* Returns when failover_check_poll needs an extra call, or TIME_NS_NEVER. */
-time_ns failover_check_deadline(const struct failover_check *check);
 
 #endif

@@ -29,7 +29,7 @@ add_project_arguments(
 )
 # The oldest releases from which a cluster can be upgraded to this one: with all nodes stopped, and while it serves. See
 # docs/reference/compatibility.md.
-oldest_release = '0.6'
+oldest_release = '0.7'
 oldest_rolling_release = '0.7'
 
 if get_option('simulation')

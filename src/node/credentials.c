@@ -9,8 +9,6 @@
 #include "replog/join/join_token.h"
 
 #define SECRET_FILE_BYTES_MAX 4096u
-/* The length of a release 0.4 join token, which consisted only of hexadecimal digits. */
-#define TOKEN_OF_0_4_BYTES 32u
 
 /* Strips surrounding whitespace, and a leading byte order mark. */
 static struct bytes trim_credential(struct bytes text)
@@ -102,12 +100,6 @@ static enum error load_join_token(const struct config *config, struct node_crede
     struct bytes token = trim_credential(bytes_of_string(given));
     out->has_join_token = join_token_parse(token, &out->token);
     if (out->has_join_token) return ERR_OK;
-
-    /* Ignore a join token in release 0.4's format if this node has already joined. Each release has let it stay in the
-       settings, so rejecting it would stop a rolling upgrade. */
-    bool is_of_0_4 =
-        token.size == TOKEN_OF_0_4_BYTES && strspn((const char *)token.data, "0123456789abcdef") == token.size;
-    if (is_of_0_4 && has_raft_state(config)) return ERR_OK;
 
     return error_format(
         text, ERR_CONFIG,

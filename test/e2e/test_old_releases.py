@@ -1,4 +1,4 @@
-"""Tests that the backups and archives of every release since 0.4 restore, and that its data directories start, unless it is too old for an upgrade.
+"""Tests that the backups since 0.4 and archives since 0.5 restore, and that data directories start, unless they are too old for an upgrade.
 Each directory test/e2e/data/RELEASE gets these cases. test/e2e/data/make.py describes the fixtures."""
 
 import json
@@ -43,7 +43,7 @@ class Fixture:
             shutil.move(self.files / node.name, node.data_dir)
         return members
 
-    def assert_rejects(self, node, release_to_run):
+    def assert_rejects(self, node, release, release_to_run):
         """The node says what to do, and changes no file, so that the release in between can still use them."""
 
         def files():
@@ -53,7 +53,7 @@ class Fixture:
         node.start()
         node.exit_expected = True
         self.assertEqual(node.wait(), 1)
-        self.assertRegex(node.log(), f"the cluster is at release {self.RELEASE}, .* first run release {release_to_run} on all nodes")
+        self.assertRegex(node.log(), f"the cluster is at release {release}, .* first run release {release_to_run} on all nodes")
         self.assertTrue(before and files() == before)
 
     def restored(self, name, *flags, size=1):
@@ -136,6 +136,10 @@ class Backups(Fixture):
         e2e.run(e2e.BINARY, "restore", self.files / "backup", *members.nodes[0].command()[2:])
         self.assert_has_state(members.start(), "now")
 
+
+class Archives(Fixture):
+    """From 0.5 on."""
+
     def test_an_archive_restores(self):
         members = self.restored_archive()
         self.assert_has_state(members, "now")
@@ -152,12 +156,22 @@ class Backups(Fixture):
         self.assertEqual((done.returncode, json.loads(done.stdout)["damage"]), (0, []), done)
         self.assertEqual(e2e.coracle("archive", "check", self.files / "archive").returncode, 1 if self.encryption else 0)
 
-
-class Timelines(Fixture):
-    """From 0.5 on."""
-
     def test_an_archive_restores_its_first_timeline(self):
         self.assert_has_state(self.restored_archive("--timeline=1"), "abandoned")
+
+
+class RetiredArchives(Fixture):
+    """For 0.4."""
+
+    def test_an_archive_names_the_release_that_reads_it_and_stays_as_it_is(self):
+        archive, members = self.files / "archive", self.new_cluster(1)
+        before = {path: path.read_bytes() for path in archive.iterdir()}
+        restore = e2e.coracle("restore", archive, *self.encryption, *members.nodes[0].command()[2:])
+        archiver = e2e.coracle("archive", archive, *self.encryption, f"--endpoints={members.start().endpoints()}")
+        for done in restore, archiver:
+            self.assertNotEqual(done.returncode, 0, done)
+            self.assertIn("0.7 is the last release that reads it", done.stderr)
+        self.assertEqual({path: path.read_bytes() for path in archive.iterdir()}, before)
 
 
 class Upgrades(Fixture):
@@ -208,11 +222,11 @@ class SkippedRelease(Fixture):
         node = self.with_data_directories().nodes[0]
         is_too_old = numbers(self.RELEASE) < numbers(OLDEST_UPGRADE)
         node.binary = e2e.BINARY if is_too_old else e2e.BINARY_NEXT
-        self.assert_rejects(node, OLDEST_UPGRADE if is_too_old else THIS_RELEASE)
+        self.assert_rejects(node, self.RELEASE, OLDEST_UPGRADE if is_too_old else THIS_RELEASE)
 
 
 class UpgradedBefore(Upgrades):
-    """The directories of 0.5, after 0.6 has run on them (data/make_upgraded.py). Their snapshots and logs still have configurations of 0.5."""
+    """The directories of 0.5, after 0.6 and 0.7 have run on them (data/make_upgraded.py). Their snapshots and logs still have configurations of 0.5."""
 
     RELEASE = "0.5"
 
@@ -224,7 +238,7 @@ class UpgradedBefore(Upgrades):
         return super().with_data_directories()
 
     def test_an_unfinished_upgrade_is_rejected(self):
-        self.assert_rejects(self.with_data_directories("unfinished").nodes[0], OLDEST_UPGRADE)
+        self.assert_rejects(self.with_data_directories("unfinished").nodes[0], "0.6", OLDEST_UPGRADE)
 
     def test_a_new_member_and_a_wiped_one_receive_the_old_snapshot_and_entries(self):
         first, _, wiped = nodes = self.with_data_directories().start().nodes
@@ -257,7 +271,8 @@ class UpgradedBeforeProtected(UpgradedBefore, e2e.TestCase):
 def define_cases(release, name):
     applies = {
         Backups: True,
-        Timelines: release != "0.4",
+        Archives: release != "0.4",
+        RetiredArchives: release == "0.4",
         Upgrades: numbers(release) >= numbers(OLDEST_UPGRADE),
         SkippedRelease: release != THIS_RELEASE,
     }

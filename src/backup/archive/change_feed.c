@@ -156,7 +156,7 @@ static void append_watch_events(struct change_feed *feed, struct bytes response,
 
         /* Compute a digest of this revision's events, to recognize the revision if a later watch resends it. A
            compaction at this revision may drop its deletions but not its puts, so the digest covers only the puts if
-           there are any. A digest from release 0.4 covers all events, so `of_all` is accepted too. */
+           there are any. */
         uint32_t of_puts = 0, of_all = 0;
         for (; more && change.revision == revision; more = next_watch_event(&reader, &event, &change)) {
             of_all = crc32c(of_all, event.data, event.size);
@@ -166,7 +166,7 @@ static void append_watch_events(struct change_feed *feed, struct bytes response,
             if (change.lease != 0) buffer_append_u64(&feed->lease_ids, change.lease);
         }
         uint32_t digest = of_puts != 0 ? of_puts : of_all;
-        if (is_repeat && position->digest != 0 && position->digest != digest && position->digest != of_all) {
+        if (is_repeat && position->digest != 0 && position->digest != digest) {
             status->state = FEED_OTHER_HISTORY;
             return;
         }

@@ -76,14 +76,12 @@ bool health_statement_decode(struct bytes data, struct health_statement *out)
         out->links[i].time[HEALTH_SHORT] = read_figure(&reader);
         out->links[i].must_shed = reader_u8(&reader) & 1;
     }
-    if (reader.failed) return false;
 
-    /* Release 0.6 doesn't send the rest. */
     out->handicaps = reader_u8(&reader);
     out->disk[HEALTH_LONG] = read_figure(&reader);
     out->lag[HEALTH_LONG] = read_figure(&reader);
     out->pause[HEALTH_LONG] = read_figure(&reader);
     for (uint32_t i = 0; i < out->link_count; i++) out->links[i].time[HEALTH_LONG] = read_figure(&reader);
     for (enum health_span span = 0; span < HEALTH_SPAN_COUNT; span++) out->load[span] = read_report_time(&reader);
-    return true; /* a later release may append fields */
+    return !reader.failed; /* a later release may append fields */
 }

@@ -94,7 +94,7 @@ struct peer_message {
     uint64_t apply_hash;
     uint64_t machine[3]; /* opaque values for the state machine */
     uint64_t requester;  /* the user on whose behalf a request is made (replog.h) */
-    uint64_t owner;      /* FORWARD: the client whose budgets the command counts toward; release 0.6 sends 0 */
+    uint64_t owner;      /* FORWARD: the client whose budgets the command counts toward */
     bool disk_full;      /* APPEND_REPLY: the sender would reject writes if it were the leader */
     uint64_t budget;     /* APPEND_REPLY: the sender's memory budget for old revisions; 0 if it has none */
     uint32_t priority;   /* APPEND_REPLY: the sender's priority (replog_config); 0 if it shouldn't lead now */

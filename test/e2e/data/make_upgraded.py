@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Makes data directories that went from 0.5 through 0.6, for test/e2e/test_old_releases.py. It needs libfaketime, and the binary of 0.6:
+"""Takes the data directories of 0.5 through one more release, for test/e2e/test_old_releases.py. So far, they went through 0.6 and 0.7. It needs
+libfaketime, and the binary of that release:
 
     CORACLE_BINARY=PATH python3 -B test/e2e/data/make_upgraded.py
 
@@ -26,11 +27,12 @@ class Upgrader(make.Maker):
     def make(self, name, is_protected):
         old, out = self.directory(), self.directory()
         e2e.run("tar", "--no-same-owner", "-xmf", HERE / f"0.5/{name}.tar.xz", "-C", old)
+        e2e.run("tar", "--no-same-owner", "-xmf", HERE / f"upgraded/{name}.tar.xz", "-C", old)
         self.login = ["--user=root:root-password"] if is_protected else []
         self.members = self.cluster(3, {"cluster-secret-file": old / "secret"} if is_protected else {})
         nodes = self.members.nodes
         for node in nodes:
-            shutil.move(old / node.name, node.data_dir)
+            shutil.move(old / "finished" / node.name, node.data_dir)
             node.user = "root:root-password" if is_protected else None
 
         def succeeds(*arguments):
@@ -42,13 +44,12 @@ class Upgrader(make.Maker):
 
         self.members.start()
         e2e.wait_until(lambda: succeeds("upgrade", "finish"), "the upgrade is finished")
-        e2e.wait_until(lambda: all(node.cluster()["cluster_release"] == "0.6" for node in nodes), "all nodes know that")
+        e2e.wait_until(lambda: all(node.cluster()["cluster_release"] == make.THIS_RELEASE for node in nodes), "all nodes know that")
         self.stop_and_copy(nodes, out / "finished")
         self.pack(out, HERE / f"upgraded/{name}.tar.xz")
 
     def test_make(self):
-        self.assertEqual(make.THIS_RELEASE, "0.6")
-        os.environ.update(make.ENVIRONMENT, FAKETIME=f"{make.CLOCK_OFFSET_S + 600:+d}")
+        os.environ.update(make.ENVIRONMENT, FAKETIME=f"{make.CLOCK_OFFSET_S + 1200:+d}")
         self.make("protected", True)
         self.make("open", False)
 

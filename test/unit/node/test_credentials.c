@@ -120,12 +120,11 @@ TEST(a_token_names_only_valid_members)
     assert_false(join_token_add_member(&token, bytes_of_string("0123456789abcdef0123456789abcdef")));
 }
 
-TEST(a_token_of_0_4_may_stay_in_the_settings_of_a_member)
+TEST(a_token_of_0_4_is_rejected)
 {
     static const char token[] = "00112233445566778899aabbccddeeff";
     struct node_credentials credentials;
-    assert_int_equal(read_flag("join-token", token, true, &credentials), ERR_OK);
-    assert_false(credentials.has_join_token);
+    assert_int_equal(read_flag("join-token", token, true, &credentials), ERR_CONFIG);
     assert_int_equal(read_flag("join-token", token, false, &credentials), ERR_CONFIG);
 }
 

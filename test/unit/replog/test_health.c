@@ -257,11 +257,8 @@ TEST(a_statement_survives_its_encoding)
     sent.links[0] = (struct stated_link){.id = 9, .time = {steady(HEALTH_DOWN), steady(MS)}, .must_shed = true};
     struct buffer bytes = {0};
     health_statement_encode(&sent, &bytes);
-    const size_t size_in_0_6 = 55;
-    for (size_t size = 0; size < size_in_0_6; size++)
+    for (size_t size = 0; size < bytes.size; size++)
         assert_false(health_statement_decode(bytes_of(bytes.data, size), &read));
-    assert_true(health_statement_decode(bytes_of(bytes.data, size_in_0_6), &read));
-    assert_true(read.handicaps == 0 && read.disk[HEALTH_LONG].usual == 0 && read.disk[HEALTH_LONG].high == HEALTH_DOWN);
 
     buffer_append_string(&bytes, "a later release's fields");
     assert_true(health_statement_decode(buffer_bytes(&bytes), &read));

@@ -619,6 +619,10 @@ static void enable_simulated_partitions(struct context *context)
     if (context->partition_file == NULL || context->partition_file[0] == '\0') return;
     context->partition_signal = os_signal_new(context->loop, PARTITION_SIGNAL, context_on_partition_signal, context);
     context->heal_signal = os_signal_new(context->loop, PARTITION_HEAL_SIGNAL, context_on_partition_signal, context);
+
+    /* A partition outlasts the restart as a fork, as a real one would. */
+    if (context->server_config.member.fork_requested && access(context->partition_file, F_OK) == 0)
+        context_on_partition_signal(context, PARTITION_SIGNAL);
 }
 
 /* ---- network ---- */

@@ -118,6 +118,7 @@ static const char *check_problem(const struct api *api, enum check check, bool l
         if (api->host->serves_as_learner && configuration_is_learner(log->members, log->self)) return NULL;
         return api_vote_problem(log);
     default:
+        if (!live && api->host->is_dormant) return obstacle_sentence(OBSTACLE_REMOVED);
         if (!live && !api_has_store(api)) return "the node is loading a snapshot";
         if (!live && api_awaits_auth(api)) return API_AWAITS_AUTH_TEXT;
         return live || api->caught_up ? NULL : "the node hasn't caught up since it started";

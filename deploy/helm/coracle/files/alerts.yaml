@@ -31,8 +31,8 @@ groups:
         expr: coracle_split == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is on one side of a split: two clusters accept writes."
-          description: "A recovery has removed members that kept serving. `coracle doctor` says how to keep either side."
+          summary: "{{ $labels.instance }} has met another fork of its cluster."
+          description: "A member was recovered, and continues without this one. `coracle doctor` says how to keep either side."
 
       - alert: CoraclePeerUnreachable
         expr: coracle_peer_reachable == 0

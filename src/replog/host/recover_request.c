@@ -135,6 +135,18 @@ static enum recover_state recover_check_data(struct member *member, const struct
         return RECOVER_NEEDS_RESTORE;
     }
 
+    /* A fork restarts from the files. It would lose these entries, and would have no space for its own, either. */
+    struct raft_status own = replog_consensus(member->replog);
+    if (survey->newest == member->state.member && wal_is_full(member->wal) && own.durable_index < own.last_index) {
+        recover_explain(
+            member,
+            "This node's disk is full, and its reserve is used up. Its entries after index %" PRIu64
+            " are only in memory.\nKeep it running, free some space or enlarge the disk, and repeat the "
+            "command.\nIf another member has the same log, you may instead stop this node, and recover that one.\n",
+            own.durable_index);
+        return RECOVER_NEEDS_SPACE;
+    }
+
     enum recover_state state = RECOVER_POSSIBLE;
     member_set unaccounted = survey->may_be_newer & ~recover_parse_gone(&survey->members, request->text);
     if (survey->newest != member->state.member) {

@@ -6,15 +6,11 @@
 const char *recover_state_name(enum recover_state state)
 {
     static const char *const names[] = {
-        [RECOVER_CHECKING] = "checking",
-        [RECOVER_CONFIRMING] = "confirming",
-        [RECOVER_FORKING] = "forked",
-        [RECOVER_POSSIBLE] = "can_fork",
-        [RECOVER_HAS_QUORUM] = "has_quorum",
-        [RECOVER_UNACCOUNTED] = "not_all_seen",
-        [RECOVER_NEWER_DATA] = "newer_data",
-        [RECOVER_ELSEWHERE] = "recovered_elsewhere",
-        [RECOVER_NEEDS_RESTORE] = "needs_backup",
+        [RECOVER_CHECKING] = "checking",       [RECOVER_CONFIRMING] = "confirming",
+        [RECOVER_FORKING] = "forked",          [RECOVER_POSSIBLE] = "can_fork",
+        [RECOVER_HAS_QUORUM] = "has_quorum",   [RECOVER_UNACCOUNTED] = "not_all_seen",
+        [RECOVER_NEWER_DATA] = "newer_data",   [RECOVER_ELSEWHERE] = "recovered_elsewhere",
+        [RECOVER_NEEDS_SPACE] = "needs_space", [RECOVER_NEEDS_RESTORE] = "needs_backup",
     };
     return names[state];
 }

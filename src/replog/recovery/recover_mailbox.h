@@ -39,6 +39,7 @@ enum recover_state {
     RECOVER_UNACCOUNTED,  /* a member may have newer data, and --gone doesn't name it */
     RECOVER_NEWER_DATA,   /* another member should fork */
     RECOVER_ELSEWHERE,    /* another fork runs, or the cluster continues without this member */
+    RECOVER_NEEDS_SPACE,  /* the disk is so full that the log's newest entries are only in memory */
     RECOVER_NEEDS_RESTORE /* no connected member can fork */
 };
 

@@ -60,6 +60,29 @@ static void recover_explain_logs(struct member *member, const struct log_survey 
     recover_explain(member, "\n");
 }
 
+/* Warns if a fork would change this member's address, because the old members would then never hear of it. */
+static void recover_explain_address(struct member *member, const struct log_survey *survey)
+{
+    if (membership_is_rejected_for(&member->membership, 0) && member->membership.rejected.reason == ERR_WRONG_ADDRESS) {
+        struct obstacle advice = {.remedy = REMEDY_MEMBER_UPDATE};
+        member_write_command(member, &advice);
+        recover_explain(member,
+                        "Warning: another member still runs, and doesn't find this node at its listed address.\nIf the "
+                        "others have a leader, and this node has moved, don't fork. Run this against them:\n    %s\n\n",
+                        advice.command);
+    }
+
+    const struct configured_member *listed = configuration_find(&survey->members, member->state.member);
+    const struct member_url *url = &fork_peer_urls(member->config, listed)->items[0];
+    if (listed == NULL || member_urls_contain(&listed->peer_urls, url)) return;
+    char address[ADDRESS_TEXT_BYTES];
+    address_format(address, sizeof address, url->host, url->port);
+    recover_explain(member,
+                    "Warning: a fork of this node gets a new address, %s, from its settings.\nThe old members won't "
+                    "hear of it, so stop them yourself, unless they are meant to stay a separate cluster.\n\n",
+                    address);
+}
+
 static void recover_explain_command(struct member *member, const struct log_survey *survey)
 {
     struct obstacle advice = {.remedy = REMEDY_RECOVER, .runs_on = survey->newest};
@@ -172,8 +195,11 @@ static enum recover_state recover_decide(struct member *member)
 
     enum recover_state state = recover_check_cluster(member, &survey);
     bool waits = !dialog->request.is_dry_run && timer_is_running(dialog->wait_for_peers, member_now(member));
-    if (state == RECOVER_POSSIBLE && waits) return RECOVER_CHECKING;
-    if (state == RECOVER_POSSIBLE) state = recover_check_data(member, &survey);
+    if (state != RECOVER_POSSIBLE) return state;
+    if (waits) return RECOVER_CHECKING;
+
+    recover_explain_address(member, &survey);
+    state = recover_check_data(member, &survey);
     if (state != RECOVER_POSSIBLE || dialog->request.is_dry_run) return state;
     return dialog->response.state == RECOVER_CHECKING ? RECOVER_CONFIRMING : RECOVER_FORKING;
 }

@@ -18,13 +18,21 @@ static const char *fork_objection(const struct startup *startup, const struct ra
     return replog == NULL || replog_consensus(replog).last_index == 0 ? "it has no data" : NULL;
 }
 
-/* Returns true if only step 1 is on disk. Any other way of becoming the only member needs the entry in this very log,
-   because that is the entry's quorum. */
+/* Returns true if only step 1 is on disk. A member that is left alone by `member remove` always has that entry in its
+   log, because nobody else could have committed it. */
 static bool fork_is_interrupted(const struct raft_state *state, const struct replog *replog)
 {
     bool is_alone = state->members.count == 1 && state->members.items[0].id == state->member;
     return replog != NULL && is_alone && !state->recovering &&
            state->members.index > replog_consensus(replog).last_index;
+}
+
+const struct member_urls *fork_peer_urls(const struct member_config *config, const struct configured_member *listed)
+{
+    /* After `member update`, etcd's flags for the first start may still have the old address. */
+    bool stays = listed != NULL && (!member_config_has_address(config) ||
+                                    member_urls_find_common(&config->listen, &listed->peer_urls) != NULL);
+    return stays ? &listed->peer_urls : &member_config_self(config)->peer_urls;
 }
 
 /* Changes `members` so that this member is the only one, even if it was a learner, or was removed. */
@@ -35,8 +43,7 @@ static void fork_keep_only_self(const struct startup *startup, const struct raft
     self.id = state->member;
     self.role = MEMBER_VOTER;
     self.key = startup->ports->keys->public_of(&state->key);
-    const struct configured_member *listed = configuration_find(members, self.id);
-    if (listed != NULL && !member_config_has_address(startup->config)) self.peer_urls = listed->peer_urls;
+    self.peer_urls = *fork_peer_urls(startup->config, configuration_find(members, self.id));
 
     configuration_forget_removal(members, self.id);
     for (uint32_t i = members->count; i-- > 0;) {
@@ -61,8 +68,8 @@ static enum error fork_save_and_append(const struct startup *startup, struct raf
     wal_save_identity(startup->wal);
 
     logger_warn(startup->ports->logger, "forked: removed all other members, and continuing as a cluster of one",
-                "last_term=%" PRIu64 " last_index=%" PRIu64 " fork_id=%u", status.last_term, status.last_index,
-                state->members.fork_id);
+                "last_term=%" PRIu64 " last_index=%" PRIu64 " fork_id=%u host=%s", status.last_term, status.last_index,
+                state->members.fork_id, state->members.items[0].peer_urls.items[0].host);
     struct loop *loop = startup->ports->loop;
     struct replog_event event = {REPLOG_FORK, .now = loop_now(loop), .members = &state->members,
                                  .wall_clock = loop_wall_clock(loop)};

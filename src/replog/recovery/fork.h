@@ -38,6 +38,9 @@ static inline bool fork_is_wanted(const struct member_config *config, const stru
 /* Returns true if the member's files may hold more than it could read, or if its state has diverged. */
 bool fork_data_is_corrupt(const struct startup *startup, const struct replog *replog);
 
+/* Returns the peer URLs at which a fork would list this member. `listed` is its present entry, and may be NULL. */
+const struct member_urls *fork_peer_urls(const struct member_config *config, const struct configured_member *listed);
+
 /*
  * Forks if that is wanted and possible, or completes a fork that a crash has interrupted. A witness can't fork, and
  * neither can a node whose log is empty or corrupt; such a node logs why, and starts as usual.

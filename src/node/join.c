@@ -176,7 +176,7 @@ static void list_single_member(const struct config *config, struct configuration
 {
     const char *listen_host = specific_listen_host(config);
     out->count = 1;
-    out->assumed = true;
+    out->assumed = listen_host == NULL;
     describe_own_member(config, listen_host != NULL ? listen_host : "localhost", &out->items[0]);
 }
 

@@ -259,6 +259,12 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     if (loaded == ERR_NO_FILE || loaded == ERR_CORRUPT_FILE) error = rebuild_raft_state(startup, loaded, state, text);
     if (error != ERR_OK) return error;
     if (state->removed && !config->outlives_removal && !fork_is_wanted(config, state)) {
+        /* This counts as a start without the flag. Otherwise a flag that was once forgotten could never act again. */
+        if (state->had_force_flag && !config->force_new_cluster) {
+            state->had_force_flag = false;
+            error = state_file_save_now(startup->state_file, state, text);
+            if (error != ERR_OK) return error;
+        }
         return error_format(
             text, ERR_REMOVED,
             "%s shows that this node was removed from its cluster. To add it again as a new member, move its data "

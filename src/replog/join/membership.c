@@ -15,7 +15,7 @@ static void membership_set_phase(struct membership *membership, enum membership_
     /* The phases that may follow each phase. membership.h has the diagram. */
     static const unsigned transitions[] = {
         [MEMBERSHIP_BOOTSTRAPPING] = 1u << MEMBERSHIP_JOINING | 1u << MEMBERSHIP_ENTERED,
-        [MEMBERSHIP_JOINING] = 1u << MEMBERSHIP_ENTERED,
+        [MEMBERSHIP_JOINING] = 1u << MEMBERSHIP_JOINING | 1u << MEMBERSHIP_ENTERED,
         [MEMBERSHIP_ENTERED] = 1u << MEMBERSHIP_HAS_LOG,
         [MEMBERSHIP_HAS_LOG] = 0,
     };
@@ -531,12 +531,12 @@ static enum error try_to_join(struct membership *membership, char text[static ER
     return state_file_save_now(membership->state_file, state, text);
 }
 
-/* Switches this node from bootstrapping to joining. This happens if the cluster was bootstrapped without the node, or
-   if the node was removed and its disk wiped afterward. Member IDs are never reused, so the node gets a new ID. */
+/* Makes this node request to join, under a new ID. This happens if the cluster was bootstrapped without the node, or has
+   removed its ID, as a fork does with all other members. Member IDs are never reused. */
 static enum error switch_to_joining(struct membership *membership, char text[static ERROR_TEXT_BYTES])
 {
     struct raft_state *state = membership->state;
-    state->member = random_mix(state->log_id ^ state->bootstrap_nonce) | 1;
+    state->member = random_mix(state->log_id ^ state->member) | 1;
     state->recovering = false;
     state->no_vote_before_term = 0;
     membership_set_phase(membership, MEMBERSHIP_JOINING);
@@ -561,7 +561,8 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
     const struct member_config *config = membership->config;
     struct raft_state *state = membership->state;
     CHECK(membership->phase <= MEMBERSHIP_JOINING && state->cluster_id == 0);
-    if (membership_is_joining(membership)) return try_to_join(membership, text);
+    bool is_removed = configuration_has_removed(&membership->members, state->member);
+    if (membership_is_joining(membership) && !is_removed) return try_to_join(membership, text);
     if (membership_is_excluded(membership)) return ERR_OK;
     if (is_unlisted(membership)) return switch_to_joining(membership, text);
     struct bootstrap_decision decision = bootstrap_decide(&membership->others, &membership->members, state);

@@ -28,8 +28,8 @@
 #define PACKAGE_DATA "/var/lib/coracle"
 
 #define POLLS_PER_S (1000 / RECOVER_POLL_INTERVAL_MS)
-/* How long a running node has to take the request. A pod that stands by must first load its data. */
-#define TAKE_TIMEOUT_S 60
+/* How long a running node has for each response. A pod that stands by must first load its data. */
+#define RESPONSE_TIMEOUT_S 60
 /* A node counts as stopped once its lock has been free for this long. One that restarts releases it briefly. */
 #define STOPPED_AFTER_S 5
 
@@ -42,7 +42,7 @@ struct surviving_node {
     uint32_t fork_id; /* before the request */
     struct os_loop *loop;
     struct recover_message request, response;
-    uint32_t polls, untaken_polls, unlocked_s;
+    uint32_t polls, silent_polls, unlocked_s;
     bool was_interrupted, has_ended;
     enum error error; /* ERR_OK if the dialog has ended with the node's decision */
     char error_text[ERROR_TEXT_BYTES];
@@ -172,8 +172,8 @@ static void dialog_take_response(struct surviving_node *node, const struct recov
     if (response->state == RECOVER_FORKING && node->response.state != RECOVER_FORKING)
         fprintf(stderr, "%s is restarting as a fork.\n", node->name);
 
+    if (response->challenge != node->response.challenge) node->silent_polls = 0;
     node->response = *response;
-    node->untaken_polls = 0;
     if (recover_state_is_final(response->state) && response->state != RECOVER_FORKING) dialog_end(node);
 }
 
@@ -198,13 +198,13 @@ static void dialog_poll(void *user)
         dialog_fail(node, ERR_NOT_READY,
                     "it isn't running. Start it with its usual settings, and run this command again. If it exits "
                     "because it was removed, start it once with --force-new-cluster");
+    } else if (node->response.state != RECOVER_FORKING && ++node->silent_polls > RESPONSE_TIMEOUT_S * POLLS_PER_S) {
+        dialog_fail(node, ERR_NOT_READY,
+                    "it doesn't respond, because it is still starting, hangs, or runs another release");
     } else if (latest.id == node->request.id) {
         dialog_take_response(node, &latest);
     } else if (is_confirmed) {
         dialog_check_fork(node);
-    } else if (++node->untaken_polls > TAKE_TIMEOUT_S * POLLS_PER_S) {
-        dialog_fail(node, ERR_NOT_READY,
-                    "it didn't take the request, because it is still starting, or runs another release");
     }
 }
 
@@ -238,7 +238,8 @@ static bool lock_mailbox(const struct surviving_node *node)
     int mailbox = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
     mem_free(path);
 
-    /* A shared lock fails only beside another command. The exclusive one may have to wait for a pod's look (pod.h). */
+    /* A shared lock fails only beside another command. The exclusive one may have to wait for a moment, because a pod
+       that stands by also takes a shared lock, to see whether this command runs (node/pod.h). */
     if (mailbox >= 0 && flock(mailbox, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) return false;
     if (mailbox >= 0) flock(mailbox, LOCK_EX);
     return true;
@@ -250,8 +251,8 @@ static const char after_fork[] =
     " has forked, and is now the cluster's only member. Writes that never reached it are lost.\n"
     "The revision has jumped and the history is compacted, so watching clients start over.\n"
     "An archiver stops until it is started with the --new-timeline that it names.\n"
-    "Take a backup now. Then add each of the other nodes with `coracle member add`, and start it with an empty data\n"
-    "directory. In Kubernetes, empty pods join by themselves; delete the others together with their volume claims.\n";
+    "Take a backup now. Then let the other nodes join with empty data directories; see docs/guides/lost-quorum.md.\n"
+    "In Kubernetes, empty pods join by themselves; delete the others together with their volume claims.\n";
 
 static int print_decision(const struct surviving_node *node, bool json)
 {

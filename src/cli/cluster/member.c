@@ -463,7 +463,7 @@ const struct call member_calls[] = {
     {.usage = "member update MEMBER HOST:PORT",
      .summary = "change a member's peer address",
      .description = "Changes a member's peer address. The others accept a member only at that address, so run this\n"
-                    "when one member moves. If all members move at once, they record their addresses themselves.\n",
+                    "when one member moves. It needs a leader: if a majority has moved, see `coracle recover`.\n",
      .examples = "  coracle member update node-3 10.0.0.9:6666\n",
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_update},

@@ -110,9 +110,9 @@ struct replog_entry {
     uint64_t request;
     struct entry_identity identity;      /* who proposed the entry */
     const struct configuration *members; /* the new configuration if this is a membership change, otherwise NULL */
-    /* The configuration was forced after the quorum was lost. Clients may have seen entries that this log lacks. */
+    /* The entry begins a fork (recovery/fork.h). Clients may have seen entries that this log lacks. */
     bool is_recovery;
-    time_ns recovered_at; /* with is_recovery: the wall clock of the member that forced it */
+    time_ns recovered_at; /* with is_recovery: the wall clock of the member that forked */
     /* An output of `apply`. To defer the response, `apply` sets this to a nonzero value of its choice. The response is
        then delivered through `respond`, once commands.is_complete returns true for that value. */
     uint64_t waits_for;
@@ -430,7 +430,6 @@ uint32_t replog_loaded_chain(const struct replog *replog);
    After a result of true, this member accepts and applies no entries, issues no WAL write, and doesn't campaign until
    replog_install_finish. Repeating the call then returns true again. */
 bool replog_install_prepare(struct replog *replog, raft_index index, raft_term term);
-bool replog_is_installing(const struct replog *replog);
 /* Returns true if the state machine has restore.release. */
 bool replog_can_release(const struct replog *replog);
 /* Frees a part of the state. Call it after replog_install_prepare, until it returns true, and then load the snapshot.

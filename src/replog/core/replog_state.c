@@ -112,11 +112,6 @@ const struct replog_config *replog_settings(const struct replog *replog)
     return &replog->config;
 }
 
-bool replog_is_installing(const struct replog *replog)
-{
-    return replog->installing;
-}
-
 struct raft_status replog_consensus(const struct replog *replog)
 {
     return raft_status(replog->raft);

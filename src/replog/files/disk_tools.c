@@ -180,7 +180,8 @@ static enum error copy_readable_bytes(struct disk *disk, struct disk_file *from,
     return error == ERR_OK ? disk_sync(disk, to) : error;
 }
 
-enum error disk_copy_file(struct disk *disk, const char *path, const char *copy)
+/* Durably copies a file. Unreadable sectors are filled as by disk_read_tolerant. */
+static enum error disk_copy_file(struct disk *disk, const char *path, const char *copy)
 {
     struct disk_file *from, *to;
     enum error error = disk_open(disk, path, DISK_READ | DISK_UNCACHED, &from);
@@ -193,27 +194,6 @@ enum error disk_copy_file(struct disk *disk, const char *path, const char *copy)
     disk_close(disk, from);
     if (error != ERR_OK) return error;
     return disk_sync_parent(disk, copy);
-}
-
-static void collect_file_name(void *user, const char *name)
-{
-    buffer_append(user, name, strlen(name) + 1);
-}
-
-enum error disk_copy_directory(struct disk *disk, const char *path, const char *copy)
-{
-    struct buffer names = {0};
-    enum error error = disk_make_directory(disk, copy);
-    if (error == ERR_OK) error = disk_list(disk, path, collect_file_name, &names);
-    for (size_t at = 0; at < names.size && error == ERR_OK; at += strlen((const char *)names.data + at) + 1) {
-        char *from = path_join(path, (const char *)names.data + at),
-             *to = path_join(copy, (const char *)names.data + at);
-        if (!disk_is_directory(disk, from)) error = disk_copy_file(disk, from, to);
-        mem_free(from);
-        mem_free(to);
-    }
-    buffer_free(&names);
-    return error;
 }
 
 enum error disk_quarantine_copy(struct disk *disk, const char *path, const char *what, char **new_path)

@@ -56,11 +56,6 @@ enum error disk_sync_parent(struct disk *disk, const char *path);
 /* Creates the directory and any missing parents. If the directory is new, its parent is synced. */
 enum error disk_make_directory(struct disk *disk, const char *path);
 
-/* These durably copy a file, or the files of a directory without its subdirectories. Unreadable sectors are filled as
-   by disk_read_tolerant. */
-enum error disk_copy_file(struct disk *disk, const char *path, const char *copy);
-enum error disk_copy_directory(struct disk *disk, const char *path, const char *copy);
-
 /* Quarantines a file by renaming it to the first unused name among path.<what>-1, path.<what>-2, … The caller owns
    *new_path, which is NULL on failure. The rename isn't durable until the directory is synced. */
 enum error disk_quarantine(struct disk *disk, const char *path, const char *what, char **new_path);

@@ -113,9 +113,8 @@ static void check_copy(const struct member_state *state, struct diagnostics *out
         diagnostic_add(out, DIAGNOSTIC_WARNING, "A copy of %s was kept out; it connects from %s", member_label(state),
                        state->copy_host);
     WHY(diagnostic, "That process has the member's key, but not its address. It can't disturb the cluster, but it has "
-                    "all data. If it is a clone, stop it, and delete its files. If the member has moved there, its log "
-                    "names the command "
-                    "that admits it.");
+                    "all data. If it is a clone, stop it, and delete its files. If the member has moved there, run "
+                    "`coracle member update` with its new address; its log has the complete command.");
 }
 
 void diagnostics_slow_action(const struct configured_member *member, const struct slow_member *slow, struct buffer *out)

@@ -180,7 +180,13 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
 {
     const struct configured_member *entry = find_member_by_key(rules, &evidence->key, claim);
     if (entry != NULL) return admitted(ADMITTED_BY_KEY, entry);
-    if (rules->only_pinned_keys) return (struct admission_decision){.error = ERR_PEER_UNAUTHENTICATED};
+
+    /* A fork has just started when its old members dial it. They must get their notice at the first attempt. */
+    member_id removed = rules->has_log ? admission_find_removed(rules->committed, &evidence->key) : 0;
+    if (rules->only_pinned_keys) {
+        return (struct admission_decision){.member = removed,
+                                           .error = removed != 0 ? ERR_REMOVED : ERR_PEER_UNAUTHENTICATED};
+    }
 
     const struct voucher_claim *voucher = find_voucher(rules, evidence, &evidence->key, UINT64_MAX);
     if (voucher != NULL && (claim == NULL || (claim->is_in_cluster && claim->member == voucher->member)))
@@ -198,7 +204,6 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
     entry = find_member_by_common_name(rules, evidence->common_name, claim);
     if (entry != NULL || evidence->has_node_certificate) return admitted(ADMITTED_BY_CERTIFICATE, entry);
 
-    member_id removed = rules->has_log ? admission_find_removed(rules->committed, &evidence->key) : 0;
     if (removed != 0) return (struct admission_decision){.member = removed, .error = ERR_REMOVED};
 
     if (!rules->stale && !token.has_expired) {

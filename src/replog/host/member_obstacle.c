@@ -260,7 +260,7 @@ static bool find_unresolved_quorum(const struct member *member, const struct log
     struct peer_survey peers = peers_survey(member->peers);
     member_set unresolved = 0;
     for (const struct surveyed_peer *peer = peers.items; peer < peers.items + peers.count; peer++) {
-        if (peer->name == NAME_UNRESOLVED || peer->cannot_resolve_us)
+        if (peer->name == NAME_UNRESOLVED || peer->is_kept_out_by_dns)
             unresolved |= configuration_set_of(&survey->members, peer->id) & survey->unconnected;
     }
     if (!configuration_is_quorum(&survey->members, ~(survey->unconnected | survey->recovering) | unresolved))

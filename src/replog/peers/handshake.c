@@ -297,7 +297,7 @@ static void mark_peer_reachable(struct peer_connection *connection)
     struct peers *peers = connection->peers;
     struct peer *peer = connection->peer;
     peer->failures = 0;
-    peer->cannot_resolve_us = false;
+    timer_stop(&peer->dns_rejection);
     peer->rejection.reason = ERR_OK;
     if (public_key_equal(&peers->deferred.key, &connection->identity.key)) timer_stop(&peers->deferred.delay);
     if (connection->state == HANDSHAKE_ESTABLISHED) {
@@ -632,6 +632,12 @@ void handshake_tick(struct peer_connection *connection)
     if (peer_connection_is_identified(connection)) send_status(connection);
 }
 
+static void record_dns_rejection(const struct peers *peers, struct peer *peer)
+{
+    if (peer == NULL) return;
+    timer_set(&peer->dns_rejection, peers_now(peers) + PEERS_RECONNECT_TIME(peers->config->rpc_timeout));
+}
+
 void handshake_give_up(struct peer_connection *connection)
 {
     if (connection->state != HANDSHAKE_LOCATING || location_find_peer(connection)) {
@@ -645,6 +651,7 @@ void handshake_give_up(struct peer_connection *connection)
     bool is_original_connected = peer != NULL && peer_connection_is_identified(peer->connection);
     if (!is_original_connected &&
         dial_records_find(&connection->peers->dialed, &hello->peer_url)->name != NAME_RESOLVES) {
+        record_dns_rejection(connection->peers, peer);
         struct peer_reject rejection = {.reason = ERR_NETWORK};
         text_format(rejection.detail, sizeof rejection.detail, "DNS doesn't resolve %s on %s, which must dial it back",
                     hello->peer_url.host, connection->peers->config->node_id);
@@ -709,7 +716,7 @@ static void receive_reject(struct peer_connection *connection, const struct peer
 {
     struct peers *peers = connection->peers;
     struct peer *peer = connection->peer;
-    if (peer != NULL) peer->cannot_resolve_us = rejection->reason == ERR_NETWORK;
+    if (rejection->reason == ERR_NETWORK) record_dns_rejection(peers, peer);
     if (rejection->reason != ERR_MEMBER_EXISTS) {
         peer_connection_log_rejection(connection, "rejected by a peer", rejection->reason,
                                       rejection->detail[0] != 0 ? rejection->detail : error_text(rejection->reason));

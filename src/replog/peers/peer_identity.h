@@ -117,7 +117,7 @@ struct peer_survey {
         const struct peer_identity *identity; /* NULL unless a connection is at HANDSHAKE_WAITING or beyond */
         enum dial_result last_dial;
         enum name_state name;
-        bool cannot_resolve_us;
+        bool is_kept_out_by_dns; /* it runs, but one side can't dial the other back */
     } items[MEMBERS_MAX + PEERS_GUESTS_MAX];
     uint32_t count;
 };

@@ -501,11 +501,12 @@ struct peer_survey peers_survey(const struct peers *peers)
         const struct peer_identity *identity =
             peer_connection_is_identified(peer->connection) ? &peer->connection->identity : NULL;
         if (peer->guest && identity == NULL) continue;
+        bool is_kept_out_by_dns = timer_is_running(peer->dns_rejection, peers_now(peers));
         survey.items[survey.count++] = (struct surveyed_peer){.id = peer->id,
                                                               .identity = identity,
                                                               .last_dial = peer->last_dial,
                                                               .name = peer_name_state(peers, peer),
-                                                              .cannot_resolve_us = peer->cannot_resolve_us};
+                                                              .is_kept_out_by_dns = is_kept_out_by_dns};
     }
     return survey;
 }

@@ -96,7 +96,7 @@ struct peer {
     struct timer retry;               /* until the next dial; stopped while there is a connection */
     time_ns dialed_at;
     enum dial_result last_dial;
-    bool cannot_resolve_us;       /* it has rejected this node for that, and hasn't been connected since */
+    struct timer dns_rejection;   /* runs after either side has rejected the other because its name doesn't resolve */
     struct timer duplicate_grace; /* starts when the peer first rejects this node as a duplicate process */
     time_ns round_trip;           /* as in struct peer_stats */
     struct duration_histogram round_trips;

@@ -50,7 +50,9 @@
     X(CONFIGURATION_ROLLED_BACK, "a configuration entry was truncated, and the previous configuration was restored")   \
     X(LEADER_REMOVED_ITSELF, "a leader kept leading until its own removal was committed")                              \
     X(MEMBERS_LEARNED, "a member learned of new members before receiving their configuration entry")                   \
-    X(SPLIT_RECORDED, "members kept serving after a recovery had removed them")                                        \
+    X(FORK_OBEYED, "a member stopped serving, because a fork had removed it")                                          \
+    X(FORK_GREW, "all other nodes joined a fork")                                                                      \
+    X(CLONE_FORKED, "a clone was forked beside its original")                                                          \
     X(MEMBER_REMOVED, "a member learned that it had been removed")                                                     \
     X(MEMBER_JOINED, "a joining node became a member")                                                                 \
     X(MEMBER_PROMOTED, "a member caught up and was promoted to voter")                                                 \
@@ -67,9 +69,7 @@
     X(PEER_ADMITTED_BY_SECRET, "a node was admitted by the cluster secret")                                            \
     X(CACHED_ADDRESS_DIALED, "a member was dialed at its last address, because DNS failed")                            \
     X(PEER_ADMITTED_BY_VOUCHER, "a voter was admitted by a member that had missed its promotion")                      \
-    X(NODE_MOVED, "a node found that it isn't at its listed address")                                                  \
     X(PEER_NOT_FOUND, "a peer was rejected because it wasn't found at its address")                                    \
-    X(ADDRESSES_RECORDED, "the leader recorded the addresses of members that had moved")                               \
     X(PEER_ADMITTED_BY_ADDRESS, "a node was admitted by its address")                                                  \
     X(POLICY_TIGHTENED, "the admission policy changed from addresses to credentials")                                  \
     X(EXPECTED_NODE_JOINS, "a node that is listed but isn't a member started without a credential")                    \

@@ -5,6 +5,7 @@ sim_sources = files(
     'checks/sim_changes.c',
     'checks/sim_checker.c',
     'checks/sim_contents.c',
+    'checks/sim_forks.c',
     'checks/sim_history.c',
     'checks/sim_liveness.c',
     'checks/sim_slow_check.c',
@@ -61,6 +62,7 @@ sim_sources = files(
     'sweeps/sim_sweep.c',
     'sweeps/sim_sweep_error.c',
     'sweeps/sim_sweep_flip.c',
+    'sweeps/sim_sweep_fork.c',
     'sweeps/sim_sweep_torn.c',
 )
 sim_programs = ['one_seed', 'sweeps']

@@ -69,8 +69,10 @@
     X(CLONE_COUNTS, "a process with a member's key counts as that member, at whichever address")                       \
     X(NAME_IS_IDENTITY, "a member that was renamed is rejected")                                                       \
     X(RECOVERY_IGNORES_WITNESS, "a recovery ignores the newer log of a witness")                                       \
-    X(MAJORITY_OBEYS_RECOVERY, "a serving majority yields to a recovered member")                                      \
-    X(SPLIT_FORGOTTEN, "a member doesn't save that the cluster has split")                                             \
+    X(RECOVERY_IGNORES_NEWER_PEER, "a recovery ignores the newer log of a peer that could fork")                       \
+    X(FORKS_EXCHANGE_ENTRIES, "a fork keeps the old members as learners, and nobody compares fork IDs")                \
+    X(OBEYS_ONLY_IN_WORDS, "a member reports that a fork has removed it, but keeps replicating")                       \
+    X(REMOVED_LEADER_AWAITED, "a removed leader leaves no successor until the election timeout")                       \
     X(REQUEST_OUTLIVES_COMMAND, "a node recovers although the command was killed")                                     \
     X(LEARNER_ANNOUNCES_REMOVAL, "a member believes a learner's notice that it was removed")                           \
     X(LEARNER_IS_BELIEVED, "a member believes a learner's configuration and notices")                                  \
@@ -81,7 +83,7 @@
     X(GIVES_UP_EARLY, "a candidate waits for votes only briefly, however slow the disks are")                          \
     X(REUSES_INCARNATION, "two processes of a member may have the same incarnation")                                   \
     X(STALE_DISK_PARTICIPATES, "a member with a stale disk votes and acknowledges appends")                            \
-    X(FORCES_AT_EVERY_START, "a one-time setting that was left behind takes effect again")                             \
+    X(FORGOTTEN_FLAG_FORKS, "a forgotten --force-new-cluster forks again")                                             \
     X(LAST_SEEN_WITH_OLD_TERM, "a member's handshake names its first term, not its current one")                       \
     X(WIPED_PARTICIPATES, "a wiped member participates as if it had always been empty")                                \
     X(MAJORITY_BOOTSTRAPS, "a majority of the initial members bootstraps the cluster without the others")              \
@@ -130,7 +132,6 @@
     X(MAJORITY_SHEDS, "all slow followers shed clients, even if they are a majority")                                  \
     X(PRIORITY_IGNORES_SLOWNESS, "leadership returns to a slow member that has a higher priority")                     \
     X(SNAPSHOT_HIDES_DISK, "a disk that writes a snapshot counts as instant when others are compared with it")         \
-    X(POLL_TAKEN_FOR_RETRY, "each equal call without a deadline counts as the repetition of the rejected one")         \
     X(FUTILE_MOVES_REMEMBERED, "the pause after futile changes of leader holds for later faults of any kind")          \
     X(STALL_POSTPONES_ELECTION, "a candidate waits for votes as long as its own save has stalled")                     \
     X(SLOW_SUCCESSOR, "a leader that must hand over ignores the handicaps of its successor")                           \

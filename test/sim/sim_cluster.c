@@ -6,6 +6,7 @@
 #include "base/probe.h"
 #include "base/release.h"
 #include "test/sim/checks/sim_check_store.h"
+#include "test/sim/checks/sim_forks.h"
 #include "test/sim/ports/sim_keys.h"
 
 #define RESTART_NS_MAX (2 * TIME_NS_PER_S)
@@ -45,6 +46,7 @@ static void node_log(struct logger *logger, enum logger_level level, const char 
         sim_world_fold_bytes(world, event, strlen(event));
         sim_world_fold_bytes(world, fields, strlen(fields));
         sim_log_counts_add(node->cluster->log_counts, event, 1);
+        node->has_obeyed |= strcmp(event, obstacle_sentence(OBSTACLE_FORKED)) == 0;
         const struct sim_cluster_hooks *hooks = node->cluster->hooks;
         if (hooks != NULL && hooks->logged != NULL && !sim_node_is_clone(node)) {
             hooks->logged(node->cluster->hooks_user, node->number, level, event, fields);
@@ -83,7 +85,7 @@ static void node_take_down(struct sim_node *node)
     sim_disk_restart(&node->disk, power_lost);
     node->state = SIM_NODE_DOWN;
     node->power_lost = false;
-    node->stopping = false;
+    node->stopping = node->has_obeyed = false;
     if (!sim_node_is_clone(node))
         sim_world_schedule(cluster->world, &node->start, cluster->world->now + node->down_for);
 }
@@ -144,6 +146,12 @@ static void sim_cluster_server_ended(void *user, int exit_code, const char *text
     struct sim_cluster *cluster = node->cluster;
     sim_world_note(cluster->world, node->number, "exited with code %d: %s", exit_code, text);
     if (node->state == SIM_NODE_EXITING) return;
+    if (exit_code == 0 && strcmp(text, SERVER_FORKS_TEXT) == 0) {
+        node->fork_requested = node->may_fork = true;
+        node_schedule_exit(node, false, 0);
+        return;
+    }
+
     report_exit(node, exit_code, text);
     bool removed = was_removed(node, text);
     bool may_fail = node->may_fail || load_was_corrupted(node, text);
@@ -180,6 +188,11 @@ static void set_credentials(struct sim_node *node, struct member_config *config)
     const struct sim_cluster *cluster = node->cluster;
     const struct configuration *members = sim_cluster_members(cluster);
     if (cluster->without_secret >> node->member & 1) config->secret = NULL;
+    if (sim_node_is_clone(node) && cluster->clones_have_forked) {
+        static const struct private_key clones_secret = {"the secret of the clones"};
+        config->secret = cluster->config.member.secret != NULL ? cluster->config.member.secret : &clones_secret;
+        config->expected_nodes = NULL;
+    }
     node->has_secret = config->secret != NULL;
     if (node->has_token) config->token = &node->token;
     if (config->expected_nodes != NULL && node->joins && !node->has_token) PROBE(EXPECTED_NODE_JOINS);
@@ -207,6 +220,7 @@ static bool lists_node(const struct sim_node *node, unsigned other)
 {
     const struct sim_cluster *cluster = node->cluster;
     if (other == node->member) return true;
+    if (sim_node_is_clone(node) && cluster->clones_have_forked) return cluster->cloned >> other & 1;
 
     const struct sim_node *listed = &cluster->nodes[other];
     bool is_joining = listed->joins && sim_cluster_entry(cluster, other) == NULL;
@@ -277,7 +291,9 @@ static void node_start(struct sim_node *node)
     /* Members differ in whether they compress, and may change that at each restart. */
     config.member.compresses =
         random_mix(cluster->world->seed ^ (uint64_t)node->starts << 40 ^ (uint64_t)node->number << 56) % 2;
-    config.member.force_start |= node->force_start;
+    config.member.force_new_cluster |= node->has_force_flag;
+    config.member.fork_requested = node->fork_requested;
+    node->fork_requested = false;
     set_credentials(node, &config.member);
     config.member.learns = config.serves_as_learner && node->member >= cluster->config.member.members.count;
     config.listen = member_urls_of(cluster->network->hosts[node->number].name, SIM_API_PORT);
@@ -301,6 +317,7 @@ static void node_start(struct sim_node *node)
     sim_world_fold(cluster->world, (uint64_t)error);
     if (error == ERR_OK && !node->disk.dead) {
         node->state = SIM_NODE_UP;
+        sim_forks_check(node);
         if (!sim_node_is_clone(node)) sim_checker_started(&cluster->checker, node->number);
         return;
     }
@@ -333,14 +350,18 @@ static void start_event(struct sim_event *event)
 static const struct replog *replog_of(void *user, unsigned number)
 {
     const struct sim_node *node = &((struct sim_cluster *)user)->nodes[number];
-    return node->server == NULL || node->state == SIM_NODE_DOWN ? NULL : server_replog(node->server);
+    if (node->server == NULL || node->state == SIM_NODE_DOWN || node->is_left_behind) return NULL;
+    return server_replog(node->server);
 }
 
 static void iteration_ended(void *user, unsigned number)
 {
     struct sim_cluster *cluster = user;
-    if (cluster->nodes[number].state == SIM_NODE_UP) server_check_invariants(cluster->nodes[number].server);
-    if (number >= SIM_FIRST_CLONE) return;
+    struct sim_node *node =
+        number < SIM_FIRST_CLONE ? &cluster->nodes[number] : &cluster->clones[number - SIM_FIRST_CLONE];
+    if (node->state == SIM_NODE_UP) server_check_invariants(node->server);
+    sim_forks_check(node);
+    if (sim_node_is_clone(node)) return;
     /* Also check an iteration in which the node exited, because it may have acknowledged something first. */
     if (cluster->nodes[number].state != SIM_NODE_DOWN) sim_checker_check(&cluster->checker, number);
     const struct replog *replog = replog_of(cluster, number);
@@ -536,8 +557,8 @@ void sim_cluster_move(struct sim_cluster *cluster, unsigned number, const char *
 
 void sim_cluster_start_clones(struct sim_cluster *cluster, uint32_t nodes, enum sim_list list)
 {
-    for (unsigned i = 0; i < cluster->node_count; i++) cluster->known_to_clones[i] = cluster->nodes[i].settings;
     cluster->cloned = nodes;
+    cluster->clones_have_forked = false;
     for (unsigned i = 0; i < cluster->node_count; i++) {
         const struct sim_node *original = &cluster->nodes[i];
         struct sim_node *clone = &cluster->clones[i];
@@ -547,6 +568,8 @@ void sim_cluster_start_clones(struct sim_cluster *cluster, uint32_t nodes, enum 
         clone->witness = original->witness;
         clone->has_token = original->has_token;
         clone->token = original->token;
+        clone->has_force_flag = original->has_force_flag;
+        clone->seen = (struct sim_seen_fork){0};
     }
     for (unsigned i = 0; i < cluster->node_count; i++) {
         if (nodes >> i & 1) node_start(&cluster->clones[i]);
@@ -558,6 +581,34 @@ void sim_cluster_kill_clones(struct sim_cluster *cluster)
     for (unsigned i = 0; i < cluster->node_count; i++) {
         if (cluster->clones[i].state != SIM_NODE_DOWN) node_take_down(&cluster->clones[i]);
     }
+}
+
+void sim_cluster_fork_clone(struct sim_cluster *cluster, unsigned number)
+{
+    sim_cluster_kill_clones(cluster);
+    cluster->clones_have_forked = true;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        struct sim_node *clone = &cluster->clones[i];
+        if (!(cluster->cloned >> i & 1)) continue;
+        clone->fork_requested = clone->may_fork = i == number;
+        clone->joins = i != number;
+        clone->has_token = false;
+        if (clone->joins) {
+            sim_disk_wipe(&clone->disk);
+            clone->seen = (struct sim_seen_fork){0};
+        }
+        node_start(clone);
+    }
+}
+
+void sim_cluster_follow_fork(struct sim_cluster *cluster)
+{
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        struct sim_node *node = &cluster->nodes[i];
+        node->is_left_behind = node->seen.self != 0 && node->seen.fork_id != cluster->forked->seen.fork_id;
+    }
+    sim_checker_forget_history(&cluster->checker);
+    sim_checker_check(&cluster->checker, cluster->forked->number);
 }
 
 void sim_cluster_exempt(struct sim_cluster *cluster, enum sim_exemption exemption)
@@ -582,6 +633,21 @@ struct obstacle sim_node_obstacle(const struct sim_node *node)
     struct obstacle obstacle = {.reason = OBSTACLE_NONE};
     if (node->state == SIM_NODE_UP) server_get_obstacle(node->server, &obstacle);
     return obstacle;
+}
+
+struct sim_node *sim_nodes_newest(struct sim_node *nodes, unsigned count)
+{
+    struct sim_node *newest = NULL;
+    struct raft_status best = {0};
+    for (unsigned i = 0; i < count; i++) {
+        if (sim_node_replog(&nodes[i]) == NULL || nodes[i].witness) continue;
+        struct raft_status own = replog_status(sim_node_replog(&nodes[i])).raft;
+        if (own.last_term != best.last_term ? own.last_term < best.last_term : own.last_index <= best.last_index)
+            continue;
+        newest = &nodes[i];
+        best = own;
+    }
+    return newest;
 }
 
 struct client_endpoint sim_node_endpoint(const struct sim_node *node)
@@ -641,6 +707,7 @@ unsigned sim_cluster_leader(const struct sim_cluster *cluster)
     raft_term term = 0;
     for (unsigned i = 0; i < cluster->node_count; i++) {
         struct replog_status status;
+        if (cluster->nodes[i].is_left_behind) continue;
         if (!sim_cluster_status(cluster, i, &status) || !status.raft.may_serve || status.raft.term < term) continue;
         leader = i;
         term = status.raft.term;

@@ -22,6 +22,14 @@ enum sim_node_state { SIM_NODE_DOWN, SIM_NODE_UP, SIM_NODE_EXITING };
 
 struct sim_cluster;
 
+/* What sim_forks.h saw of a node at its last check. All zero after the node has got another disk. */
+struct sim_seen_fork {
+    member_id self;
+    uint16_t fork_id;
+    bool is_alone, has_obeyed;
+    raft_index members_index, last_index, commit;
+};
+
 struct sim_node {
     struct logger logger;
     struct sim_cluster *cluster;
@@ -58,10 +66,16 @@ struct sim_node {
     /* The credentials that it was last started with. */
     bool has_secret, has_token;
     struct join_token token;
-    bool force_start;  /* passes --force-start to subsequent starts */
     bool awaits_token; /* stays down until the operator has created its join token (sim_join_tokens.h) */
 
+    bool has_force_flag; /* passes --force-new-cluster to subsequent starts */
+    bool fork_requested; /* the next start is the restart of `coracle recover --run` */
+    bool may_fork;       /* the operator has asked for a fork, which hasn't happened yet */
+    bool is_left_behind; /* its files are from before the fork that the checker follows */
+    struct sim_seen_fork seen;
+
     /* State of the current process. */
+    bool has_obeyed;                /* it has reported that a fork has removed it */
     bool started_under_credentials; /* with intact files, after the cluster had committed that policy */
     bool has_had_leader;
 };
@@ -100,13 +114,15 @@ struct sim_cluster {
     const char *root_password; /* for clients that act as root; NULL if there are no users */
     bool removes_member;       /* an operator has asked for a removal, and hasn't seen it yet */
     bool updates_address;      /* an operator's `member update` is in flight */
+    bool is_renumbered;        /* a majority has moved, and is about to move back */
     bool operators_wait;       /* no simulated operator may act */
     unsigned node_count;
     unsigned voters; /* the smaller of the current and the future number of voters; maintained by the caller */
     struct sim_node nodes[SIM_NODES_MAX];
     struct sim_node clones[SIM_NODES_MAX]; /* clones[N] runs on a copy of the files of nodes[N] (sim_clones.h) */
-    struct sim_settings known_to_clones[SIM_NODES_MAX]; /* the settings of each node when the clones started */
-    uint32_t cloned;                                    /* the clones that were started, one bit each */
+    uint32_t cloned;                       /* the clones that were started, one bit each */
+    bool clones_have_forked;               /* then their settings name no original */
+    struct sim_node *forked;               /* the node that has forked last, or NULL */
     uint64_t exemptions[SIM_EXEMPTION_COUNT];
     struct random random;
     struct sim_log_counts *log_counts; /* owned by the caller; NULL if events aren't counted */
@@ -148,6 +164,11 @@ void sim_cluster_move(struct sim_cluster *cluster, unsigned node, const char *ho
    clone may fail to start, and isn't restarted. */
 void sim_cluster_start_clones(struct sim_cluster *cluster, uint32_t nodes, enum sim_list list);
 void sim_cluster_kill_clones(struct sim_cluster *cluster);
+/* Restarts this clone as a fork. The other clones are emptied, and join it. */
+void sim_cluster_fork_clone(struct sim_cluster *cluster, unsigned node);
+
+/* Makes the checker begin again, with the history of `forked`. Nodes that have a log of another fork are left behind. */
+void sim_cluster_follow_fork(struct sim_cluster *cluster);
 
 /* Counts one use of an exemption. */
 void sim_cluster_exempt(struct sim_cluster *cluster, enum sim_exemption exemption);
@@ -161,6 +182,8 @@ const struct replog *sim_node_replog(const struct sim_node *node);
 const struct store *sim_node_store(const struct sim_node *node);
 /* Returns what the node says about why it doesn't take part. A node that is down says nothing. */
 struct obstacle sim_node_obstacle(const struct sim_node *node);
+/* Returns the running data member with the newest log among `count` nodes, or NULL. */
+struct sim_node *sim_nodes_newest(struct sim_node *nodes, unsigned count);
 struct client_endpoint sim_node_endpoint(const struct sim_node *node);
 
 bool sim_cluster_status(const struct sim_cluster *cluster, unsigned node, struct replog_status *out);

@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/probe.h"
 #include "test/sim/checks/sim_contents.h"
 #include "test/sim/checks/sim_liveness.h"
 #include "test/sim/checks/sim_slow_check.h"
@@ -365,7 +366,9 @@ static void describe_nodes(struct run *run, struct sim_run_report *report)
         struct replog_status status;
         if (!sim_cluster_status(&run->cluster, i, &status)) {
             at += (size_t)snprintf(report->text + at, sizeof report->text - at, "\n  node-%u: %s", i + 1,
-                                   run->cluster.nodes[i].state == SIM_NODE_DOWN ? "down" : "waiting for peers");
+                                   run->cluster.nodes[i].state == SIM_NODE_DOWN
+                                       ? "down"
+                                       : obstacle_code(sim_node_obstacle(&run->cluster.nodes[i]).reason));
             continue;
         }
         const struct raft_status *raft = &status.raft;
@@ -379,6 +382,9 @@ static void describe_nodes(struct run *run, struct sim_run_report *report)
                                (unsigned long long)raft->last_term, (unsigned long long)status.apply_hash,
                                raft->recovering ? " recovering" : "", raft->may_serve ? " serves" : "",
                                status.disk_full ? " full" : "");
+        enum obstacle_reason reason = sim_node_obstacle(&run->cluster.nodes[i]).reason;
+        if (at < sizeof report->text && reason != OBSTACLE_NONE)
+            at += (size_t)snprintf(report->text + at, sizeof report->text - at, " %s", obstacle_code(reason));
         if (at < sizeof report->text)
             at += describe_members(run, status.members, report->text + at, sizeof report->text - at);
         const struct configuration *latest = replog_members(sim_node_replog(&run->cluster.nodes[i]));
@@ -542,6 +548,16 @@ static bool has_written(struct run *run)
     return run->liveness.writer.is_acknowledged;
 }
 
+/* Stops the checks and the clients that can't follow a fork. */
+static void end_history(struct run *run)
+{
+    sim_watchers_end(&run->watchers);
+    sim_members_free(&run->members); /* it would switch off the nodes that a fork removes */
+    run->members.cluster = NULL;
+    run->cluster.checker.only_observes = run->cluster.operators_wait = true;
+    run->cluster.changes = NULL;
+}
+
 /* Checks that a cluster without an intact majority serves by itself, or after the one command that a node names. */
 static void check_way_out(struct run *run, struct sim_run_report *report)
 {
@@ -549,15 +565,9 @@ static void check_way_out(struct run *run, struct sim_run_report *report)
     sim_insider_free(&run->insider);
     sim_writer_start(&run->liveness.writer, "way-out", run->cluster.nodes, UINT32_MAX);
     run_until(run, WRITE_WITHIN + TIME_NS_PER_S, has_written);
+    if (violated(run, report) || has_written(run)) return;
 
-    sim_cluster_kill_clones(&run->cluster); /* the advice can't tell one from a member that has moved with its data */
-    if (run_until(run, PEERS_RECONNECT_TIME(run->cluster.config.member.rpc_timeout), has_written)) {
-        violated(run, report);
-        return;
-    }
-
-    run->cluster.checker.only_observes = true;
-    run->cluster.changes = NULL;
+    end_history(run);
     enum sim_way_out way_out = sim_operator_recover(&run->op);
     if (way_out == SIM_WAY_OUT_RECOVERY) {
         report->recoveries = await(run, report, WRITE_WITHIN, has_written, "no write succeeds after `coracle recover`");
@@ -567,20 +577,98 @@ static void check_way_out(struct run *run, struct sim_run_report *report)
     }
 }
 
+static bool has_listed_leader(struct run *run)
+{
+    unsigned leader = sim_cluster_leader(&run->cluster);
+    return leader < run->cluster.node_count && sim_cluster_entry(&run->cluster, leader) != NULL;
+}
+
+static bool has_no_listed_leader(struct run *run)
+{
+    return !has_listed_leader(run);
+}
+
+/* Removes the leader of a healthy cluster. Its successor must not wait for the election timeout. */
+static void check_succession(struct run *run, struct sim_run_report *report)
+{
+    struct sim_cluster *cluster = &run->cluster;
+    unsigned leader = sim_cluster_leader(cluster);
+    if (cluster->voters < 3 || leader >= cluster->node_count || run->op.rest.done != NULL) return;
+
+    sim_operator_remove(&run->op, leader);
+    run_until(run, TIME_NS_PER_S, has_no_listed_leader);
+    if (violated(run, report) || sim_cluster_entry(cluster, leader) != NULL) return;
+    await(run, report, cluster->config.member.election_timeout - 2 * POLL_INTERVAL, has_listed_leader,
+          "a removed leader has no successor within an election timeout");
+}
+
 #define PANIC_PER_MILLE 400u
 
 static void check_panic(struct run *run, struct sim_run_report *report)
 {
     sim_attacker_free(&run->attacker);
     sim_insider_free(&run->insider);
-    sim_watchers_end(&run->watchers);
-    sim_members_free(&run->members); /* it would switch off the nodes that a recovery removes */
-    run->members.cluster = NULL;
-    sim_cluster_kill_clones(&run->cluster);
-    run->cluster.checker.only_observes = run->cluster.operators_wait = true;
-    run->cluster.changes = NULL;
-    run->nemesis.counts[SIM_FAULT_PANIC] += sim_panic_run(&run->op, &run->liveness.writer);
+    end_history(run);
+    run->nemesis.counts[SIM_FAULT_PANIC] += sim_panic_run(&run->op, &run->liveness.writer, &run->nemesis.relocation);
     violated(run, report);
+}
+
+#define FORK_FAULTS_TIME (10 * TIME_NS_PER_S)
+
+static bool fork_has_grown(struct run *run)
+{
+    for (unsigned i = 0; i < run->cluster.node_count; i++) {
+        const struct configured_member *entry = sim_cluster_entry(&run->cluster, i);
+        if (run->cluster.nodes[i].absent || run->cluster.nodes[i].is_left_behind) continue;
+        if (entry == NULL || (entry->role != MEMBER_VOTER && entry->role != MEMBER_LEARNER)) return false;
+    }
+    return true;
+}
+
+static bool fork_has_converged(struct run *run)
+{
+    return has_written(run) && has_converged(run);
+}
+
+/* Lets the other nodes join the fork empty. Old members run until it is their turn. A node that is already waiting to
+   join must do so by itself. */
+static bool grow_fork(struct run *run, struct sim_run_report *report)
+{
+    struct sim_cluster *cluster = &run->cluster;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        struct sim_node *node = &cluster->nodes[i];
+        bool waits = node->state == SIM_NODE_UP && node->joins && !node->has_token && !node->was_corrupted;
+        if (node->seen.self == 0 && !waits) node->is_left_behind = true;
+    }
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (!cluster->nodes[i].is_left_behind || cluster->nodes[i].absent) continue;
+        sim_cluster_crash(cluster, i, false, 0);
+        sim_budget_new_node(&run->nemesis.budget, i);
+        sim_cluster_start(cluster, i);
+        if (!await(run, report, AGREE_WITHIN, fork_has_grown, "an empty node doesn't join the fork")) return false;
+    }
+    return await(run, report, AGREE_WITHIN, fork_has_grown, "a waiting node doesn't join the fork");
+}
+
+/* Checks that a fork is a cluster like any other: it grows, and survives the faults of this seed. */
+static void check_fork(struct run *run, struct sim_run_report *report)
+{
+    struct sim_cluster *cluster = &run->cluster;
+    sim_world_note(&run->world, cluster->forked->number, "the other nodes join this fork");
+    sim_cluster_follow_fork(cluster);
+    sim_budget_reset(&run->nemesis.budget);
+    cluster->operators_wait = cluster->removes_member = false;
+    sim_writer_start(&run->liveness.writer, "growing", cluster->nodes, UINT32_MAX);
+    if (!grow_fork(run, report)) return;
+
+    PROBE(FORK_GREW);
+    cluster->voters = configuration_count_voters(sim_cluster_members(cluster), MEMBERS_ALL);
+    sim_nemesis_start(&run->nemesis);
+    run_until(run, FORK_FAULTS_TIME, never);
+    sim_nemesis_pause(&run->nemesis);
+    sim_budget_end(&run->nemesis.budget);
+    sim_writer_start(&run->liveness.writer, "grown", cluster->nodes, UINT32_MAX);
+    await(run, report, AGREE_WITHIN, fork_has_converged, "the fork doesn't converge after faults");
 }
 
 static bool liveness_is_satisfied(struct run *run)
@@ -642,7 +730,6 @@ static bool clones_have_served(struct run *run)
 
 static bool moves_are_recorded(struct run *run)
 {
-    if (sim_cluster_members(&run->cluster)->count == 1) return true; /* nobody dials it */
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
         bool is_member = !run->cluster.nodes[i].stay_down && sim_cluster_entry(&run->cluster, i) != NULL;
         if (is_member && !sim_cluster_lists_address(&run->cluster, i)) return false;
@@ -726,8 +813,13 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
     if (!check_contents(run, report)) return;
     if (!heals_only_majority && !await(run, report, LEADER_WITHIN, moves_are_recorded, "a move isn't recorded")) return;
     check_history(run, report);
-    bool panics = sim_faults_have(options->faults, SIM_FAULT_PANIC) && random_chance(random, PANIC_PER_MILLE);
-    if (panics && !heals_only_majority && report->outcome == SIM_RUN_CLEAN) check_panic(run, report);
+    if (heals_only_majority || report->outcome != SIM_RUN_CLEAN) return;
+
+    if (sim_faults_have(options->faults, SIM_FAULT_PANIC) && random_chance(random, PANIC_PER_MILLE)) {
+        check_panic(run, report);
+    } else if (sim_faults_have(options->faults, SIM_FAULT_MEMBERS)) {
+        check_succession(run, report);
+    }
 }
 
 /* The workload already logs in as root. */
@@ -820,7 +912,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     sim_cluster_init(&run->cluster, &run->world, &run->network, &config, node_count, logged);
     if (extra_nodes > 0) sim_cluster_set_initial_members(&run->cluster, options.node_count);
     /* In half of the runs, the operator left this one-time setting on all nodes. It must never take effect. */
-    run->cluster.config.member.force_new_cluster = options.node_count > 1 && run->world.seed % 2 == 1;
+    run->cluster.config.member.force_new_cluster = run->world.seed % 2 == 1;
     sim_draw_priorities(&run->cluster, run->is_slow_only);
     draw_memory(run, &options, has_users);
     if (options.witness == SIM_WITNESS_YES) sim_draw_witness(&run->cluster, &options, run->is_slow_only);
@@ -833,7 +925,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     begin_holders_and_watchers(run, endpoints, node_count);
     sim_nemesis_init(&run->nemesis, &run->cluster, &run->network, &run->workload, options.faults);
     sim_liveness_init(&run->liveness, &run->nemesis);
-    sim_operator_init(&run->op, &run->nemesis.budget, endpoints, node_count);
+    sim_operator_init(&run->op, &run->cluster, endpoints, node_count);
     unsigned last = SIM_CLIENTS_END - 1;
     bool has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
     if (extra_nodes > 0 && has_process) {
@@ -873,6 +965,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     if (options.writes_max != 0) run->nemesis.budget.rule = SIM_BUDGET_MINORITY;
 
     run_phases(run, &options, report, &random);
+    if (report->outcome == SIM_RUN_CLEAN && run->cluster.forked != NULL) check_fork(run, report);
     run->world.trace = NULL; /* what nodes log while they are freed would hide the end of the run */
 
     report->trace_hash = run->world.trace_hash;

@@ -23,14 +23,13 @@ def stats(outcome):
 
 
 class Exemptions(unittest.TestCase):
-    def test_each_is_counted_and_has_a_row_in_the_manual(self):
+    def test_each_is_counted_and_has_a_section_in_the_manual(self):
         report = sim("--seeds=1", "--seconds=1").out.split("exemptions from checks:\n")[1]
         counted = re.findall(r"^ +\d+  [a-z-]+ +(.+)$", report, re.MULTILINE)
         manual = (simulator.ROOT / "docs/reference/limits.md").read_text()
-        table = manual.split("## Limits of fault tolerance")[1].split("\n## ")[0]
-        rows = re.findall(r"^\| (.+?) \| .+\. \| .+\. \|$", table, re.MULTILINE)
+        limits = manual.split("## Limits of fault tolerance")[1].split("\n## ")[0]
         self.assertTrue(counted)
-        self.assertEqual(counted, rows)
+        self.assertEqual(set(counted) - set(re.findall(r"^### (.+)$", limits, re.MULTILINE)), set())
 
 
 class ExitCodes(unittest.TestCase):

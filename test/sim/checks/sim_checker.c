@@ -810,6 +810,28 @@ void sim_checker_new_node(struct sim_checker *checker, unsigned node)
     *checked = (struct sim_checked_node){.wiped_self = checked->self != 0 ? checked->self : checked->wiped_self};
 }
 
+void sim_checker_forget_history(struct sim_checker *checker)
+{
+    struct sim_checker old = *checker;
+    sim_checker_init(checker, old.world, old.node_count);
+    checker->view = old.view;
+    checker->user = old.user;
+    checker->checks = old.checks;
+    checker->elections = old.elections;
+    for (unsigned i = 0; i < old.node_count; i++) {
+        checker->nodes[i] =
+            (struct sim_checked_node){.running = old.nodes[i].running, .restarted = true, .was_recovering = true};
+
+        /* The fork may have grown since its election, so the votes can't be counted anymore. */
+        struct replog_status status;
+        if (!old.view.status(old.user, i, &status) || status.raft.role != RAFT_LEADER) continue;
+        checker->leaders =
+            grow_array(checker->leaders, &checker->leader_capacity, status.raft.term, sizeof *checker->leaders);
+        checker->leaders[status.raft.term] = i + 1;
+    }
+    sim_checker_free(&old);
+}
+
 void sim_checker_stale_disk(struct sim_checker *checker, unsigned node)
 {
     checker->nodes[node].stale_undetected = true;

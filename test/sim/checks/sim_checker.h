@@ -155,6 +155,9 @@ void sim_checker_corrupt(struct sim_checker *checker, unsigned node, raft_index 
 /* Resets the node's state: it has an empty disk, and will be a new member. */
 void sim_checker_new_node(struct sim_checker *checker, unsigned node);
 
+/* Forgets all entries, votes and configurations, because a fork has begun another history. Ends `only_observes`. */
+void sim_checker_forget_history(struct sim_checker *checker);
+
 /* Records that the node's disk was rolled back in a way that only a peer can detect. */
 void sim_checker_stale_disk(struct sim_checker *checker, unsigned node);
 

@@ -1,8 +1,8 @@
 /*
  * sim_exemptions.h - the table of all cases in which the simulator demands less than it otherwise does.
  *
- * An exemption from a check is a limit of the product. So each one has a row in docs/reference/limits.md, "Limits of
- * fault tolerance", which tells users what can happen and what to do; test_runner.py compares the two tables. Code that
+ * An exemption from a check is a limit of the product. So each one has a section in docs/reference/limits.md, "Limits of
+ * fault tolerance", which tells users what can happen and what to do; test_runner.py checks that. Code that
  * waives a check, or withholds a fault that the product can't survive, calls sim_cluster_exempt. Every report shows how
  * often that happened.
  *
@@ -12,14 +12,16 @@
 #ifndef CORACLE_SIM_CHECKS_SIM_EXEMPTIONS_H
 #define CORACLE_SIM_CHECKS_SIM_EXEMPTIONS_H
 
-/* X(NAME, "name in reports", "the first column of its row in the manual") */
+/* X(NAME, "name in reports", "the title of its section in the manual") */
 #define SIM_EXEMPTIONS(X)                                                                                              \
     X(LOST_MAJORITY, "lost-majority", "No majority of the voters has intact disks")                                    \
-    X(SPLIT, "split", "A member is recovered while the others still serve")                                            \
+    X(WRONG_FORK, "wrong-fork", "A member is forked while the others still serve")                                     \
+    X(UNNOTICED_FORK, "unnoticed-fork", "Old members don't hear of a fork")                                            \
     X(UNKNOWN_VOTES, "unknown-votes", "A member can't tell how it has voted")                                          \
     X(HIDDEN_LOSS, "hidden-loss", "A disk loses data and leaves no evidence")                                          \
     X(UNUSABLE_DIRECTORY, "unusable-directory", "A member has lost its key, or can't read its files")                  \
-    X(UNRECORDED_MOVE, "unrecorded-move", "A member has moved, and not all members have recorded that")                \
+    X(UNLISTED_ADDRESS, "unlisted-address", "A member isn't at its listed address")                                    \
+    X(COPIED_QUORUM, "copied-quorum", "A copy has its own quorum")                                                     \
     X(MISSED_REPLACEMENT, "missed-replacement", "A member was away while all others were replaced")                    \
     X(MISSED_REMOVAL, "missed-removal", "A member was away while another one was removed")                             \
     X(SLOW_DISKS, "slow-disks", "The disks of a majority are very slow")                                               \

@@ -86,8 +86,8 @@ static uint32_t intact_voters(struct sim_liveness *liveness)
         case SIM_MEMBER_UNSURE:
             sim_cluster_exempt(cluster, SIM_EXEMPT_UNKNOWN_VOTES);
             break;
-        case SIM_MEMBER_MOVED_ALONE:
-            sim_cluster_exempt(cluster, SIM_EXEMPT_UNRECORDED_MOVE);
+        case SIM_MEMBER_MOVED:
+            sim_cluster_exempt(cluster, SIM_EXEMPT_UNLISTED_ADDRESS);
             break;
         case SIM_MEMBER_SUSPECT:
             break;

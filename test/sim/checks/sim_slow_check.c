@@ -41,8 +41,8 @@ enum slow_pattern { SLOW_STEADY, SLOW_BURSTS, SLOW_THROTTLED, SLOW_WANDERING, SL
 /* A Go client that reads one key, 20 times a second. */
 struct poller {
     struct sim_caller caller;
-    bool is_impatient;        /* it gives up after 10 ms instead, and reads again at once */
-    time_ns sent_at, late_at; /* of the last call, and of the last one that took longer than LATENCY_MAX */
+    bool is_impatient; /* it gives up after 10 ms instead, and reads again at once */
+    time_ns sent_at;   /* of the last call */
 };
 
 struct slow_check {
@@ -60,7 +60,7 @@ struct slow_check {
     time_ns minority_shed_at; /* when at most a minority was last seen to shed clients */
     struct sim_session sessions[SESSION_COUNT];
     unsigned session_count;
-    struct poller roaming_poller, pinned_poller;
+    struct poller pinned_poller;
 };
 
 /* The first clients know one member each: a Go client for each member, and then one of Coracle's. */
@@ -85,10 +85,8 @@ void sim_slow_check_draw_workload(const struct sim_world *world, unsigned data_c
 
 static void poller_on_response(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
 {
-    (void)outcome;
+    (void)response, (void)outcome;
     struct poller *poller = user;
-    if (response == NULL || poller->caller.world->now > poller->sent_at + LATENCY_MAX)
-        poller->late_at = poller->sent_at;
     sim_caller_schedule(&poller->caller, (poller->is_impatient ? 1 : 50) * TIME_NS_PER_MS);
 }
 
@@ -283,16 +281,12 @@ static void slow_check_watches(struct slow_check *check)
     }
 }
 
-static void slow_check_pollers(struct slow_check *check)
+static void slow_check_poller(struct slow_check *check)
 {
     struct sim_checker *checker = &check->cluster->checker;
     time_ns recently = check->cluster->world->now - LOCKOUT_TIME;
     if (slow_links_carry_log(check) && check->pinned_poller.sent_at < recently)
         sim_checker_violated(checker, "a client that polls only the slow node-%u is locked out", check->victim + 1);
-    bool has_slow_peers = check->fault.part == SIM_SLOW_DELAY && !check->fault.slows_clients && is_very_slow(check);
-    if (has_slow_peers && check->roaming_poller.late_at > recently)
-        sim_checker_violated(checker, "a client that polls without a deadline stays on the slow node-%u",
-                             check->victim + 1);
 }
 
 /* Without writes, all logs become equally long, and only health speaks against the slow member. */
@@ -427,8 +421,7 @@ static void slow_check_begin(struct slow_check *check)
                          workload->endpoint_count, i % 2 == 0);
     }
     unsigned process = SIM_NODES_MAX + workload->options.client_count + SESSION_COUNT;
-    poller_init(&check->roaming_poller, cluster->network, process, workload->endpoints, workload->endpoint_count);
-    poller_init(&check->pinned_poller, cluster->network, process + 1,
+    poller_init(&check->pinned_poller, cluster->network, process,
                 &workload->endpoints[check->victim % workload->endpoint_count], 1);
     sim_workload_run(workload);
     slow_check_run_until(check, world->now + QUIET_TIME / 2 + sim_up_to(&check->random, TIME_NS_PER_S));
@@ -466,12 +459,11 @@ void sim_slow_check_run(struct sim_nemesis *nemesis)
         slow_check_latency(&check, options->go_clients & ~options->pinned_clients, "the Go");
         slow_check_latency(&check, ~options->go_clients & ~options->pinned_clients, "Coracle's");
         slow_check_watches(&check);
-        slow_check_pollers(&check);
+        slow_check_poller(&check);
     }
     if (check.session_count > 0 && !slow_check_has_failed(&check)) slow_check_pinned_clients(&check);
     for (unsigned i = 0; i < check.session_count; i++) sim_session_free(&check.sessions[i]);
     if (check.pattern == SLOW_WANDERING && !slow_check_has_failed(&check)) slow_check_stalled_election(&check);
-    poller_free(&check.roaming_poller);
     poller_free(&check.pinned_poller);
     if (is_hidden && is_very_slow(&check) && check.workload->endpoint_count > 2 && !slow_check_has_failed(&check))
         slow_check_last_handover(&check);

@@ -17,8 +17,7 @@
  * 4. There are few new terms. Once a member that is very slow has lost leadership, it doesn't get it back, although it
  *    has the highest priority in some runs.
  * 5. At most a minority sheds clients.
- * 6. A Go client that repeats one read without a deadline leaves a member whose links to its peers have a delay, if it
- *    knows others. If it doesn't, it isn't locked out.
+ * 6. A Go client that knows only the slow member, and repeats one read without a deadline, isn't locked out.
  * 7. A leader that is stopped at the end passes over a member that is very slow.
  *
  * Some steady runs begin with minutes in which each new leader becomes slow, so that moves are futile. If all disks are

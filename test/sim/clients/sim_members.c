@@ -235,7 +235,7 @@ static void sim_members_due(struct sim_caller *caller)
 {
     struct sim_members *members = CONTAINER_OF(caller, struct sim_members, caller);
     observe_membership(members);
-    if (members->cluster->operators_wait) {
+    if (members->cluster->operators_wait || members->cluster->is_renumbered) {
         sim_caller_schedule(caller, POLL_INTERVAL);
         return;
     }
@@ -251,7 +251,7 @@ static void sim_members_due(struct sim_caller *caller)
     } else if (!members->in_flight && members->joining < SIM_NODES_MAX && members->learns) {
         if (!members->active || !members->cluster->config.serves_as_learner) settle_learner(members);
     } else if (!members->in_flight && idle && members->active && members->cluster->checker.commit > 0) {
-        if (sim_budget_moves_are_recorded(members->budget)) begin_change(members);
+        begin_change(members);
         next = (time_ns)random_below(&caller->random, 2 * (uint64_t)members->pause);
     }
     if (members->active || !idle || members->in_flight) sim_caller_schedule(caller, next);

@@ -10,25 +10,47 @@ static void operator_on_response(void *user, const struct sim_rest_response *res
     struct sim_operator *op = user;
     op->cluster->updates_address = false;
     sim_world_note(op->cluster->world, op->loop.process, "the operator's command: %s", error_code(response->error));
-
-    /* The updated member is now like one that has stayed, so those that moved with it need the command, too. One whose
-       address was forgotten doesn't. */
-    for (unsigned i = 0; i < op->cluster->node_count && response->error == ERR_OK; i++) {
-        const struct configured_member *entry = sim_cluster_entry(op->cluster, i);
-        if (entry != NULL && configured_member_has_address(entry) && !sim_cluster_lists_address(op->cluster, i))
-            sim_budget_moved_alone(op->budget, i);
-    }
 }
 
 static void update_address(struct sim_operator *op, unsigned node)
 {
+    struct member_url url = member_urls_of(op->cluster->nodes[node].settings.peer_host, SIM_RPC_PORT).items[0];
+    member_id id = op->cluster->checker.nodes[node].self;
+
+    /* After a swap, the address is still listed for the other member. That one first gets an unused address. */
+    const struct configured_member *holder = configuration_find_address(sim_cluster_members(op->cluster), &url);
+    if (holder != NULL) {
+        id = holder->id;
+        text_format(url.host, sizeof url.host, "unused-%u", node + 1);
+    }
+
     char path[64], body[96];
-    text_format(path, sizeof path, "/v1/cluster/members/%016llx",
-                (unsigned long long)op->cluster->checker.nodes[node].self);
-    text_format(body, sizeof body, "{\"peer_urls\":[\"http://%s:%u\"]}", op->cluster->nodes[node].settings.peer_host,
-                SIM_RPC_PORT);
+    text_format(path, sizeof path, "/v1/cluster/members/%016llx", (unsigned long long)id);
+    text_format(body, sizeof body, "{\"peer_urls\":[\"http://%s:%u\"]}", url.host, SIM_RPC_PORT);
     op->cluster->updates_address = true;
     sim_rest_send(&op->rest, "PUT", bytes_of_string(path), bytes_of_string(body), TIMEOUT, operator_on_response, op);
+}
+
+void sim_operator_remove(struct sim_operator *op, unsigned node)
+{
+    char path[64];
+    text_format(path, sizeof path, "/v1/cluster/members/%016llx",
+                (unsigned long long)op->cluster->checker.nodes[node].self);
+    sim_rest_send(&op->rest, "DELETE", bytes_of_string(path), bytes_of_string(""), TIMEOUT, operator_on_response, op);
+    loop_set_timer(&op->loop.loop, sim_rest_process(&op->rest));
+}
+
+static bool needs_update(const struct sim_cluster *cluster, unsigned node)
+{
+    const struct replog *replog = sim_node_replog(&cluster->nodes[node]);
+    if (replog == NULL || cluster->is_renumbered || sim_cluster_entry(cluster, node) == NULL) return false;
+    if (sim_cluster_lists_address(cluster, node)) return false;
+    /* The only member updates its own address, except under etcd's flags, which have no effect once it has data. */
+    if (sim_cluster_members(cluster)->count == 1) return cluster->has_etcd_flags;
+
+    /* A node has nothing to report while the others still reach it, at the cached IP address of its old name. */
+    return sim_node_obstacle(&cluster->nodes[node]).remedy == REMEDY_MEMBER_UPDATE ||
+           replog_current(replog)->leader != 0;
 }
 
 static void operator_poll(struct sim_event *event)
@@ -39,7 +61,7 @@ static void operator_poll(struct sim_event *event)
     unsigned first = (unsigned)random_below(&op->random, cluster->node_count);
     for (unsigned i = 0; i < cluster->node_count && !cluster->operators_wait && op->rest.done == NULL; i++) {
         unsigned node = (first + i) % cluster->node_count;
-        if (sim_node_obstacle(&cluster->nodes[node]).remedy == REMEDY_MEMBER_UPDATE) update_address(op, node);
+        if (needs_update(cluster, node)) update_address(op, node);
     }
 }
 
@@ -59,23 +81,6 @@ static bool request_recovery(struct sim_operator *op, const struct sim_node *adv
         struct obstacle own = sim_node_obstacle(node);
         bool has_other_members = replog_members(replog)->index != replog_members(sim_node_replog(adviser))->index;
         if (has_other_members && own.remedy == REMEDY_RECOVER && own.runs_on == obstacle->runs_on) obstacle = &own;
-
-        /* The advice is to stop the members in --gone that still run. */
-        bool stops = strstr(obstacle->advice, "Stop them") != NULL || strstr(obstacle->advice, "stop it, and") != NULL;
-        for (unsigned j = 0; j < cluster->node_count && stops; j++) {
-            for (uint32_t k = 0; k < obstacle->member_count; k++) {
-                if (cluster->nodes[j].state != SIM_NODE_UP || cluster->checker.nodes[j].self != obstacle->members[k])
-                    continue;
-                cluster->nodes[j].stay_down = true;
-                sim_cluster_crash(cluster, j, false, 0);
-            }
-        }
-
-        /* A learner is about to vote, so the insider must be out of its connections (sim_insider.h). */
-        bool is_learner = configuration_is_learner(replog_members(replog), obstacle->runs_on);
-        for (unsigned j = 0; j < cluster->node_count && is_learner; j++) {
-            if (j != i) sim_net_reset(cluster->network, i, j);
-        }
 
         sim_world_note(cluster->world, i, "the operator runs: %s", obstacle->command);
         sim_recover_start(&op->commands[i], obstacle->names);
@@ -114,12 +119,11 @@ static void operator_iteration_end(void *user)
     loop_set_timer(&op->loop.loop, sim_rest_process(&op->rest));
 }
 
-void sim_operator_init(struct sim_operator *op, struct sim_fault_budget *budget,
-                       const struct client_endpoint *endpoints, uint32_t endpoint_count)
+void sim_operator_init(struct sim_operator *op, struct sim_cluster *cluster, const struct client_endpoint *endpoints,
+                       uint32_t endpoint_count)
 {
     static const struct loop_handler handler = {.timer = operator_timer, .iteration_end = operator_iteration_end};
-    struct sim_cluster *cluster = budget->cluster;
-    *op = (struct sim_operator){.cluster = cluster, .budget = budget};
+    *op = (struct sim_operator){.cluster = cluster};
     for (unsigned i = 0; i < cluster->node_count; i++)
         op->commands[i] = (struct sim_recover){.disk = &cluster->nodes[i].disk, .state_file = SIM_STATE_FILE};
     sim_world_random(cluster->world, "operator", 0, &op->random);

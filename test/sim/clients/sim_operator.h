@@ -10,11 +10,10 @@
 
 #include "test/sim/clients/sim_recover.h"
 #include "test/sim/clients/sim_rest.h"
-#include "test/sim/faults/sim_fault_budget.h"
+#include "test/sim/sim_cluster.h"
 
 struct sim_operator {
     struct sim_cluster *cluster;
-    struct sim_fault_budget *budget;
     struct random random;
     struct sim_loop loop;
     struct sim_rest rest;
@@ -23,9 +22,12 @@ struct sim_operator {
 };
 
 /* The struct must not move until it is freed. */
-void sim_operator_init(struct sim_operator *op, struct sim_fault_budget *budget,
-                       const struct client_endpoint *endpoints, uint32_t endpoint_count);
+void sim_operator_init(struct sim_operator *op, struct sim_cluster *cluster, const struct client_endpoint *endpoints,
+                       uint32_t endpoint_count);
 void sim_operator_free(struct sim_operator *op);
+
+/* Runs `coracle member remove`. No other command may be in flight. */
+void sim_operator_remove(struct sim_operator *op, unsigned node);
 
 enum sim_way_out {
     SIM_WAY_OUT_RECOVERY, /* the operator has run `coracle recover --run`, so the cluster must serve again */

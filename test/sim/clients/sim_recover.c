@@ -5,7 +5,7 @@ static void recover_poll(struct sim_event *event)
     struct sim_recover *command = CONTAINER_OF(event, struct sim_recover, poll);
     struct sim_world *world = command->disk->world;
     recover_mailbox_exchange(&command->disk->disk, command->state_file, &command->request, &command->response);
-    if (command->response.id != command->request.id || command->response.state < RECOVER_DONE)
+    if (command->response.id != command->request.id || command->response.state < RECOVER_FORKING)
         sim_world_schedule(world, event, world->now + RECOVER_POLL_INTERVAL_MS * TIME_NS_PER_MS);
 }
 
@@ -33,5 +33,5 @@ bool sim_recover_is_running(const struct sim_recover *command)
 
 bool sim_recover_has_succeeded(const struct sim_recover *command)
 {
-    return command->response.id == command->request.id && command->response.state == RECOVER_DONE;
+    return command->response.id == command->request.id && command->response.state == RECOVER_FORKING;
 }

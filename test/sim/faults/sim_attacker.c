@@ -210,7 +210,7 @@ static void forge_handshake(struct sim_attack *attack, enum handshake_kind kind,
     case HANDSHAKE_HELLO:
         forge_hello(attacker, victim, &message.hello);
         handshake_encode(&message, out); /* without a Located, the victim would read no further */
-        message = (struct handshake_message){.kind = HANDSHAKE_LOCATED, .located.url = own_url()};
+        message = (struct handshake_message){.kind = HANDSHAKE_LOCATED};
         break;
     case HANDSHAKE_MEMBERS:
         forge_members(attack, &message.members);
@@ -224,7 +224,6 @@ static void forge_handshake(struct sim_attack *attack, enum handshake_kind kind,
         message.last_seen.compared = forge_number(attacker, 0);
         break;
     case HANDSHAKE_LOCATED:
-        message.located.url = own_url();
         break;
     case HANDSHAKE_STATUS:
         message.status.report_bytes = (uint32_t)below(attacker, PEER_REPORT_BYTES_MAX + 1);

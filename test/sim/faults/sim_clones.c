@@ -5,6 +5,7 @@
 #define POLL_INTERVAL (50 * TIME_NS_PER_MS)
 /* How long originals stay down for a copy. One that hasn't shut down by then is copied while it runs. */
 #define STOPPED_NS (2 * TIME_NS_PER_S)
+#define FORK_DELAY_NS_MAX (20 * TIME_NS_PER_S)
 
 static bool is_original(const struct sim_clones *clones, unsigned node)
 {
@@ -97,7 +98,7 @@ static void start_clones(struct sim_clones *clones)
 {
     struct sim_cluster *cluster = clones->cluster;
     omit_new_nodes(clones);
-    if (clones->originals == 0 || !sim_budget_moves_are_recorded(clones->budget)) {
+    if (clones->originals == 0) {
         clones->state = SIM_CLONES_NONE;
         clones->must_serve = false;
         return;
@@ -107,6 +108,7 @@ static void start_clones(struct sim_clones *clones)
     sim_cluster_start_clones(cluster, clones->originals, list);
     clones->state = SIM_CLONES_RUNNING;
     clones->count++;
+    clones->fork_at = cluster->world->now + (time_ns)random_below(&clones->random, FORK_DELAY_NS_MAX);
     if (cluster->node_count == 1) check_sole_clone(clones);
 
     char key[24];
@@ -175,6 +177,23 @@ static bool originals_are_down(const struct sim_clones *clones)
     return true;
 }
 
+static void fork_newest_clone(struct sim_clones *clones)
+{
+    struct sim_cluster *cluster = clones->cluster;
+    const struct sim_node *newest = sim_nodes_newest(cluster->clones, cluster->node_count);
+    clones->fork_at = TIME_NS_NEVER;
+    if (newest == NULL) return;
+
+    const struct replog *replog = sim_node_replog(newest);
+    if (replog_current(replog)->leader != 0) {
+        if (configuration_count_voters(replog_members(replog), MEMBERS_ALL) > 1)
+            sim_checker_violated(&cluster->checker, "the clone of node-%u has a leader without a fork",
+                                 newest->member + 1);
+        sim_cluster_exempt(cluster, SIM_EXEMPT_COPIED_QUORUM);
+    }
+    if (cluster->node_count > 1) sim_cluster_fork_clone(cluster, newest->member);
+}
+
 static void clones_poll(struct sim_event *event)
 {
     struct sim_clones *clones = CONTAINER_OF(event, struct sim_clones, poll);
@@ -183,6 +202,7 @@ static void clones_poll(struct sim_event *event)
     sim_world_schedule(world, event, world->now + POLL_INTERVAL);
 
     if (clones->state == SIM_CLONES_RUNNING) check_separation(clones);
+    if (clones->state == SIM_CLONES_RUNNING && world->now >= clones->fork_at) fork_newest_clone(clones);
     if (clones->state == SIM_CLONES_STOPPING && (originals_are_down(clones) || world->now >= clones->stop_deadline))
         copy_at_once(clones);
 }
@@ -252,10 +272,16 @@ void sim_clones_quiet(struct sim_clones *clones)
 {
     sim_live_copy_stop(&clones->live_copy);
     sim_writer_stop(&clones->originals_writer);
+    if (clones->fork_at != TIME_NS_NEVER) clones->fork_at = 0;
     if (clones->state != SIM_CLONES_RUNNING) clones->state = SIM_CLONES_NONE;
 }
 
 bool sim_clones_have_served(const struct sim_clones *clones)
 {
+    for (unsigned i = 0; i < clones->cluster->node_count && clones->must_serve; i++) {
+        const struct sim_node *clone = &clones->cluster->clones[i];
+        if (is_original(clones, i) && !clone->witness && !sim_writer_has_reached(&clones->clones_writer, clone))
+            return false;
+    }
     return !clones->must_serve || clones->clones_writer.is_acknowledged;
 }

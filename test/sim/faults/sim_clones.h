@@ -3,12 +3,14 @@
  *
  * The nodes are copied while they run or after a clean shutdown, by block or by file, at once or in small chunks
  * (sim_live_copy.h). Each clone has its own address. Its member list names the other clones, and the members that weren't
- * cloned. The clones run until the end, and one client keeps writing through them.
+ * cloned. The clones run until the end, and one client keeps writing through them. After some time, the operator forks
+ * the newest clone, and the others join it empty.
  *
  * A clone isn't a fault of the cluster: it costs no fault budget, and the originals stay under every check. Also,
  * - no original records a clone's incarnation, or applies a write that was sent to the clones;
  * - no clone applies a write that was sent to the originals after the copy;
- * - clones of all members, if these were intact, serve, and have everything that was committed before the copy;
+ * - before the fork, only the clone of a sole voter has a leader;
+ * - after it, clones of all members, if these were intact, serve, and have all that was committed before the copy;
  * - a clone of the only node starts, and has everything that was applied when the copy began.
  */
 #ifndef CORACLE_SIM_FAULTS_SIM_CLONES_H
@@ -32,7 +34,7 @@ struct sim_clones {
     struct sim_event poll;
     enum sim_clones_state state;
     uint32_t originals; /* the nodes that are being cloned, one bit each */
-    time_ns stop_deadline;
+    time_ns stop_deadline, fork_at;
     struct sim_live_copy live_copy;
 
     raft_index copied_index; /* the commit index when the copy began */

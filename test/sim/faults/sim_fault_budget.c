@@ -42,7 +42,7 @@ static unsigned suspects(const struct sim_fault_budget *budget)
 
 static bool is_unavailable(const struct sim_budget_node *tracked)
 {
-    return tracked->suspect || tracked->was_copied || tracked->moved_alone;
+    return tracked->suspect || tracked->was_copied || tracked->has_moved;
 }
 
 static unsigned unavailable(const struct sim_fault_budget *budget)
@@ -114,23 +114,17 @@ enum sim_member_condition sim_budget_condition(struct sim_fault_budget *budget, 
 {
     if (budget->nodes[number].suspect) return SIM_MEMBER_SUSPECT;
     if (budget->nodes[number].was_copied || !has_joined(budget, number)) return SIM_MEMBER_UNSURE;
-    return budget->nodes[number].moved_alone ? SIM_MEMBER_MOVED_ALONE : SIM_MEMBER_INTACT;
+    return budget->nodes[number].has_moved ? SIM_MEMBER_MOVED : SIM_MEMBER_INTACT;
 }
 
-bool sim_budget_moves_are_recorded(struct sim_fault_budget *budget)
+/* Returns true if the cluster lists the node's address, and the node has saved that. Until then it claims its old one. */
+static bool knows_own_address(struct sim_fault_budget *budget, unsigned number)
 {
-    struct sim_cluster *cluster = budget->cluster;
-    for (unsigned i = 0; i < cluster->node_count; i++) {
-        struct raft_state state;
-        if (is_absent(budget, i) || !sim_files_read_state(disk_of(budget, i), &state)) continue;
-        for (unsigned j = 0; j < cluster->node_count; j++) {
-            const struct configured_member *entry = configuration_find(&state.members, cluster->checker.nodes[j].self);
-            if (entry == NULL || sim_settings_match_address(&cluster->nodes[j].settings, entry)) continue;
-            sim_cluster_exempt(cluster, SIM_EXEMPT_UNRECORDED_MOVE);
-            return false;
-        }
-    }
-    return true;
+    struct raft_state state;
+    return sim_cluster_lists_address(budget->cluster, number) &&
+           sim_files_read_state(disk_of(budget, number), &state) &&
+           sim_settings_match_address(&budget->cluster->nodes[number].settings,
+                                      configuration_find(&state.members, state.member));
 }
 
 bool sim_budget_can_lose(const struct sim_fault_budget *budget, unsigned count)
@@ -458,6 +452,8 @@ static void reset_disk(struct sim_fault_budget *budget, unsigned number)
     struct sim_cluster *cluster = budget->cluster;
     struct sim_node *node = &cluster->nodes[number];
     sim_disk_wipe(&node->disk);
+    node->seen = (struct sim_seen_fork){0};
+    node->is_left_behind = false;
     if (budget->saved_disk_node == number) budget->saved_disk_node = SIM_NODES_MAX;
     /* A sole initial member would bootstrap a second cluster, so the operator starts it with --join. */
     if (cluster->config.member.members.count == 1 && cluster->node_count > 1) node->joins = true;
@@ -642,9 +638,9 @@ void sim_budget_copy_all(struct sim_fault_budget *budget, bool power_loss, time_
     schedule_poll(budget);
 }
 
-void sim_budget_moved_alone(struct sim_fault_budget *budget, unsigned number)
+void sim_budget_moved(struct sim_fault_budget *budget, unsigned number)
 {
-    budget->nodes[number].moved_alone = true;
+    budget->nodes[number].has_moved = true;
     schedule_poll(budget);
 }
 
@@ -681,7 +677,7 @@ static void poll_node(struct sim_fault_budget *budget, unsigned number)
         wipe_node(budget, number, (time_ns)random_below(&budget->random, (uint64_t)OPERATOR_NS_MAX));
         return;
     }
-    if (sim_cluster_lists_address(budget->cluster, number)) tracked->moved_alone = false;
+    if (tracked->has_moved && knows_own_address(budget, number)) tracked->has_moved = false;
     if (!tracked->suspect && !tracked->was_copied) return;
     if (node->starts == tracked->starts || !sim_cluster_status(budget->cluster, number, &status)) return;
     if (status.raft.recovering || tracked->recovered_start != node->starts) {
@@ -865,6 +861,15 @@ void sim_budget_end(struct sim_fault_budget *budget)
     budget->ended = true;
     if (suspects(budget) > limit_of(budget) && !budget->all_corrupt) set_all_corrupt(budget);
     sim_budget_disarm(budget);
+}
+
+void sim_budget_reset(struct sim_fault_budget *budget)
+{
+    memset(budget->nodes, 0, sizeof budget->nodes);
+    budget->ended = budget->all_corrupt = false;
+    budget->rule = SIM_BUDGET_MINORITY;
+    budget->saved_disk_node = SIM_NODES_MAX;
+    schedule_poll(budget);
 }
 
 void sim_budget_disarm(struct sim_fault_budget *budget)

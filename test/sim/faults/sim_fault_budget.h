@@ -32,8 +32,8 @@
  * removed.
  *
  * Two kinds of members have all their data, but can't be counted on for a quorum, so they use up the budget as well:
- * one whose directory was copied after a crash, until it has left recovery; and one that has moved while others stayed,
- * until the configuration has its new address.
+ * one whose directory was copied after a crash, until it has left recovery; and one that has moved, until it has
+ * saved a configuration with its new address.
  *
  * Three modes exceed the budget on purpose. The cluster may then halt, but must never return a wrong result:
  * - SIM_BUDGET_UNLIMITED disables rule 1, so all members may be corrupted at different entries. The cluster must still
@@ -76,14 +76,14 @@ enum sim_member_condition {
     SIM_MEMBER_INTACT,
     SIM_MEMBER_SUSPECT, /* rule 1 */
     SIM_MEMBER_UNSURE,  /* it has lost nothing, but can't know that: it is new, or its directory was copied */
-    SIM_MEMBER_MOVED_ALONE,
+    SIM_MEMBER_MOVED,
 };
 
 struct sim_budget_node {
     bool suspect;
     bool votes_lost; /* it may have lost its term and vote */
     bool was_copied; /* after a crash, and it hasn't left recovery since */
-    bool moved_alone;
+    bool has_moved;
     bool only_wiped; /* nothing was corrupted since its disk was wiped */
     /* Its files may lack an incarnation; lasts until all others have persisted its current one. */
     bool incarnation_lost;
@@ -145,8 +145,8 @@ void sim_budget_forget(struct sim_fault_budget *budget, unsigned node);
 bool sim_budget_roll_back_disk(struct sim_fault_budget *budget, unsigned node, time_ns down_for);
 /* Crashes all nodes, and copies their directories to new storage. Has no effect unless all members are intact. */
 void sim_budget_copy_all(struct sim_fault_budget *budget, bool power_loss, time_ns down_for);
-/* Records that the node has moved, and that other members haven't. */
-void sim_budget_moved_alone(struct sim_fault_budget *budget, unsigned node);
+/* Records that the node has left its listed address. */
+void sim_budget_moved(struct sim_fault_budget *budget, unsigned node);
 /* Corrupts the files of all nodes, and restarts the nodes. */
 void sim_budget_corrupt_all(struct sim_fault_budget *budget);
 /* Wipes the disks of voters until the others are no quorum. Some of the nodes stay down. Has no effect unless all
@@ -154,9 +154,6 @@ void sim_budget_corrupt_all(struct sim_fault_budget *budget);
 void sim_budget_lose_majority(struct sim_fault_budget *budget);
 
 enum sim_member_condition sim_budget_condition(struct sim_fault_budget *budget, unsigned node);
-/* Returns false while the files of some member have an outdated address of a member. Until then, a clone can't be told
-   from a member that has moved, so no member may be cloned, moved, added or removed. */
-bool sim_budget_moves_are_recorded(struct sim_fault_budget *budget);
 /* Returns true if a majority is left if `count` more members fail. */
 bool sim_budget_can_lose(const struct sim_fault_budget *budget, unsigned count);
 /* Returns how many members may stay down so that all others can recover. */
@@ -168,6 +165,8 @@ unsigned sim_budget_segment_count(const struct sim_fault_budget *budget, unsigne
 const char *sim_budget_halt_reason(const struct sim_fault_budget *budget, unsigned node);
 const char *sim_corruption_text(enum sim_corruption kind);
 
+/* Begins again after a fork, whose members are all intact. */
+void sim_budget_reset(struct sim_fault_budget *budget);
 /* Disarms pending corruption. */
 void sim_budget_disarm(struct sim_fault_budget *budget);
 /* Stops injecting corruption, and disarms pending corruption. Tracking continues until all members are healthy. If more

@@ -79,7 +79,7 @@
     X(SWAP, "swap", OPERATOR, "two members swapped their addresses")                                                   \
     X(LIST, "list", OPERATOR, "a node restarted with a partial or outdated member list")                               \
     X(MEMBERS, "members", OPERATOR, "a member that joined, or was removed")                                            \
-    X(PANIC, "panic", OPERATOR, "`coracle recover` interrupted, or run on the wrong member")                           \
+    X(PANIC, "panic", OPERATOR, "a fork: interrupted, of the wrong member, or after a renumbering")                    \
     X(CROWD, "crowd", PROCESS, "a crowd of clients, beside one whose writes expire in the log")
 
 #define SIM_FAULT_ENUM(name, word, group, text) SIM_FAULT_##name,

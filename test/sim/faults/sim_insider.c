@@ -124,12 +124,6 @@ static void forge_as_learner(struct sim_insider *insider, const struct sim_stole
 
 /* ---- on its own connection ---- */
 
-static void forge_located(const struct sim_node *victim, struct buffer *out)
-{
-    struct member_url url = member_urls_of(victim->settings.peer_host, SIM_RPC_PORT).items[0];
-    handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_LOCATED, .located.url = url}, out);
-}
-
 static void forge_handshake(struct sim_insider *insider, bool is_client)
 {
     struct sim_cluster *cluster = insider->cluster;
@@ -152,7 +146,7 @@ static void forge_handshake(struct sim_insider *insider, bool is_client)
     bool says_hello = !is_learner && (!is_client || random_chance(&insider->random, 700));
     if (says_hello) forge_hello(key, &status, &out);
     if (says_hello && !is_client) {
-        forge_located(&cluster->nodes[victim], &out);
+        handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_LOCATED}, &out);
         forge_members(insider, key, &status, &out);
     }
     if (!says_hello || !is_client) forge_notice(&status, &out); /* otherwise it waits to be dialed back */

@@ -5,6 +5,9 @@
 #define STEP (100 * TIME_NS_PER_MS)
 #define PATIENCE (60 * TIME_NS_PER_S)
 #define SETTLING_TIME (15 * TIME_NS_PER_S)
+#define RESTART_TIME (3 * TIME_NS_PER_S)
+/* More disk operations than a fork takes, so that some forks don't crash. */
+#define FORK_OPERATIONS_MAX 60
 
 /* Sets of nodes have one bit for each. */
 struct panic {
@@ -81,41 +84,99 @@ static unsigned panic_await_commands(struct panic *panic, uint32_t nodes)
     return count;
 }
 
-static void require_split(struct panic *panic, uint32_t recovered)
+/* Forks the node with `coracle recover --run`, or with --force-new-cluster, which is then never removed. */
+static void panic_fork(struct panic *panic, unsigned number)
 {
-    panic_wait(panic, SETTLING_TIME);
-    FOR_EACH_NODE (i, panic->members) {
-        const struct sim_node *node = &panic->cluster->nodes[i];
-        panic_require(panic, node->state == SIM_NODE_UP, "a recovered member has stopped a serving majority");
-        panic_require(panic, sim_node_obstacle(node).reason == OBSTACLE_SPLIT, "a node doesn't report the split");
+    struct sim_cluster *cluster = panic->cluster;
+    struct sim_node *node = &cluster->nodes[number];
+    if (cluster->config.member.force_new_cluster || random_chance(&panic->random, 400)) {
+        panic_request(panic, number, panic->members & ~(1u << number));
+        panic_require(panic, panic_await_commands(panic, 1u << number) == 1, "a member that is cut off can't fork");
+    } else {
+        node->has_force_flag = node->may_fork = true;
+        sim_cluster_crash(cluster, number, true, 0);
+        node->disk.crash_at = node->disk.counters.operations + random_between(&panic->random, 1, FORK_OPERATIONS_MAX);
     }
-    panic_require(panic, panic_write(panic, "original", ~recovered), "the original side of a split doesn't serve");
-    panic_require(panic, panic_write(panic, "recovered", recovered), "the recovered side of a split doesn't serve");
+    panic_require(panic, panic_write(panic, "fork", 1u << number), "a fork doesn't serve");
+    node->disk.crash_at = 0;
+    panic_wait(panic, RESTART_TIME);
 }
 
-static void recover_wrong_side(struct panic *panic)
+static void panic_restart(struct panic *panic, uint32_t nodes)
 {
+    FOR_EACH_NODE (i, nodes) sim_cluster_crash(panic->cluster, i, true, sim_up_to(&panic->random, RESTART_TIME));
+}
+
+static void require_obedience(struct panic *panic, uint32_t nodes)
+{
+    panic_wait(panic, SETTLING_TIME);
+    sim_writer_start(panic->writer, "too-late", panic->cluster->nodes, nodes);
+    panic_wait(panic, RESTART_TIME);
+    panic_require(panic, !panic->writer->is_acknowledged, "the members that a fork has removed still serve");
+    sim_writer_stop(panic->writer);
+    FOR_EACH_NODE (i, nodes) {
+        const struct sim_node *node = &panic->cluster->nodes[i];
+        panic_require(panic, node->has_obeyed && sim_node_obstacle(node).reason == OBSTACLE_FORKED,
+                      "a member doesn't report that a fork has removed it");
+    }
+}
+
+static void fork_wrong_member(struct panic *panic)
+{
+    struct sim_cluster *cluster = panic->cluster;
     unsigned node = panic_pick(panic, panic->data_members);
     uint32_t alone = 1u << node, others = panic->members & ~alone;
-    sim_cluster_exempt(panic->cluster, SIM_EXEMPT_SPLIT);
+    sim_cluster_exempt(cluster, SIM_EXEMPT_WRONG_FORK);
     panic_isolate(panic, alone, true);
-    panic_require(panic, panic_write(panic, "majority", others), "a majority doesn't serve");
     panic_wait(panic, SETTLING_TIME);
-    panic_request(panic, node, others);
-    panic_require(panic, panic_await_commands(panic, alone) == 1, "a member that is cut off can't be recovered");
+    panic_fork(panic, node);
+    struct sim_writer forks_write = *panic->writer;
+    panic_require(panic, panic_write(panic, "majority", others), "a majority doesn't serve");
+    struct sim_writer majoritys_write = *panic->writer;
 
-    /* A member that restarts as the network heals hears of the recovery before it serves, and may take the quorum. */
-    panic_wait(panic, 2 * TIME_NS_PER_S);
-    if (random_chance(&panic->random, 700))
-        sim_cluster_crash(panic->cluster, panic_pick(panic, others), true,
-                          sim_up_to(&panic->random, 5 * TIME_NS_PER_S));
+    sim_writer_start(panic->writer, "in-flight", cluster->nodes, others);
     panic_isolate(panic, alone, false);
-    require_split(panic, alone);
-    FOR_EACH_NODE (i, panic->members) {
-        if (random_chance(&panic->random, 700))
-            sim_cluster_crash(panic->cluster, i, true, sim_up_to(&panic->random, 5 * TIME_NS_PER_S));
+    for (unsigned round = 0; round < 2; round++) {
+        panic_restart(panic, panic->members & (uint32_t)random_below(&panic->random, 1u << SIM_NODES_MAX));
+        require_obedience(panic, others);
     }
-    require_split(panic, alone);
+    panic_require(panic, !sim_writer_has_reached(&majoritys_write, &cluster->nodes[node]),
+                  "a fork has a later write of the members that it has removed");
+    if (random_chance(&panic->random, 500)) return;
+
+    sim_world_note(cluster->world, node, "the operator undoes the fork");
+    cluster->forked = NULL;
+    cluster->nodes[node].stay_down = true;
+    panic_restart(panic, panic->members);
+    FOR_EACH_NODE (i, others & panic->data_members) {
+        panic_require(panic, panic_write(panic, "undone", 1u << i), "a member doesn't serve after a fork was undone");
+        panic_require(panic,
+                      sim_writer_has_reached(&majoritys_write, &cluster->nodes[i]) &&
+                          !sim_writer_has_reached(&forks_write, &cluster->nodes[i]),
+                      "a fork that was undone has changed the data of the others");
+    }
+}
+
+static void renumber_members(struct panic *panic, struct sim_relocation *relocation)
+{
+    struct sim_cluster *cluster = panic->cluster;
+    uint32_t behind = 1u << panic_pick(panic, panic->members);
+    panic_isolate(panic, behind, true);
+    panic_require(panic, panic_write(panic, "newest", ~behind), "a majority doesn't serve");
+    struct sim_writer newest = *panic->writer;
+    sim_relocation_renumber(relocation);
+    panic_isolate(panic, behind, false);
+    panic_wait(panic, SETTLING_TIME);
+    if (sim_cluster_leader(cluster) < SIM_NODES_MAX) return; /* the old names' cached IP addresses still work */
+
+    FOR_EACH_NODE (i, panic->members) {
+        panic_require(panic, sim_node_obstacle(&cluster->nodes[i]).remedy == REMEDY_COMPARE_LOGS,
+                      "a member doesn't report that the addresses have changed");
+    }
+    sim_cluster_exempt(cluster, SIM_EXEMPT_UNNOTICED_FORK);
+    const struct sim_node *node = sim_nodes_newest(cluster->nodes, cluster->node_count);
+    panic_fork(panic, node->number);
+    panic_require(panic, sim_writer_has_reached(&newest, node), "a fork of the newest member has lost a write");
 }
 
 static void interrupt_command(struct panic *panic, unsigned node, uint32_t gone)
@@ -136,7 +197,7 @@ static void recover_lost_majority(struct panic *panic)
     if (__builtin_popcount(panic->members) > 3) {
         uint32_t witness = panic->members & ~panic->data_members;
         survivors |=
-            witness != 0 && random_chance(&panic->random, 700) ? witness : 1u << panic_pick(panic, panic->members);
+            witness != 0 && random_chance(&panic->random, 500) ? witness : 1u << panic_pick(panic, panic->members);
     }
     uint32_t gone = panic->members & ~survivors, ahead = survivors & ~(1u << behind);
 
@@ -163,16 +224,24 @@ static void recover_lost_majority(struct panic *panic)
     unsigned count = panic_await_commands(panic, tried);
     panic_require(panic, count <= 1, "two survivors were recovered");
     panic_require(panic, count == 1 || ahead != 0, "the only survivor can't be recovered");
-    cluster->nodes[behind].disk.capacity_bytes = 0;
-    if (count == 0)
+    if (count == 0) {
         panic_require(panic, sim_operator_recover(panic->op) == SIM_WAY_OUT_RECOVERY, "no survivor can continue");
+        panic_await_commands(panic, survivors);
+    }
+    panic_wait(panic, SETTLING_TIME);
+    cluster->nodes[behind].disk.capacity_bytes = 0;
+    panic_require(panic, cluster->forked != NULL, "`coracle recover` has made no fork");
+    if (cluster->forked == NULL) return;
 
-    panic_require(panic, panic_write(panic, "afterward", 1u << behind), "no write succeeds after `coracle recover`");
-    panic_require(panic, sim_writer_has_reached(&newest, &cluster->nodes[behind]),
+    panic_require(panic, panic_write(panic, "afterward", 1u << cluster->forked->number),
+                  "no write succeeds after `coracle recover`");
+    /* A witness can't fork. Its newer entries are lost, but only after a rejection, and if --gone names it. */
+    bool was_told = count == 0 && (ahead & panic->data_members) == 0;
+    panic_require(panic, was_told || sim_writer_has_reached(&newest, cluster->forked),
                   "a recovery has lost a write that a survivor had");
 }
 
-bool sim_panic_run(struct sim_operator *op, struct sim_writer *writer)
+bool sim_panic_run(struct sim_operator *op, struct sim_writer *writer, struct sim_relocation *relocation)
 {
     struct sim_cluster *cluster = op->cluster;
     struct panic panic = {.cluster = cluster, .op = op, .writer = writer};
@@ -190,6 +259,13 @@ bool sim_panic_run(struct sim_operator *op, struct sim_writer *writer)
 
     sim_world_random(cluster->world, "panic", 0, &panic.random);
     sim_world_note(cluster->world, SIM_NO_PROCESS, "fault: %s", sim_fault_text(SIM_FAULT_PANIC));
-    (random_chance(&panic.random, 400) ? recover_wrong_side : recover_lost_majority)(&panic);
+    uint64_t percent = random_below(&panic.random, 100);
+    if (percent < 30) {
+        fork_wrong_member(&panic);
+    } else if (percent < 55) {
+        renumber_members(&panic, relocation);
+    } else {
+        recover_lost_majority(&panic);
+    }
     return true;
 }

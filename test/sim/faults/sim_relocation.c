@@ -1,6 +1,7 @@
 #include "test/sim/faults/sim_relocation.h"
 
 #define DOWN_NS_MAX (2 * TIME_NS_PER_S)
+#define RENUMBERED_NS_MAX (5 * TIME_NS_PER_S)
 
 /* The process must be gone before its address changes hands. A graceful shutdown would still be in progress. */
 static void kill_node(struct sim_relocation *relocation, unsigned node)
@@ -16,8 +17,7 @@ static bool may_relocate(struct sim_relocation *relocation, unsigned node)
            sim_budget_condition(relocation->budget, node) == SIM_MEMBER_INTACT;
 }
 
-/* Stores the nodes of all members in `out`, and returns their number. Returns 0 unless all are intact, and know each
-   other's addresses. */
+/* Stores the nodes of all members in `out`, and returns their number. Returns 0 unless all are intact. */
 static unsigned settled_members(struct sim_relocation *relocation, unsigned out[static SIM_NODES_MAX])
 {
     const struct sim_cluster *cluster = relocation->cluster;
@@ -28,38 +28,54 @@ static unsigned settled_members(struct sim_relocation *relocation, unsigned out[
         out[count++] = i;
     }
     if (count == 0 || count != sim_cluster_members(cluster)->count) return 0;
-    if (cluster->removes_member || cluster->updates_address) return 0;
-    return sim_budget_moves_are_recorded(relocation->budget) ? count : 0;
+    return cluster->removes_member || cluster->updates_address ? 0 : count;
+}
+
+static void move_node(struct sim_relocation *relocation, unsigned node, const char *host, enum sim_list list)
+{
+    kill_node(relocation, node);
+    sim_cluster_move(relocation->cluster, node, host, list);
+    sim_budget_moved(relocation->budget, node);
 }
 
 static void give_new_address(struct sim_relocation *relocation, unsigned node, enum sim_list list)
 {
     char host[SIM_NAME_BYTES];
     text_format(host, sizeof host, "host-%u", ++relocation->serial);
-    kill_node(relocation, node);
-    sim_cluster_move(relocation->cluster, node, host, list);
+    move_node(relocation, node, host, list);
 }
 
-/* Gives each of the nodes the address of the next one. Returns false, and moves none, if one would return to the address
-   that running clones list for it: they would then know its new address before the move is recorded. */
-static bool rotate_addresses(struct sim_relocation *relocation, const unsigned *nodes, unsigned count,
+/* Gives each of the nodes the address of the next one. */
+static void rotate_addresses(struct sim_relocation *relocation, const unsigned *nodes, unsigned count,
                              enum sim_list list)
 {
     struct sim_cluster *cluster = relocation->cluster;
-    for (unsigned i = 0; i < count && cluster->cloned != 0; i++) {
-        const char *next_host = cluster->nodes[nodes[(i + 1) % count]].settings.peer_host;
-        if (strcmp(next_host, cluster->known_to_clones[nodes[i]].peer_host) != 0) continue;
-        sim_cluster_exempt(cluster, SIM_EXEMPT_UNRECORDED_MOVE);
-        return false;
-    }
-
     struct sim_settings first = cluster->nodes[nodes[0]].settings;
     for (unsigned i = 0; i < count; i++) {
         const struct sim_settings *next = i + 1 < count ? &cluster->nodes[nodes[i + 1]].settings : &first;
-        kill_node(relocation, nodes[i]);
-        sim_cluster_move(cluster, nodes[i], next->peer_host, list);
+        move_node(relocation, nodes[i], next->peer_host, list);
     }
-    return true;
+}
+
+static void move_back(struct sim_event *event)
+{
+    struct sim_relocation *relocation = CONTAINER_OF(event, struct sim_relocation, move_back);
+    struct sim_cluster *cluster = relocation->cluster;
+    cluster->is_renumbered = false;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        const struct configured_member *entry = sim_cluster_entry(cluster, i);
+        if (entry != NULL && !sim_cluster_lists_address(cluster, i))
+            move_node(relocation, i, entry->peer_urls.items[0].host, SIM_LIST_COMPLETE);
+    }
+}
+
+static void move_back_later(struct sim_relocation *relocation)
+{
+    struct sim_world *world = relocation->cluster->world;
+    relocation->cluster->is_renumbered = true;
+    sim_cluster_exempt(relocation->cluster, SIM_EXEMPT_UNLISTED_ADDRESS);
+    sim_world_schedule(world, &relocation->move_back,
+                       world->now + (time_ns)random_below(&relocation->random, RENUMBERED_NS_MAX));
 }
 
 void sim_relocation_rename(struct sim_relocation *relocation, unsigned node)
@@ -85,18 +101,23 @@ void sim_relocation_move(struct sim_relocation *relocation, unsigned node)
     if (!sim_budget_can_lose(relocation->budget, 1)) return;
 
     give_new_address(relocation, node, SIM_LIST_COMPLETE);
-    sim_budget_moved_alone(relocation->budget, node);
 }
 
-void sim_relocation_move_all(struct sim_relocation *relocation)
+unsigned sim_relocation_renumber(struct sim_relocation *relocation)
 {
     unsigned members[SIM_NODES_MAX], count = settled_members(relocation, members);
     enum sim_list list = random_chance(&relocation->random, 500) ? SIM_LIST_COMPLETE : SIM_LIST_PARTIAL;
     if (count > 1 && random_chance(&relocation->random, 500)) {
         rotate_addresses(relocation, members, count, list);
-        return;
+    } else {
+        for (unsigned i = 0; i < count; i++) give_new_address(relocation, members[i], list);
     }
-    for (unsigned i = 0; i < count; i++) give_new_address(relocation, members[i], list);
+    return count;
+}
+
+void sim_relocation_move_all(struct sim_relocation *relocation)
+{
+    if (sim_relocation_renumber(relocation) > 1) move_back_later(relocation);
 }
 
 void sim_relocation_swap(struct sim_relocation *relocation, unsigned node)
@@ -106,8 +127,8 @@ void sim_relocation_swap(struct sim_relocation *relocation, unsigned node)
     const unsigned pair[] = {node, members[random_below(&relocation->random, count)]};
     if (pair[0] == pair[1]) return;
 
-    if (!rotate_addresses(relocation, pair, ARRAY_COUNT(pair), SIM_LIST_COMPLETE)) return;
-    for (size_t i = 0; i < ARRAY_COUNT(pair); i++) sim_budget_moved_alone(relocation->budget, pair[i]);
+    if (!sim_budget_can_lose(relocation->budget, ARRAY_COUNT(pair))) move_back_later(relocation);
+    rotate_addresses(relocation, pair, ARRAY_COUNT(pair), SIM_LIST_COMPLETE);
 }
 
 void sim_relocation_change_list(struct sim_relocation *relocation, unsigned node)
@@ -125,5 +146,6 @@ void sim_relocation_change_list(struct sim_relocation *relocation, unsigned node
 void sim_relocation_init(struct sim_relocation *relocation, struct sim_fault_budget *budget)
 {
     *relocation = (struct sim_relocation){.cluster = budget->cluster, .budget = budget};
+    relocation->move_back = (struct sim_event){.run = move_back, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
     sim_world_random(budget->cluster->world, "relocation", 0, &relocation->random);
 }

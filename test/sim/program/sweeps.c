@@ -40,6 +40,7 @@ static const struct sim_sweep *const all_sweeps[] = {
     &sim_sweep_crash_one,
     &sim_sweep_crash_all,
     &sim_sweep_kill,
+    &sim_sweep_fork,
     NULL,
 };
 

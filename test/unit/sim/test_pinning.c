@@ -14,7 +14,7 @@
 
 enum admission { ADDRESSES, SECRET, TOKENS, ADMISSION_COUNT };
 
-static const struct private_key secret = {"the first secret"}, new_secret = {"the second secret"};
+static const struct private_key secret = {"the first secret"};
 
 static struct sim_script script;
 static struct sim_cluster *const cluster = &script.cluster;
@@ -129,24 +129,22 @@ static void lose_raft_state(unsigned node)
     corrupt_slots(node, "/data/log/metadata");
 }
 
-/* The operator accepts that the member has forgotten its votes and acknowledgments. */
-static void force_start(unsigned node)
+/* Forks the first node, which is the only intact one, and lets another node join it empty. */
+static void fork_and_add(unsigned node)
 {
-    sim_script_run(&script, TIME_NS_PER_S); /* the leader steps down */
-    sim_checker_new_node(&cluster->checker, node);
-    cluster->nodes[node].force_start = true;
-    sim_cluster_start(cluster, node);
-}
+    await(advises_recovery, 0, "no advice");
+    cluster->checker.only_observes = cluster->operators_wait = true;
+    cluster->nodes[0].has_force_flag = cluster->nodes[0].may_fork = true;
+    sim_cluster_crash(cluster, 0, false, 0);
+    expect(sim_script_settle(&script, false, WITHIN), "the fork doesn't serve");
 
-/* A join token can't be issued without a leader. So a forced start needs a secret if the cluster has none. The node
-   advises `coracle recover` instead, which doesn't. */
-static void give_all_a_secret(unsigned intact_node)
-{
-    if (admission != TOKENS) return;
-    await(advises_recovery, intact_node, "no advice");
-    cluster->config.member.secret = &new_secret;
-    cluster->without_secret = 0;
-    restart_all();
+    for (unsigned other = 1; other < INITIAL_MEMBERS; other++) stop(other);
+    sim_cluster_follow_fork(cluster);
+    cluster->operators_wait = false;
+    sim_budget_new_node(&budget, node);
+    sim_cluster_start(cluster, node);
+    await(has_new_key, node, "the new key isn't pinned");
+    expect_service();
 }
 
 static void remove_member(unsigned node)
@@ -240,12 +238,11 @@ TEST(test_a_wiped_initial_member_gets_back_in)
 static void lose_two_raft_states(void)
 {
     for (unsigned node = 1; node < INITIAL_MEMBERS; node++) lose_raft_state(node);
-    sim_checker_corrupt(&cluster->checker, 2, 1, true);
-    force_start(1);
-    sim_cluster_start(cluster, 2); /* with two forced members, node 1 could be outvoted in its own term */
-    give_all_a_secret(0);
-    for (unsigned node = 1; node < INITIAL_MEMBERS; node++) await(has_new_key, node, "a new key isn't pinned");
-    expect_service();
+    for (unsigned node = 1; node < INITIAL_MEMBERS; node++) {
+        sim_checker_corrupt(&cluster->checker, node, 1, true);
+        sim_cluster_start(cluster, node);
+    }
+    fork_and_add(1);
 }
 
 TEST(test_a_majority_that_lost_its_raft_state_gets_back_in)
@@ -258,13 +255,12 @@ static void wipe_one_and_lose_another(void)
     stop(1);
     stop(2);
     sim_disk_wipe(&cluster->nodes[2].disk);
-    force_start(2);
-    give_all_a_secret(0);
-    await(has_new_key, 2, "the wiped member's key isn't pinned");
-    expect_service();
+    sim_checker_corrupt(&cluster->checker, 2, 1, true);
+    sim_cluster_start(cluster, 2);
+    fork_and_add(2);
 }
 
-TEST(test_a_wiped_member_is_forced_to_complete_the_quorum)
+TEST(test_a_wiped_member_joins_the_fork_of_the_last_intact_one)
 {
     run_everywhere(wipe_one_and_lose_another);
 }

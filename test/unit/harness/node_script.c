@@ -7,6 +7,7 @@
 #include "node_trace.h"
 #include "script.h"
 #include "test/sim/clients/sim_recover.h"
+#include "test/sim/ports/sim_corruption.h"
 #include "test/sim/ports/sim_keys.h"
 
 #define WORDS_MAX 16
@@ -38,7 +39,12 @@ static struct {
 
 static uint64_t on_apply(void *machine, struct replog_entry *entry)
 {
-    (void)machine;
+    struct script_node *node = machine;
+    if (entry->command != NULL) {
+        size_t size = strlen(node->data);
+        CHECK(size + 1 < sizeof node->data);
+        node->data[size] = (char)entry_payload_bytes(entry->command).data[ENTRY_IDENTITY_BYTES];
+    }
     return entry->chain;
 }
 
@@ -128,6 +134,7 @@ static void node_exit(struct script_node *node)
     sim_loop_detach(&node->loop);
     member_free(node->member);
     node->member = NULL;
+    memset(node->data, 0, sizeof node->data);
     memset(node->states, 0, sizeof node->states);
     sim_net_host_forget(&script.network, node->loop.process);
     sim_disk_restart(&node->disk, false);
@@ -145,7 +152,7 @@ static void node_start(struct script_node *node)
 
     CHECK(node->member == NULL);
     sim_net_host_up(&script.network, node->loop.process);
-    node->member = member_new(&node->config, &ports, &machine, NULL, &handler, node);
+    node->member = member_new(&node->config, &ports, &machine, node, &handler, node);
     if (member_start(node->member, text) != ERR_OK) {
         buffer_append_format(&script.trace.text, "%s doesn't start: %s\n", node->host, text);
         node_exit(node);
@@ -216,13 +223,13 @@ static void configure(struct script_node *node)
     const char *name = option("as=") != NULL ? option("as=") : node->host;
     const char *own_host = script.network.hosts[node->loop.process].peer_name;
     if (own_host[0] == 0 || option("etcd") != NULL) own_host = node->host;
+    if (option("own=") != NULL) own_host = option("own=");
     member_config_defaults(config);
     snprintf(config->node_id, sizeof config->node_id, "%s", name);
     config->listen = member_urls_of(node->host, PEER_PORT);
-    config->follows_moves = option("follows") != NULL;
+    config->learns = option("learner") != NULL;
     config->members.assumed = option("etcd") != NULL;
-    config->force_new_cluster = option("alone") != NULL;
-    config->force_start = option("force") != NULL;
+    config->force_new_cluster = option("force") != NULL;
     config->outlives_removal = option("stays") != NULL;
     config->version = option("next") != NULL ? "0.8.0" : "0.7.0";
     if (option("next=only") != NULL) config->oldest_release = "0.8";
@@ -273,9 +280,9 @@ static struct configured_member issue_join_token(const struct configuration *mem
 
 static void propose(struct entry *entry)
 {
-    struct script_node *leader = find_leader();
-    member_step(leader->member, &(struct replog_event){REPLOG_PROPOSE, .request.proposal.entry = entry});
-    on_iteration_end(leader);
+    struct script_node *node = option("at=") != NULL ? node_at(option("at=")) : find_leader();
+    member_step(node->member, &(struct replog_event){REPLOG_PROPOSE, .request.proposal.entry = entry});
+    on_iteration_end(node);
 }
 
 static void change_members(void)
@@ -316,13 +323,40 @@ static void cut_links(void)
     }
 }
 
+static void corrupt_log(struct sim_disk *disk)
+{
+    const char *path = "/data/log/log-0000000000000001.seg";
+    uint64_t sector = sim_corruption_used_sectors(disk, path) / 2 / SIM_PAGE_SECTORS * SIM_PAGE_SECTORS;
+    uint8_t content[SIM_SECTOR_BYTES];
+    CHECK(sim_corruption_read(disk, path, sector, content));
+    content[SIM_SECTOR_BYTES / 8] ^= 1;
+    sim_corruption_write(disk, path, sector, content, false);
+}
+
+static void start_recover_command(struct script_node *node, const char *gone)
+{
+    bool is_dry_run = option("dry") != NULL;
+    script.recover.disk = &node->disk;
+    script.recover.state_file = node->config.raft_state_file;
+    sim_recover_start(&script.recover, gone != NULL && !is_dry_run ? gone : "");
+    script.recover.request.is_dry_run = is_dry_run;
+}
+
 static void await_verdict(void)
 {
     time_ns until = script.world.now + 60 * TIME_NS_PER_S;
     while (sim_recover_is_running(&script.recover)) CHECK(sim_world_step(&script.world, until));
-    const char *text = script.recover.response.text;
-    if (sim_recover_has_succeeded(&script.recover)) text = "recovered";
-    buffer_append_format(&script.trace.text, "%.*s\n", (int)strcspn(text, "\n"), text);
+    struct recover_message response = script.recover.response;
+    buffer_append_format(&script.trace.text, "%s\n", recover_state_name(response.state));
+    for (char *line = strtok(response.text, "\n"); line != NULL && option("text") != NULL; line = strtok(NULL, "\n"))
+        buffer_append_format(&script.trace.text, "    %s\n", line);
+    if (response.state != RECOVER_FORKING) return;
+
+    struct script_node *node = CONTAINER_OF(script.recover.disk, struct script_node, disk);
+    while (!member_wants_fork(node->member)) CHECK(sim_world_step(&script.world, until));
+    node_stop(node);
+    node->config.fork_requested = true;
+    node_start(node);
 }
 
 static void run_words(void)
@@ -342,6 +376,8 @@ static void run_words(void)
         while (is_host(*++words)) node_stop(node_at(*words));
     } else if (is("wipe")) {
         sim_disk_wipe(&node_at(words[1])->disk);
+    } else if (is("corrupt")) {
+        corrupt_log(&node_at(words[1])->disk);
     } else if (is("copy")) {
         sim_disk_copy(&node_at(words[2])->disk, &node_at(words[1])->disk, words[3] == NULL);
     } else if (is("add") || is("remove") || is("update")) {
@@ -356,13 +392,17 @@ static void run_words(void)
     } else if (is("heal")) {
         sim_net_heal(&script.network);
     } else if (is("write")) {
-        struct entry *entry = entry_new(ENTRY_COMMAND, ENTRY_IDENTITY_BYTES);
+        struct entry *entry = entry_new(ENTRY_COMMAND, ENTRY_IDENTITY_BYTES + 1);
         memset(entry_payload(entry), 0, ENTRY_IDENTITY_BYTES);
+        entry_payload(entry)[ENTRY_IDENTITY_BYTES] = words[1] != NULL ? (uint8_t)words[1][0] : 0;
         propose(entry);
     } else if (is("recover")) {
-        script.recover.disk = &node_at(words[1])->disk;
-        script.recover.state_file = node_at(words[1])->config.raft_state_file;
-        sim_recover_start(&script.recover, words[2] != NULL ? words[2] : "");
+        start_recover_command(node_at(words[1]), words[2]);
+    } else if (is("kill")) {
+        sim_recover_kill(&script.recover);
+    } else if (is("withdraw")) {
+        sim_recover_kill(&script.recover);
+        recover_mailbox_write(&script.recover.disk->disk, script.recover.state_file, RECOVER_REQUEST, NULL);
     } else if (is("verdict")) {
         await_verdict();
     } else if (is("run")) {

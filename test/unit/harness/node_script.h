@@ -7,25 +7,28 @@
  *
  *     quietly COMMAND           omits it from the trace
  *     cluster a,b,c [secret]    sets the initial members, and whether they have a cluster secret; starts no node
- *     start HOST… [as=NAME] [hosts=d,x,y] [join [via=HOST]] [token] [secret=none] [follows] [alone]
- *         [etcd] [force] [stays] [witness=NAME] [next[=only]] [rpc=MS]
+ *     start HOST… [as=NAME] [hosts=d,x,y] [join [via=HOST]] [token] [secret=none] [learner]
+ *         [etcd] [force] [stays] [witness=NAME] [next[=only]] [rpc=MS] [own=HOST]
  *                               `as`: the settings list NAME at this host; `join`: they ask to join the initial members,
  *                               or only the node at `via`; `hosts`: they list the initial members at these hosts;
- *                               `token`: with the join token of the last `add`; `follows`: member_config.follows_moves;
+ *                               `token`: with the join token of the last `add`; `learner`: it joins as one;
  *                               `etcd`: the addresses are only assumed, as in etcd's flags, and ignore `point`;
- *                               `alone`: force_new_cluster; `force`: force_start; `stays`: outlives_removal;
+ *                               `force`: force_new_cluster; `stays`: outlives_removal;
  *                               `next`: the next release, which finishes an upgrade after 20 s, or with `only` can't;
- *                               `rpc`: rpc_timeout
+ *                               `rpc`: rpc_timeout; `own`: the settings list this node there, whatever it listens on
  *     stop HOST…                shuts down in order, or shows why the member has failed
  *     crash HOST… | wipe HOST | copy FROM TO [files]  `wipe` and `copy` replace the disk of a host that is down;
  *                                                     with `files`, the node can tell that it has a copy
+ *     corrupt HOST              flips a bit in the middle of the log of a host that is down
  *     add HOST | remove NAME | update NAME HOST       like `coracle member …`, sent to the leader
  *     dns HOST… works|fails|denies|hangs|slow         sets their resolvers; from the first use on, hosts are DNS names
  *     point NAME HOST           makes the name lead to that host, and no longer to its own
  *     cut HOST… | heal          blocks the links between these hosts and the others, or unblocks all
- *     write                     proposes a command at the leader
- *     recover HOST [NAME,…]     starts `coracle recover --run --gone=NAME,…`
- *     verdict                   runs until that command has ended, and shows its first line
+ *     write [LETTER] [at=HOST]  proposes a command, by default at the leader. `status` shows the applied letters as data
+ *     recover HOST [NAME,…|dry] starts `coracle recover --run --gone=NAME,…`, or with `dry`, only `coracle recover`
+ *     withdraw | kill           ends that command like Ctrl-C, or like SIGKILL
+ *     verdict [text]            runs until that command has ended, and shows its verdict, or also its text. If the node
+ *                               wants to fork, this restarts it, as its server would
  *     run MS | status
  *     show KIND… [between=a,b]  restricts the trace from now on. A KIND is a message, `states` or `log`. With `between`,
  *                               it shows only connections between two of these hosts, and only their logs

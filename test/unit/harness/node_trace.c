@@ -59,6 +59,14 @@ static void name_incarnation(struct node_trace *trace, const struct script_node 
     snprintf(trace->incarnations[added].name, sizeof trace->incarnations[added].name, "%c%u", letter, ordinal);
 }
 
+static unsigned fork_number(struct node_trace *trace, uint16_t fork_id)
+{
+    unsigned i = 0;
+    while (trace->fork_ids[i] != 0 && trace->fork_ids[i] != fork_id) CHECK(++i < NODE_FORKS_MAX);
+    trace->fork_ids[i] = fork_id;
+    return i + 1;
+}
+
 /* ---- messages ---- */
 
 /* Members that don't vote are in parentheses. One that hasn't started is a question mark. */
@@ -88,7 +96,6 @@ static void describe_message(const struct node_trace *trace, const struct handsh
     case HANDSHAKE_HELLO:
         buffer_append_format(out, " %s %s", incarnation_name(trace, message->hello.incarnation),
                              cluster_states[message->hello.cluster_state]);
-        if (message->hello.has_moved) buffer_append_format(out, " moved to %s", message->hello.peer_url.host);
         break;
     case HANDSHAKE_MEMBERS:
         describe_members(&message->members, out);
@@ -100,13 +107,10 @@ static void describe_message(const struct node_trace *trace, const struct handsh
         if (last_seen->compared != 0)
             buffer_append_format(out, " compared=%s", incarnation_name(trace, last_seen->compared));
         break;
-    case HANDSHAKE_LOCATED:
-        buffer_append_format(out, " at %s",
-                             message->located.url.host[0] != 0 ? message->located.url.host : "no address");
-        break;
     case HANDSHAKE_REJECT:
         buffer_append_format(out, " %s", error_code(message->reject.reason));
         break;
+    case HANDSHAKE_LOCATED:
     case HANDSHAKE_STATUS:
     case HANDSHAKE_UNKNOWN:
         break;
@@ -180,12 +184,11 @@ static void append_field(struct buffer *out, const char *fields, const char *nam
 void node_trace_log(struct node_trace *trace, const struct script_node *node, enum logger_level level,
                     const char *event, const char *fields)
 {
-    bool is_of_joining =
-        strstr(event, "join") != NULL || strstr(event, "bootstrap") != NULL || strstr(event, "moved") != NULL;
+    bool is_of_joining = strstr(event, "join") != NULL || strstr(event, "bootstrap") != NULL;
     if ((level < LOGGER_LEVEL_WARN && !is_of_joining) || !is_shown(trace, "log", node->host[0], node->host[0])) return;
     buffer_append_format(&trace->text, "%s logs: %s", node->host, event);
     append_field(&trace->text, fields, "what=\"", "\"");
-    append_field(&trace->text, fields, "rule=", " ");
+    append_field(&trace->text, fields, "reason=\"", "\"");
     append_field(&trace->text, fields, "missing=\"", "\"");
     buffer_append_byte(&trace->text, '\n');
 }
@@ -204,6 +207,11 @@ void node_trace_status(struct node_trace *trace, const struct script_node *node)
             configuration_has_removed(members, member->state.member))
             buffer_append_string(&trace->text, ", also listed as removed");
         if (replog_consensus(member->replog).recovering) buffer_append_string(&trace->text, ", recovering");
+        if (members->fork_id != 0)
+            buffer_append_format(&trace->text, ", fork %u", fork_number(trace, members->fork_id));
+        if (node->data[0] != 0) buffer_append_format(&trace->text, ", data %s", node->data);
+        if (member_is_dormant(member)) buffer_append_string(&trace->text, ", dormant");
+        if (member_wants_fork(member)) buffer_append_string(&trace->text, ", wants to fork");
     }
 
     struct obstacle obstacle;

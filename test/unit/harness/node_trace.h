@@ -11,6 +11,7 @@
 #define NODE_HOST_COUNT (sizeof NODE_HOSTS - 1)
 #define NODE_CONNECTIONS_MAX 1024u
 #define NODE_INCARNATIONS_MAX 64u
+#define NODE_FORKS_MAX 8u
 
 struct script_node {
     char host[2];
@@ -21,6 +22,7 @@ struct script_node {
     struct logger logger;
     struct member_config config;
     struct member *member; /* NULL while the node is down */
+    char data[16];         /* its state machine: the letters of the applied writes */
 
     enum handshake_state states[NODE_CONNECTIONS_MAX]; /* by connection, as last traced */
     char other_ends[NODE_CONNECTIONS_MAX];             /* by connection, the host */
@@ -40,6 +42,7 @@ struct node_trace {
         char name[8];
     } incarnations[NODE_INCARNATIONS_MAX];
     unsigned incarnation_count;
+    uint16_t fork_ids[NODE_FORKS_MAX]; /* in the order in which they were first shown */
 };
 
 /* Does nothing unless the stream belongs to this node. */

@@ -75,7 +75,7 @@ TEST(defaults_are_the_documented_ones)
     assert_int_equal(config_number(&config, SETTING_API_FWD_TIMEOUT), 7000);
     assert_int_equal(config_number(&config, SETTING_CONN_RETRY_ATTEMPTS), 5);
     assert_int_equal(config_number(&config, SETTING_MAX_REQUEST_BYTES), 1536 * 1024);
-    assert_int_equal(config_number(&config, SETTING_FORCE_START), 0);
+    assert_int_equal(config_number(&config, SETTING_FORCE_NEW_CLUSTER), 0);
     assert_int_equal(config_number(&config, SETTING_FORCE_NEW_CLUSTER), 0);
     assert_int_equal(config_number(&config, SETTING_LEARNER), 0);
     assert_int_equal(config_number(&config, SETTING_MAX_LEARNERS), 1);
@@ -147,9 +147,9 @@ TEST(stray_quotes_and_whitespace_are_removed)
 
 TEST(flag_beats_environment_beats_file_beats_default)
 {
-    own_directory_write("c.json",
-                        "{\"node_id\": \"from-file\", \"api_port\": 1001, \"rpc_port\": 1002, "
-                        "\"rpc_timeout_in_millis\": 1003, \"force_start\": true, \"max_request_bytes\": \"64KiB\"}");
+    own_directory_write(
+        "c.json", "{\"node_id\": \"from-file\", \"api_port\": 1001, \"rpc_port\": 1002, "
+                  "\"rpc_timeout_in_millis\": 1003, \"force_new_cluster\": true, \"max_request_bytes\": \"64KiB\"}");
     struct config config;
     load_good(&config, "--config-file=c.json\n--api-port=3001", "CORACLE_API_PORT=2001\nCORACLE_RPC_PORT=2002");
     assert_int_equal(config_number(&config, SETTING_API_PORT), 3001);
@@ -160,7 +160,7 @@ TEST(flag_beats_environment_beats_file_beats_default)
     assert_string_equal(config.values[SETTING_RPC_TIMEOUT].origin, "c.json");
     assert_int_equal(config_number(&config, SETTING_CONN_RETRY_ATTEMPTS), 5);
     assert_string_equal(config.values[SETTING_CONN_RETRY_ATTEMPTS].origin, "default");
-    assert_int_equal(config_number(&config, SETTING_FORCE_START), 1);
+    assert_int_equal(config_number(&config, SETTING_FORCE_NEW_CLUSTER), 1);
     assert_int_equal(config_number(&config, SETTING_MAX_REQUEST_BYTES), 65536);
     assert_string_equal(config_text(&config, SETTING_NODE_ID), "from-file");
     config_free(&config);
@@ -205,16 +205,24 @@ TEST(a_kubernetes_service_link_is_no_port)
     config_free(&config);
 }
 
+TEST(a_removed_setting_may_stay_in_the_file_if_it_is_off)
+{
+    own_directory_write("c.json", "{\"node_id\": \"a\", \"force_start\": false}");
+    struct config config;
+    load_good(&config, "--config-file=c.json", "");
+    config_free(&config);
+}
+
 TEST(flags_accept_values_in_both_forms)
 {
     struct config config;
-    load_good(&config, "--id\na\n--api-port\n1\n--heartbeat-interval=7\n--force-start\n--rpc-port=2", "");
+    load_good(&config, "--id\na\n--api-port\n1\n--heartbeat-interval=7\n--force-new-cluster\n--rpc-port=2", "");
     assert_int_equal(config_number(&config, SETTING_API_PORT), 1);
     assert_int_equal(config_number(&config, SETTING_HEARTBEAT), 7);
-    assert_int_equal(config_number(&config, SETTING_FORCE_START), 1);
+    assert_int_equal(config_number(&config, SETTING_FORCE_NEW_CLUSTER), 1);
     config_free(&config);
-    load_good(&config, "--id=a\n--force-start=false", "");
-    assert_int_equal(config_number(&config, SETTING_FORCE_START), 0);
+    load_good(&config, "--id=a\n--force-new-cluster=false", "");
+    assert_int_equal(config_number(&config, SETTING_FORCE_NEW_CLUSTER), 0);
     config_free(&config);
 }
 
@@ -279,8 +287,17 @@ static const struct bad_case bad_cases[] = {
      "cluster_config_path: is required in mode k8s (not set); give the mount path of the downward API volume\n"},
     {"--id=a", "RUNNING_IN_K8S_ENV=perhaps", NULL,
      "cluster_mode: is neither true nor false (\"perhaps\", from RUNNING_IN_K8S_ENV); give true or false\n"},
-    {"--id=a\n--force-start=yes", "", NULL,
-     "force_start: is neither true nor false (yes, from --force-start); give true or false\n"},
+    {"--id=a\n--force-new-cluster=yes", "", NULL,
+     "force_new_cluster: is neither true nor false (yes, from --force-new-cluster); give true or false\n"},
+    {"--id=a\n--force-start", "", NULL,
+     "--force-start: this flag was removed; "
+     "if the quorum is lost, start the node without it, and run `coracle recover`\n"},
+    {"--id=a", "CORACLE_FORCE_START=true", NULL,
+     "CORACLE_FORCE_START: this setting was removed; "
+     "if the quorum is lost, start the node without it, and run `coracle recover`\n"},
+    {"--id=a\n--config-file=c.json", "", "{\"force_start\": true}",
+     "force_start: this setting was removed (in c.json); "
+     "if the quorum is lost, start the node without it, and run `coracle recover`\n"},
     {"--id=a\n--max-request-bytes=65MiB", "", NULL,
      "max_request_bytes: is out of range (65MiB, from --max-request-bytes); give bytes, KiB, MiB or GiB, from 1KiB to "
      "64MiB\n"},
@@ -320,8 +337,8 @@ static const struct bad_case bad_cases[] = {
     {"--config-file=c.json", "", "{\"node_id\": 5}",
      "node_id: has the wrong type (5, in c.json); give a string\n"
      "node_id: is required (not set); give --id or NODE_ID, or --single-node to try Coracle with one node\n"},
-    {"--id=a\n--config-file=c.json", "", "{\"force_start\": \"true\"}",
-     "force_start: has the wrong type (\"true\", in c.json); give true or false, without quotes\n"},
+    {"--id=a\n--config-file=c.json", "", "{\"force_new_cluster\": \"true\"}",
+     "force_new_cluster: has the wrong type (\"true\", in c.json); give true or false, without quotes\n"},
     {"--id=a\n--config-file=c.json", "", "{\"log_cache_bytes\": []}",
      "log_cache_bytes: has the wrong type ([], in c.json); give an integer, or a string such as \"64MiB\"\n"},
     {"--id=a\n--config-file=c.json", "", "{\"api_port\": -5}",
@@ -553,7 +570,7 @@ TEST(printing_shows_value_and_origin)
 {
     struct config config;
     struct buffer text = {0};
-    load_good(&config, "--id=a\n--api-port=81\n--raft-state-path=S/\n--force-start", "CORACLE_RPC_PORT=82");
+    load_good(&config, "--id=a\n--api-port=81\n--raft-state-path=S/\n--force-new-cluster", "CORACLE_RPC_PORT=82");
     config_print(&config, &text);
     buffer_append_byte(&text, '\0');
     const char *printed = (const char *)text.data;
@@ -561,7 +578,7 @@ TEST(printing_shows_value_and_origin)
     assert_non_null(strstr(printed, "\"api_port\": {\"value\": 81, \"from\": \"--api-port\"}"));
     assert_non_null(strstr(printed, "\"rpc_port\": {\"value\": 82, \"from\": \"CORACLE_RPC_PORT\"}"));
     assert_non_null(strstr(printed, "\"raft_state_path\": {\"value\": \"S/state\", \"from\": \"--raft-state-path\"}"));
-    assert_non_null(strstr(printed, "\"force_start\": {\"value\": true, \"from\": \"--force-start\"}"));
+    assert_non_null(strstr(printed, "\"force_new_cluster\": {\"value\": true, \"from\": \"--force-new-cluster\"}"));
     assert_non_null(strstr(printed, "\"cluster_config_path\": {\"value\": null, \"from\": \"default\"}"));
     buffer_free(&text);
     config_free(&config);

@@ -65,6 +65,23 @@ static void check_volumes(struct pod_facts facts)
     assert_non_null(pod_decide(&facts).reason);
 }
 
+TEST(test_a_recover_command_changes_only_what_a_removed_member_does)
+{
+    struct pod_facts facts = {.size = 3, .ordinal = 1, .has_recover_command = true, .volume = POD_VOLUME_MEMBER};
+    assert_int_equal(pod_decide(&facts).action, POD_RESUME);
+    facts.volume = POD_VOLUME_EMPTY;
+    assert_int_equal(pod_decide(&facts).action, POD_JOIN);
+
+    /* Whatever the other pods say, the files aren't set aside under the running command. */
+    facts.volume = POD_VOLUME_REMOVED;
+    do {
+        assert_int_equal(pod_decide(&facts).action, POD_AWAIT_RECOVERY);
+    } while (next_results(&facts));
+    facts.size = 1;
+    facts.awaits_deletion = true;
+    assert_int_equal(pod_decide(&facts).action, POD_AWAIT_RECOVERY);
+}
+
 /* One pod has any result, and all others share another one. */
 TEST(test_every_other_pod_resumes_joins_or_stands_by)
 {

@@ -48,7 +48,6 @@ replog_tests = [
     'snapshot_transfer',
     'snapshots_while_serving',
     'startup_recovery',
-    'survivors',
     'startup_verification',
     'step_timing',
     'loop_iterations',

@@ -40,17 +40,17 @@ static struct admission_decision on_admit(void *user, const struct admission_evi
     return admission_decide(&((struct peer_fixture *)user)->rules, evidence, claim);
 }
 
-static struct expected_addresses on_expect(void *user, const struct own_location *own, const struct peer_identity *peer,
+static struct expected_addresses on_expect(void *user, const struct peer_identity *peer,
                                            const struct dial_records *dialed)
 {
     struct peer_fixture *fixture = user;
-    if (fixture->checks_addresses) return address_rule_expect(&fixture->rules, own, peer, dialed);
+    if (fixture->checks_addresses) return address_rule_expect(&fixture->rules, peer, dialed);
 
     /* Pretends that a dial has found the peer, but too long ago to admit it by that address. */
     struct member_url url = member_urls_of("anywhere", PEER_FIXTURE_PORT).items[0];
     fixture->peers->dialed.items[ARRAY_COUNT(dialed->items) - 1] = (struct dial_record){
         .url = url, .key = peer->key, .incarnation = peer->hello.incarnation, .found_at = INT64_MIN};
-    return (struct expected_addresses){.row = "fixture", .count = 1, .items = {url}};
+    return (struct expected_addresses){.count = 1, .items = {url}};
 }
 
 static void on_hello(void *user, struct peer_hello *out)
@@ -187,8 +187,8 @@ void peer_fixture_start(struct peer_fixture *fixture)
     struct configuration alone = fixture->members;
     alone.count = 1;
     peers_set_members(fixture->peers, fixture->hello.member, &alone, false);
-    peers_check_location(fixture->peers, &alone);
-    CHECK(peers_start(fixture->peers) == ERR_OK);
+    CHECK(peers_listen(fixture->peers) == ERR_OK);
+    peers_start(fixture->peers);
     peers_set_members(fixture->peers, fixture->hello.member, &fixture->members, false);
 }
 

@@ -143,10 +143,7 @@ TEST(a_voucher_counts_only_in_its_own_fork)
     vouch(&of_original, KEY_B, KEY_NEW, UNKNOWN, 20);
     vouch(&of_fork, KEY_B, KEY_NEW, UNKNOWN, UINT64_C(7) << VOUCHER_FORK_SHIFT | 20);
     assert_false(is_vouched(&of_fork, claim));
-    rules.has_moved = true;
-    assert_true(is_vouched(&of_fork, claim));
 
-    rules.has_moved = false;
     members.fork_id = 7;
     assert_true(is_vouched(&of_fork, claim));
     assert_false(is_vouched(&of_original, claim));

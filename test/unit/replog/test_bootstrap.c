@@ -7,7 +7,6 @@
 #define OTHER_CLUSTER 77
 
 static struct configuration members;
-static bool forced;
 static struct raft_state state;
 static struct bootstrap bootstrap;
 
@@ -15,7 +14,6 @@ static struct bootstrap bootstrap;
 static void begin(void)
 {
     members = (struct configuration){.count = 3};
-    forced = false;
     bootstrap = (struct bootstrap){.count = 0};
     for (uint32_t i = 0; i < 3; i++) {
         char node_id[16];
@@ -45,7 +43,7 @@ static uint64_t id_of(uint64_t first, uint64_t second, uint64_t third)
 
 static void assert_decides(uint64_t cluster_id, bool wiped)
 {
-    struct bootstrap_decision decision = bootstrap_decide(&bootstrap, &members, &state, forced);
+    struct bootstrap_decision decision = bootstrap_decide(&bootstrap, &members, &state);
     assert_true(decision.cluster_id == cluster_id);
     assert_int_equal(decision.wiped, wiped);
 }
@@ -126,8 +124,6 @@ TEST(test_a_wiped_disk)
     assert_decides(0, false); /* node-3 may be in the same state */
     meet(3, 3, id_of(1, 2, 3));
     assert_decides(id_of(1, 2, 3), true);
-    forced = true;
-    assert_decides(id_of(1, 2, 3), false);
 }
 
 /* The member has lost its raft state and its log, and so its cluster's identity. Such a member may join a cluster, but
@@ -157,15 +153,4 @@ TEST(test_two_clusters)
     meet(2, 2, OTHER_CLUSTER);
     meet(3, 3, OTHER_CLUSTER + 1);
     assert_decides(0, false);
-    forced = true;
-    assert_decides(0, false);
-}
-
-TEST(test_an_operator_forces_it)
-{
-    begin();
-    forced = true;
-    assert_decides(0, false); /* there is no cluster to force it into */
-    meet(2, 2, OTHER_CLUSTER);
-    assert_decides(OTHER_CLUSTER, false);
 }

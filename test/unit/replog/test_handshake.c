@@ -133,7 +133,6 @@ static void send_kind(struct fake_peer *fake, unsigned kind)
     if (kind == HANDSHAKE_AUTHENTICATE) message = fake_authenticate(fake, &member);
     if (kind == HANDSHAKE_HELLO) message.hello = member.hello;
     if (kind == HANDSHAKE_MEMBERS) message.members = fixture.members;
-    if (kind == HANDSHAKE_LOCATED) message.located = (struct peer_located){0};
     if (kind == HANDSHAKE_REJECT) message.reject = (struct peer_reject){.reason = ERR_REMOVED};
     if (kind == RAFT_MESSAGE) {
         send_raft(fake, member.hello.member, fixture.hello.member);

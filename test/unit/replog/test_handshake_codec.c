@@ -109,6 +109,12 @@ TEST(test_hello)
     set_longest_urls(&hello->client_urls);
     assert_round_trip();
     assert_true(peer_hello_nonce(hello) == 5 && peer_hello_cluster_id(hello) == 7);
+
+    /* A cluster that has never forked has the fork ID 0, which differs from having none. */
+    hello->cluster.has_fork_id = true;
+    assert_round_trip();
+    hello->cluster.fork_id = 9;
+    assert_round_trip();
 }
 
 TEST(test_the_largest_configuration)
@@ -145,8 +151,6 @@ TEST(test_the_other_messages)
 
     begin(HANDSHAKE_LOCATED);
     assert_round_trip();
-    set_longest_url(&sent.located.url, 0);
-    assert_round_trip();
 
     begin(HANDSHAKE_STATUS);
     assert_round_trip();
@@ -157,6 +161,9 @@ TEST(test_the_other_messages)
     sent.reject.reason = ERR_REMOVED;
     sent.reject.removed_member = 2;
     sent.reject.members_index = 3;
+    assert_round_trip();
+    sent.reject.fork_id = 4;
+    set_longest_url(&sent.reject.sender_url, 0);
     memset(sent.reject.detail, 'd', sizeof sent.reject.detail - 1);
     assert_round_trip();
 }
@@ -203,9 +210,10 @@ TEST(test_addresses_that_lead_nowhere)
         begin_hello();
         sent.hello.client_urls = urls;
         assert_int_equal(transmit(), expected);
-        begin(HANDSHAKE_LOCATED);
-        sent.located.url = urls.items[0];
-        if (sent.located.url.host[0] != 0) assert_int_equal(transmit(), expected);
+        begin(HANDSHAKE_REJECT);
+        sent.reject.reason = ERR_REMOVED;
+        sent.reject.sender_url = urls.items[0];
+        if (sent.reject.sender_url.host[0] != 0) assert_int_equal(transmit(), expected);
     }
 }
 

@@ -4,6 +4,7 @@
 #include "../harness/harness.h"
 #include "../unit.h"
 #include "disk_fixture.h"
+#include "replog/host/member_internal.h"
 #include "replog/join/membership.h"
 #include "test/sim/ports/sim_keys.h"
 
@@ -208,7 +209,7 @@ TEST(test_later_members_rule_alone)
     end();
 }
 
-TEST(test_a_restarted_member_is_stale_unless_it_is_forced)
+TEST(test_a_restarted_member_is_stale)
 {
     begin();
     assert_false(membership_rules(&membership).stale);
@@ -220,9 +221,6 @@ TEST(test_a_restarted_member_is_stale_unless_it_is_forced)
     membership_init(&membership);
     now_s += 3600;
     assert_true(membership_rules(&membership).stale);
-    config.force_start = true;
-    membership_init(&membership);
-    assert_false(membership_rules(&membership).stale);
     end();
 }
 
@@ -357,12 +355,13 @@ TEST(test_no_id_is_used_again)
 static struct harness *harness;
 
 /* This node is member 1 of the members 1 to 3. */
-static void begin_with_log(void)
+static void begin_with_log(uint16_t fork_id)
 {
     begin();
     harness = harness_new(&(struct harness_options){.count = 3, .seed = 1});
     for (member_id id = 1; id <= 3; id++) {
         struct configuration *initial_members = &harness->members[id].initial_members;
+        initial_members->fork_id = fork_id;
         for (unsigned i = 0; i < 3; i++) {
             set_member(&initial_members->items[i], i + 1, i + 1);
             initial_members->items[i].id = i + 1;
@@ -390,7 +389,7 @@ static void assert_verdict_with(const struct peer_identity *peer, enum handshake
 
 TEST(test_a_member_validates_its_peers)
 {
-    begin_with_log();
+    begin_with_log(0);
     struct peer_identity member = peer_of(2, CLUSTER), foreign = peer_of(2, CLUSTER + 1), wiped = peer_of(2, 0);
     member.hello.member = foreign.hello.member = wiped.hello.member = 2;
     assert_verdict_with(&member, HANDSHAKE_COMPARING, ERR_OK);
@@ -412,7 +411,7 @@ TEST(test_a_member_validates_its_peers)
 
 TEST(test_a_joiner_is_proposed_according_to_its_credential)
 {
-    begin_with_log();
+    begin_with_log(0);
     struct peer_identity joiner = {.key = {{9}},
                                    .hello = {.member = 4,
                                              .node_id = "node-1",
@@ -438,24 +437,77 @@ TEST(test_a_joiner_is_proposed_according_to_its_credential)
     end_with_log();
 }
 
+TEST(test_forks_reject_each_other)
+{
+    begin_with_log(0);
+    struct peer_identity peer = peer_of(2, CLUSTER);
+    peer.hello.member = 2;
+    peer.hello.cluster.fork_id = 7;
+    assert_verdict_with(&peer, HANDSHAKE_CLOSED, ERR_WRONG_CLUSTER);
+
+    /* Indexes say nothing across forks: an unknown member wasn't removed, and a higher index is no news. */
+    peer.hello.member = 4;
+    assert_verdict_with(&peer, HANDSHAKE_CLOSED, ERR_WRONG_CLUSTER);
+    struct configuration members = *membership_committed(&membership);
+    members.index += 100;
+    assert_true(membership_receive_configuration(&membership, &members));
+    members.fork_id = 7;
+    assert_false(membership_receive_configuration(&membership, &members));
+    end_with_log();
+}
+
+/* A cluster that was recovered under release 0.7 has a fork ID, which its members don't send until they are upgraded. */
+TEST(test_a_hello_without_a_fork_id_matches_any)
+{
+    begin_with_log(7);
+    struct peer_identity peer = peer_of(2, CLUSTER);
+    peer.hello.member = 2;
+    assert_verdict_with(&peer, HANDSHAKE_CLOSED, ERR_WRONG_CLUSTER);
+    peer.hello.cluster.has_fork_id = false;
+    assert_verdict_with(&peer, HANDSHAKE_COMPARING, ERR_OK);
+    end_with_log();
+}
+
+static bool accepts_notice(const struct peer_identity *sender, const struct peer_reject *notice)
+{
+    static struct member member;
+    member = (struct member){.config = &config,
+                             .ports = ports,
+                             .state = state,
+                             .membership = membership,
+                             .replog = harness->members[1].replog};
+    member_peers_handler.rejected(&member, sender, notice);
+    return member.removal_notice.lifetime.is_set;
+}
+
 TEST(test_who_may_announce_a_removal)
 {
-    begin_with_log();
-    struct peer_identity peer = peer_of(2, CLUSTER);
-    peer.admitted = (struct admission_decision){.credential = ADMITTED_BY_KEY, .member = 2};
-    struct peer_reject removal = {.reason = ERR_REMOVED, .removed_member = 1, .members_index = 10};
-    struct peer_reject of_another = removal;
-    of_another.removed_member = 3;
-    peer.found_at = member_urls_of("clone", 6666).items[0];
-    assert_false(membership_receive_rejection(&membership, &peer, &removal));
-    peer.found_at = configuration_find(replog_members(membership.replog), 2)->peer_urls.items[0];
-    assert_true(membership_receive_rejection(&membership, &peer, &removal));
-    assert_false(membership_receive_rejection(&membership, &peer, &of_another));
-    for (enum admission_credential other = ADMITTED_BY_JOIN_TOKEN; other <= ADMITTED_BY_ADDRESS; other++) {
-        peer.admitted.credential = other;
-        assert_false(membership_receive_rejection(&membership, &peer, &removal));
+    begin_with_log(0);
+    const struct member_url listed = configuration_find(replog_members(membership.replog), 2)->peer_urls.items[0];
+    const struct member_url of_clone = member_urls_of("clone", 6666).items[0];
+    const struct peer_identity voter = {.admitted = {.credential = ADMITTED_BY_KEY, .member = 2},
+                                        .evidence = &(struct admission_evidence){.has_log = true},
+                                        .found_at = listed};
+    for (uint32_t fork_id = 0; fork_id <= 1; fork_id++) {
+        struct peer_reject notice = {
+            .reason = ERR_REMOVED, .removed_member = 1, .members_index = 10, .fork_id = fork_id, .sender_url = listed};
+        assert_true(accepts_notice(&voter, &notice));
+
+        struct peer_identity clone = voter, unlisted = voter, unpinned = voter;
+        clone.found_at = of_clone;
+        assert_false(accepts_notice(&clone, &notice));
+        unlisted.admitted.member = 4;
+        assert_false(accepts_notice(&unlisted, &notice));
+        for (enum admission_credential other = ADMITTED_BY_JOIN_TOKEN; other <= ADMITTED_BY_ADDRESS; other++) {
+            unpinned.admitted.credential = other;
+            assert_false(accepts_notice(&unpinned, &notice));
+        }
+
+        struct peer_reject for_another = notice, from_elsewhere = notice;
+        for_another.removed_member = 3;
+        assert_false(accepts_notice(&voter, &for_another));
+        from_elsewhere.sender_url = of_clone;
+        assert_int_equal(accepts_notice(&voter, &from_elsewhere), fork_id == 0);
     }
-    peer.admitted = (struct admission_decision){.credential = ADMITTED_BY_KEY, .member = 4}; /* no voter */
-    assert_false(membership_receive_rejection(&membership, &peer, &removal));
     end_with_log();
 }

@@ -324,28 +324,6 @@ TEST(test_a_policy_is_replicated_and_outlives_other_changes)
     requests_end(harness);
 }
 
-/* The update would otherwise make its member look as if it had stayed (replog/join/address_rule.h). */
-TEST(test_a_move_is_recorded_before_other_changes)
-{
-    struct harness *harness = begin_cluster(ADMISSION_ADDRESSES);
-    struct replog *leader = harness->members[harness_leader(harness)].replog;
-    replog_set_unrecorded_move(leader, true);
-    struct member_change move = {.kind = MEMBERS_SET_ADDRESSES,
-                                 .based_on = replog_members(leader)->index,
-                                 .address_count = 1,
-                                 .addresses = {{.member = 1, .url = member_at(1, 8).peer_urls.items[0]}}};
-    struct member_change update = {.kind = MEMBER_UPDATE, .member = member_at(3, 9)};
-
-    uint64_t number = harness_command(harness, harness_follower(harness), member_change_entry(&update));
-    assert_leader_responds(harness, &move, ERR_OK);
-    assert_false(requests_done(harness, number));
-
-    replog_set_unrecorded_move(leader, false);
-    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
-    requests_assert_done(harness, number, ERR_OK);
-    requests_end(harness);
-}
-
 /* Not even by force, since a witness would be left alone. */
 TEST(test_the_last_data_member_stays)
 {
@@ -546,7 +524,7 @@ TEST(test_other_entries_are_rejected)
         entry_unref(command);
     }
     uint8_t *kind = entry_payload(sources[0]) + ENTRY_IDENTITY_BYTES;
-    *kind = MEMBERS_SET_ADDRESSES + 1;
+    *kind = MEMBERS_SET_POLICY + 1;
     assert_false(member_change_read(sources[0], &received));
     *kind = MEMBER_ADD;
     kind[1] = 2; /* forced */

@@ -288,8 +288,7 @@ static void begin_locating(void)
 
 static void send_located(struct fake_peer *fake)
 {
-    struct member_url url = fixture.members.items[HOST_SELF].peer_urls.items[0];
-    fake_send(fake, &(struct handshake_message){.kind = HANDSHAKE_LOCATED, .located = {.url = url}});
+    fake_send(fake, &(struct handshake_message){.kind = HANDSHAKE_LOCATED});
     peer_fixture_settle(&fixture);
 }
 
@@ -303,9 +302,7 @@ TEST(a_peer_is_accepted_once_each_has_found_the_other)
     assert_int_equal(fixture.verdict_count + fake_received(fake, HANDSHAKE_MEMBERS, NULL), 0);
 
     send_located(fake);
-    struct handshake_message message;
-    assert_int_equal(fake_received(fake, HANDSHAKE_LOCATED, &message), 1);
-    assert_string_equal(message.located.url.host, fixture.other);
+    assert_int_equal(fake_received(fake, HANDSHAKE_LOCATED, NULL), 1);
     assert_int_equal(fixture.connected_count, 1);
     peer_fixture_free(&fixture);
 }
@@ -354,23 +351,6 @@ TEST(a_slow_dial_back_still_succeeds)
     peers_get_stats(fixture.peers, stats);
     assert_int_equal(stats[0].copy.seen_at, 0);
     peer_fixture_free(&fixture);
-}
-
-TEST(a_node_has_moved_unless_its_listed_address_leads_to_it)
-{
-    for (unsigned leads_to_it = 0; leads_to_it < 2; leads_to_it++) {
-        begin(false);
-        fixture.config.members.items[HOST_SELF].peer_urls.items[0].port++;
-        if (!leads_to_it) fixture.config.listen.items[0].port++;
-        peer_fixture_start(&fixture);
-        assert_int_equal(peers_own_location(fixture.peers).state, LOCATION_CHECKING);
-        peer_fixture_settle(&fixture);
-        struct own_location own = peers_own_location(fixture.peers);
-        assert_int_equal(own.state, leads_to_it ? LOCATION_LISTED : LOCATION_MOVED);
-        assert_int_equal(own.url.port, PEER_FIXTURE_PORT + !leads_to_it);
-        assert_int_equal(fixture.logged_count + peers_own_copy(fixture.peers).seen_at, 0);
-        peer_fixture_free(&fixture);
-    }
 }
 
 /* ---- dialing ---- */

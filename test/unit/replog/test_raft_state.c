@@ -44,6 +44,23 @@ TEST(state_is_laid_out_as_documented)
     assert_memory_equal(payload + 79 + sizeof nothing, &example.key, KEY_BYTES);
 }
 
+TEST(the_flags_of_release_0_7_still_decode)
+{
+    enum { FLAGS_OFFSET = 67, USED_FORCE_START = 1, USED_FORCE_NEW_CLUSTER = 2, IS_SUSPECTED = 4, IS_SPLIT = 8 };
+    static struct raft_state expected, read;
+    struct buffer payload = {0};
+    raft_state_append_payload(&example, &payload);
+    for (uint8_t flags = 0; flags <= (USED_FORCE_START | USED_FORCE_NEW_CLUSTER | IS_SUSPECTED | IS_SPLIT); flags++) {
+        expected = example;
+        expected.had_force_flag = flags & USED_FORCE_NEW_CLUSTER;
+        expected.suspected = flags & IS_SUSPECTED;
+        payload.data[FLAGS_OFFSET] = flags;
+        assert_true(raft_state_decode_payload(buffer_bytes(&payload), &read));
+        assert_memory_equal(&read, &expected, sizeof read);
+    }
+    buffer_free(&payload);
+}
+
 /* If such a state counted as corrupt, the node would replace it, instead of telling its operator how to upgrade. */
 TEST(a_state_from_before_0_4_is_rejected_by_its_release)
 {
@@ -115,6 +132,7 @@ TEST(state_comes_back)
         *incarnation = (struct incarnation_record){.incarnation = i, .term = 2, .last_term = 1, .last_index = 9};
     }
     largest.removed = true;
+    largest.had_force_flag = true;
     const struct raft_state *examples[] = {&example, &longest, &bootstrapped, &largest};
     for (size_t i = 0; i < ARRAY_COUNT(examples); i++) {
         memset(file, 0, sizeof file);

@@ -4,7 +4,7 @@
 
 TEST(test_a_message_with_any_byte_changed_or_missing_is_rejected)
 {
-    struct recover_message sent = {1, 2, RECOVER_NEWER_DATA, "Run it there.\n"}, read;
+    struct recover_message sent = {1, 2, RECOVER_NEWER_DATA, true, "Run it there.\n"}, read;
     struct buffer slot = {0};
     recover_message_encode(&sent, &slot);
     assert_true(recover_message_decode(buffer_bytes(&slot), &read));
@@ -15,7 +15,7 @@ TEST(test_a_message_with_any_byte_changed_or_missing_is_rejected)
         assert_false(recover_message_decode(buffer_bytes(&slot), &read));
         slot.data[i] ^= 1;
     }
-    assert_true(read.id == 1 && read.challenge == 2 && read.state == RECOVER_NEWER_DATA);
+    assert_true(read.id == 1 && read.challenge == 2 && read.state == RECOVER_NEWER_DATA && read.is_dry_run);
     assert_string_equal(read.text, sent.text);
     buffer_free(&slot);
 }

@@ -593,55 +593,6 @@ TEST(test_the_name_of_another_node)
     tear_down();
 }
 
-static void force_start(void)
-{
-    m.config.force_start = true;
-    assert_int_equal(load_state(), ERR_OK);
-    load_replog();
-    assert_false(m.state.recovering);
-    assert_false(status().raft.recovering);
-}
-
-TEST(test_the_operator_forces_it)
-{
-    for (int later = 0; later <= 1; later++) {
-        begin(1, 3);
-        lose(STATE, LOSS_FLIPPED);
-        if (later) {
-            assert_int_equal(load_state(), ERR_OK);
-            load_replog();
-            assert_true(status().raft.recovering);
-            restart();
-        }
-        force_start();
-        assert_true(disk_fixture_logged(&m.disk_fixture, "forced start: voting"));
-        assert_int_equal(status().raft.last_index, ENTRIES);
-        tear_down();
-    }
-}
-
-/* The member may also vote although its log is corrupt, and doesn't remember the corruption at the next start. */
-TEST(test_the_operator_forces_a_corrupt_log)
-{
-    begin(2, 3);
-    disk_fixture_flip(&m.disk_fixture, LOG "/log-0000000000000001.seg", WAL_SEGMENT_HEADER_BYTES + 100, 1);
-    assert_int_equal(load_state(), ERR_OK);
-    load_replog();
-    assert_true(status().raft.recovering);
-    restart();
-    force_start();
-    assert_int_equal(status().raft.last_index, 0);
-    m.written = 0;
-    write_entries();
-    restart();
-    m.config.force_start = false;
-    assert_int_equal(load_state(), ERR_OK);
-    load_replog();
-    assert_false(status().raft.recovering);
-    assert_int_equal(status().raft.last_index, ENTRIES);
-    tear_down();
-}
-
 /* A single node must not start empty, and later overwrite what is left of its data. */
 TEST(test_only_a_snapshot_is_left)
 {

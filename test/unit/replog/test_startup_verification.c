@@ -236,14 +236,17 @@ TEST(a_voter_that_is_down_may_know_a_newer_policy)
     struct scene *scene = scene_begin();
     struct configuration members = all_four();
     report(scene, HONEST, ADMITTED_BY_KEY);
-    surveyed(scene, LIAR)->last_dial = DIAL_FOUND_OTHER;
+    members.items[LIAR - 1].role = MEMBER_LEARNER;
     advance(scene, true, DEADLINE);
     assert_false(startup_verification_has_queried_all(&scene->verification, &scene->survey, &members, SELF));
 
     members.items[THIRD - 1].role = MEMBER_LEARNER;
     assert_true(startup_verification_has_queried_all(&scene->verification, &scene->survey, &members, SELF));
 
-    members = all_four();
+    /* Another node at its address says nothing about the voter, unless a restore has left it without a key. */
+    members.items[THIRD - 1].role = MEMBER_VOTER;
     surveyed(scene, THIRD)->last_dial = DIAL_FOUND_OTHER;
+    assert_false(startup_verification_has_queried_all(&scene->verification, &scene->survey, &members, SELF));
+    members.items[THIRD - 1].key = (struct public_key){0};
     assert_true(startup_verification_has_queried_all(&scene->verification, &scene->survey, &members, SELF));
 }

@@ -9,6 +9,7 @@
 #include "replog/files/slots.h"
 #include "replog/host/member_internal.h"
 #include "replog/log/wal_format.h"
+#include "test/sim/clients/sim_recover.h"
 #include "test/sim/clients/sim_workload.h"
 #include "test/sim/ports/sim_corruption.h"
 #include "test/sim/sim_cluster.h"
@@ -158,10 +159,8 @@ static bool has_read_all(void)
     return sim_workload_has_read_all(&scene->workload);
 }
 
-/* Checks that all nodes run and agree, that none is recovering, and that all acknowledged writes can be read. */
-static void assert_healthy(void)
+static void assert_nothing_is_lost(void)
 {
-    assert_true(run_until(agrees, 60 * TIME_NS_PER_S));
     sim_workload_read_all(&scene->workload);
     assert_true(run_until(has_read_all, 120 * TIME_NS_PER_S));
     sim_workload_quiet(&scene->workload);
@@ -170,6 +169,13 @@ static void assert_healthy(void)
     sim_history_check(&scene->workload.history, &verdict);
     if (verdict.violated) fail_msg("%s", verdict.text);
     assert_int_equal(verdict.keys_undecided, 0);
+}
+
+/* Checks that all nodes run and agree, that none is recovering, and that all acknowledged writes can be read. */
+static void assert_healthy(void)
+{
+    assert_true(run_until(agrees, 60 * TIME_NS_PER_S));
+    assert_nothing_is_lost();
 }
 
 static void take_down(unsigned number)
@@ -501,8 +507,7 @@ TEST(test_a_lost_raft_state_and_identity)
     }
 }
 
-/* No node may vote, so there is no leader, and each node logs this. When the operator confirms that no other nodes are
-   left, they continue. */
+/* No node may vote, so there is no leader, and each node logs this. The operator forks one, which has all writes. */
 TEST(test_all_lost_their_raft_states)
 {
     begin(1, 3, 0);
@@ -516,14 +521,50 @@ TEST(test_all_lost_their_raft_states)
     assert_false(has_leader());
     assert_true(count_logged(obstacle_sentence(OBSTACLE_DATA_LOST)) >= 6);
     for (unsigned i = 0; i < 3; i++) take_down(i);
-    scene->cluster.config.member.force_start = true;
-    for (unsigned i = 0; i < 3; i++) {
-        scene->cluster.checker.nodes[i].voted_term = 0; /* the operator allows a second vote */
-        sim_cluster_start(&scene->cluster, i);
-    }
-    leader();
+    scene->cluster.checker.only_observes = true;
+    node(0)->has_force_flag = node(0)->may_fork = true;
+    sim_cluster_start(&scene->cluster, 0);
+    assert_int_equal(leader(), 0);
     write_more(50);
-    assert_healthy();
+    assert_nothing_is_lost();
+    end();
+}
+
+static enum recover_state recover_on(unsigned number)
+{
+    static struct sim_recover command;
+    command.disk = &node(number)->disk;
+    command.state_file = STATE;
+    sim_recover_start(&command, "node-1,node-2,node-3");
+    run_for(10 * TIME_NS_PER_S);
+    assert_false(sim_recover_is_running(&command));
+    return command.response.state;
+}
+
+/* A fork restarts from the files, so it would lose the acknowledged writes that this follower has only in memory. */
+TEST(test_the_last_survivor_has_a_full_disk)
+{
+    begin(1, 3, 0);
+    unsigned survivor = (leader() + 1) % 3;
+    assert_int_equal(recover_on(survivor), RECOVER_HAS_QUORUM); /* this also creates the mailbox */
+    node(survivor)->disk.capacity_bytes = 1;
+    struct replog_status status;
+    do {
+        write_more(1);
+        run_for(200 * TIME_NS_PER_MS);
+        assert_true(sim_cluster_status(&scene->cluster, survivor, &status));
+    } while (status.raft.durable_index == status.raft.last_index);
+
+    take_down((survivor + 1) % 3);
+    take_down((survivor + 2) % 3);
+    run_for(2 * TIME_NS_PER_S);
+    assert_int_equal(recover_on(survivor), RECOVER_NEEDS_SPACE);
+
+    node(survivor)->disk.capacity_bytes = 0;
+    scene->cluster.checker.only_observes = true;
+    assert_int_equal(recover_on(survivor), RECOVER_FORKING);
+    assert_int_equal(leader(), survivor);
+    assert_nothing_is_lost();
     end();
 }
 

@@ -202,7 +202,8 @@ static void find_lost_quorum(const struct log_survey *survey, struct obstacle *o
         first = "The missing members may have had the newest data. If it can't be brought back,";
     if (may_return) {
         first = "Start the missing members with their data, at their listed addresses, and nothing is lost. If they "
-                "run, their logs say why they can't connect. Only if they are gone for good,";
+                "run, their logs say why they can't connect. If the cluster serves without this node, repair its "
+                "links, or run `coracle member replace` there. Only if they are gone for good,";
     }
     obstacle_set_members(out, members, survey->may_be_newer);
     out->runs_on = survey->newest;

@@ -182,7 +182,8 @@ static void member_advance_verification(struct member *member)
         struct peer_survey survey = peers_survey(member->peers);
         struct configuration news;
         if (startup_verification_take_news(verification, &rules, &news)) {
-            member_adopt_members(member, &news);
+            /* A refresh would record a rejected report again, and this loop would never end. */
+            if (!member_adopt_members(member, &news)) continue;
         } else if (!startup_verification_advance(verification, &survey, &rules, member_now(member))) {
             break;
         }

@@ -1,9 +1,9 @@
 /*
  * sim_operator.h - simulates an operator who runs the command that a stuck node names (replog/host/obstacle.h).
  *
- * The operator knows nothing but what the nodes say. It runs `coracle member update` whenever a node asks for that. It
- * runs `coracle recover --run` only once, after the cluster has lost its quorum. sim_join_tokens.h handles the commands
- * that issue a join token.
+ * The operator runs `coracle member update` for a member that has moved. If that member is stuck, it must ask for the
+ * command. The operator runs `coracle recover --run` only once, after the cluster has lost its quorum, and as a node
+ * prints it. sim_join_tokens.h handles the commands that issue a join token.
  */
 #ifndef CORACLE_SIM_CLIENTS_SIM_OPERATOR_H
 #define CORACLE_SIM_CLIENTS_SIM_OPERATOR_H

@@ -54,12 +54,17 @@ static bool is_removed_to(struct sim_cluster *cluster, const struct sim_stolen_k
 
 /* ---- forgeries ---- */
 
-static void forge_notice(const struct replog_status *victim, struct buffer *out)
+/* Half of the notices claim that the sender has forked. */
+static void forge_notice(struct sim_insider *insider, const struct sim_stolen_key *key,
+                         const struct replog_status *victim, struct buffer *out)
 {
     struct handshake_message message = {.kind = HANDSHAKE_REJECT,
                                         .reject = {.reason = ERR_REMOVED,
                                                    .removed_member = victim->self,
                                                    .members_index = victim->raft.last_index + INDEX_LEAD}};
+    message.reject.fork_id = victim->members->fork_id ^ (uint32_t)random_below(&insider->random, 2);
+    message.reject.sender_url =
+        member_urls_of(insider->cluster->nodes[key->node].settings.peer_host, SIM_RPC_PORT).items[0];
     handshake_encode(&message, out);
 }
 
@@ -112,7 +117,7 @@ static void forge_as_learner(struct sim_insider *insider, const struct sim_stole
     struct replog_status status = replog_status(sim_node_replog(&cluster->nodes[victim]));
     struct buffer out = {0};
     if (random_chance(&insider->random, 500)) {
-        forge_notice(&status, &out);
+        forge_notice(insider, key, &status, &out);
     } else {
         forge_members(insider, key, &status, &out);
     }
@@ -149,7 +154,7 @@ static void forge_handshake(struct sim_insider *insider, bool is_client)
         handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_LOCATED}, &out);
         forge_members(insider, key, &status, &out);
     }
-    if (!says_hello || !is_client) forge_notice(&status, &out); /* otherwise it waits to be dialed back */
+    if (!says_hello || !is_client) forge_notice(insider, key, &status, &out); /* otherwise it waits to be dialed back */
 
     sim_world_note(cluster->world, victim, "gets a forgery with the key of %s",
                    is_learner ? "a learner" : "a removed member");

@@ -74,7 +74,7 @@ if unit_tests
             'embed',
             'endurance',
             'evidence',
-            'forced_start',
+            'fork',
             'deleted_files',
             'full_disk',
             'guides_data',

@@ -48,7 +48,6 @@ ALLOWED = [
     r"ZooKeeper",
     r'--damages\b|"damages", &bounds',  # a flag of the explorer
     r'world, "keeper"',  # names a random stream of the simulator: another name would change every seed
-    r"voter \+damaged",  # a state in the table of `coracle recover`
     r'"made a full copy" in archiver',  # a log line of release 0.4
     r":authority|(?i:certificate[ _-]authority|unknown authority|authority_?key)",
     r"ENHANCE_YOUR_CALM|endpoint_authority",

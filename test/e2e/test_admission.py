@@ -559,26 +559,6 @@ class PolicyTest(AdmissionCase):
             e2e.wait_until(lambda: self.is_admitted(node, new), "the new secret takes effect")
             self.assertFalse(self.is_admitted(node, old))
 
-    def test_a_wiped_majority_is_admitted_by_address_without_a_leader(self):
-        survivor, *wiped = nodes = self.begin()
-        for node in nodes:
-            node.stop()
-        survivor.start()
-        for node in wiped:
-            node.wipe()
-            node.start()
-        e2e.wait_until(lambda: (status := survivor.cluster()) and all(row["reachable"] for row in status["members"]), "both are admitted")
-
-    def test_force_start_admits_a_wiped_member_while_another_is_lost(self):
-        survivor, wiped, _ = nodes = self.begin()
-        for node in nodes:
-            node.stop()
-        wiped.wipe()
-        for node in (survivor, wiped):
-            node.flags.append("--force-start")
-            node.start()
-        e2e.wait_until_writable(wiped)
-
     def test_a_majority_of_restored_members_forms_the_cluster(self):
         nodes = self.begin()
         backup = self.directory() / "backup"

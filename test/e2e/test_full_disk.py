@@ -12,6 +12,7 @@ import tempfile
 import unittest
 
 import cluster as e2e
+from test_members import wait_for_obstacle
 
 MIB = 1 << 20
 VALUE = base64.b64encode(os.urandom(500_000)).decode()
@@ -193,17 +194,17 @@ class FullDiskTest(e2e.TestCase):
         self.disks[0].fill()
         for node in lost:
             node.kill()
+        wait_for_obstacle(survivor, "no_quorum")
         gone = ",".join(node.name for node in lost)
         done = e2e.coracle("recover", "--run", f"--gone={gone}", f"--data-dir={survivor.data_dir}", prefix=survivor.prefix)
         self.assertEqual(done.returncode, 0, done)
-        self.assertIn("no space for a copy", done.stdout)
         e2e.wait_until(lambda: call(survivor, "kv/range", key=b64("kept"), count_only=True).json().get("count") == "1", "a read")
 
-    def test_a_recovery_needs_no_space(self):
+    def test_a_fork_needs_no_space(self):
         self.recover_on_a_full_disk(btrfs=False)
 
     @unittest.skipUnless(btrfs_works(), "btrfs can't be mounted")
-    def test_a_recovery_takes_the_ballast_if_overwriting_needs_space(self):
+    def test_a_fork_takes_the_ballast_if_overwriting_needs_space(self):
         self.recover_on_a_full_disk(btrfs=True)
 
     def test_small_disks_of_followers_keep_their_reserve(self):

@@ -164,7 +164,7 @@ FOLLOWING_COMMANDS = [
     *("watch app/ --prefix --rev=2", "lease keepalive 7", "mirror {other}", "archive {unique}"),
     *("etcdctl watch app/ --prefix --rev=2", "etcdctl make-mirror {other} --prefix=app/ --rev=2"),
 ]
-REST_COMMANDS = ["status", "doctor", "recover", "member list", "usage", "history app/ --prefix", "member remove nobody"]
+REST_COMMANDS = ["status", "doctor", "member list", "usage", "history app/ --prefix", "member remove nobody"]
 
 
 class HostileServerTest(e2e.TestCase):
@@ -248,18 +248,6 @@ class HostileServerTest(e2e.TestCase):
             self.assertEqual(code, 0, text)
             self.assertIn("touch RAN", text)
             self.assert_harmless(text)
-
-    def test_recover_calls_a_member_with_an_invalid_name_by_its_id(self):
-        def lie(name, value):
-            if name != "members":
-                return value
-            return value + [{"member_id": f"{number:016x}", "node_id": EVIL} for number in (10, 11)]
-
-        _, text = self.run_through("recover", rest=lie)
-        self.assertIn("--gone=000000000000000a,000000000000000b\n", text)
-        code, text = self.run_through("recover --gone=000000000000000a,000000000000000b", rest=lie)
-        self.assertEqual(code, 0, text)
-        self.assertNotIn("touch", text)
 
 
 if __name__ == "__main__":

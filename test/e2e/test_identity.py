@@ -4,7 +4,7 @@
 import shutil
 
 import cluster as e2e
-from test_members import Machines, members, peer_address, wait_for_members
+from test_members import Machines, members, peer_address, wait_for_members, wait_for_obstacle
 
 KEPT_OUT = "code=wrong_address"
 
@@ -87,38 +87,25 @@ class CloneTest(IdentityCase):
         self.assert_undisturbed(nodes)
         self.assertFalse(e2e.accepts_write(clone))
 
-    def test_clones_of_all_members_serve_their_own_data(self):
+    def test_clones_of_all_members_serve_only_as_a_fork(self):
         nodes = self.begin()
         clones = self.clone(nodes, self.spares)
-        self.start_with(clones[:2], clones)
-        self.put(clones[0], "owner", "clone")
-        self.start_with(clones[2:], clones)
-        self.assert_owner(clones, "clone")
-        self.wait_for_addresses(clones)
-        self.assert_undisturbed(nodes)
-        self.assert_owner(clones, "clone")
-
-    def test_clones_that_were_made_one_after_the_other_serve(self):
-        """The later clones remember restarts that the earlier ones lack."""
-        nodes = self.begin()
-        clones = [self.clone([node], [spare])[0] for node, spare in zip(nodes, self.spares)]
         self.start_with(clones, clones)
-        self.assert_owner(clones, "original")
+        for clone in clones:
+            wait_for_obstacle(clone, "addresses_changed")
+        e2e.run(e2e.BINARY, "recover", "--run", "--gone=node-2,node-3", f"--data-dir={clones[0].data_dir}")
         self.put(clones[0], "owner", "clone")
         self.assert_undisturbed(nodes)
+        self.assert_owner(clones[:1], "clone")
 
     def test_clones_of_a_majority_do_not_capture_the_third_member(self):
-        """Their list names it, and their configuration is newer than its own."""
         *cloned, third = nodes = self.begin()
         clones = self.clone(cloned, self.spares)
         for node in cloned:
             node.stop()
         self.start_with(clones, [*clones, third])
-        self.put(clones[0], "owner", "clone")
-        e2e.wait_until(lambda: "unknown.invalid" in str(members(clones[1])), "the clones forget the original's address")
-        third.stop()
-        third.start()
-        self.wait_for_log(third, KEPT_OUT)
+        for clone in clones:
+            self.wait_for_log(clone, KEPT_OUT)
         self.assertFalse(e2e.accepts_write(third))
         for node in cloned:
             node.start()
@@ -158,24 +145,19 @@ class MoveTest(IdentityCase):
             self.assert_owner(nodes, "original")
         wait_for_members(nodes)
 
-    def test_all_names_and_addresses_change_and_one_member_is_late(self):
-        *early, late = nodes = self.begin()
-        for node in nodes:
-            node.kill()
-            node.name = "new-" + node.name
-            (node.rpc_port,) = e2e.free_ports(1)
-        self.start_with(early, nodes)
-        self.assert_owner(early, "original")
-        self.start_with([late], nodes)
-        self.assert_owner(nodes, "original")
-        self.wait_for_addresses(nodes)
-
-    def test_two_members_swap_their_addresses(self):
+    def test_two_members_that_swap_their_addresses_are_down_until_they_swap_back(self):
         one, two, _ = nodes = self.begin()
-        one.kill()
-        two.kill()
-        one.rpc_port, two.rpc_port = two.rpc_port, one.rpc_port
-        self.start_with([one, two], nodes)
+
+        def swap():
+            one.kill()
+            two.kill()
+            one.rpc_port, two.rpc_port = two.rpc_port, one.rpc_port
+            self.start_with([one, two], nodes)
+
+        swap()
+        for node in one, two:
+            wait_for_obstacle(node, "addresses_changed")
+        swap()
         self.assert_owner(nodes, "original")
         self.wait_for_addresses(nodes)
 
@@ -214,16 +196,17 @@ class MissedChangeTest(IdentityCase):
         away.start()
         self.assert_owner([away, new], "without two")
 
-    def test_vouchers_work_after_all_have_moved(self):
-        originals = self.begin()
-        one, two, away = moved = self.clone(originals, self.spares)
-        for node in originals:
+    def test_vouchers_work_after_a_fork(self):
+        one, two, away = nodes = self.begin()
+        for node in nodes:
             node.stop()
-        self.start_with(moved, moved)
-        self.wait_for_addresses(moved)
+        one.flags.append("--force-new-cluster")
+        one.start()
+        for node in two, away:
+            node.wipe()
+            self.add(node, node.name, [one])
         away.stop()
-        new = originals[0]
-        shutil.rmtree(new.data_dir)
+        new = self.spares[0]
         self.add(new, "new", [one, two])
         self.command(one, "member", "remove", two.name, "--force")
         self.put(new, "owner", "without two")

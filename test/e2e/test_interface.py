@@ -436,18 +436,9 @@ class JsonTour:
         self.repeat("member promote", added["member_id"], **members)
 
         data = f"--data-dir={self.node.data_dir}"
-
-        def has_saved_the_promotion():
-            """`recover` takes the members from the state file, which follows the log. A paused node can't tell it newer ones."""
-            self.node.pause()
-            survey = e2e.coracle("recover", data, "--timeout=100", "--json", cwd=self.directory).stdout
-            self.node.resume()
-            return [member["role"] for member in json.loads(survey)["members"]] == ["voter", "voter"]
-
+        self.run("recover", data, connects=False)
         second.kill()
-        e2e.wait_until(has_saved_the_promotion, "the state file has two voters", interval=0.2)
         self.node.kill()
-        self.run("recover", data, "--gone=node-2", "--timeout=100", connects=False)
         self.run("backup", "salvaged.snap", data, "--damaged")
         self.run("debug", "state", self.node.data / "state", connects=False)
 

@@ -406,23 +406,16 @@ class RestartTest(e2e.TestCase):
             node.wipe()
         cluster.start()
         for node in cluster.nodes[1:]:
-            e2e.wait_until(lambda: "wiped" in node.log(), "it knows that it was wiped")
-        time.sleep(3)  # several election timeouts
+            e2e.wait_until(lambda: "a member with data names the way out" in node.log(), "it is kept out")
         requests = (("GET", "/v1/data/key-1"), ("POST", "/v1/data", {"k": "key-1", "v": "lost?"}))
         with concurrent.futures.ThreadPoolExecutor(6) as pool:  # each request waits for a leader until it times out
             responses = [pool.submit(node.request, *request) for node in cluster.nodes for request in requests]
         for response in responses:
             self.assert_json_error(response.result(), 503)
-        # The operator forces one node to vote without its data. The remaining node then catches up from the new quorum.
-        forced = cluster.nodes[1]
-        forced.kill()
-        forced.wipe()
-        forced.flags = [*forced.flags, "--force-start"]
-        forced.start()
-        cluster.wait_until_writable()
-        self.assert_has_data(cluster.nodes, expected)
-        e2e.wait_until(lambda: not any(node.cluster()["recovering"] for node in cluster.nodes), "all have recovered")
-        cluster.wait_until_equal()
+        survivor = cluster.nodes[0]
+        e2e.run(e2e.BINARY, "recover", "--run", "--gone=node-2,node-3", f"--data-dir={survivor.data_dir}")
+        cluster.wait_until_writable(survivor)
+        self.assert_has_data([survivor], expected)
 
 
 class FullDiskTest(e2e.TestCase):

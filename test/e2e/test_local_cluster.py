@@ -89,15 +89,6 @@ class Selection(Case):
         self.assertEqual(re.findall(r"1:(\d+)", said("get", "a", IMPATIENT, "--endpoints=127.0.0.1:7777")), ["7777"])
         self.assertEqual(re.findall(r"1:(\d+)", said("etcdctl", "get", "a", "--command-timeout=200ms")), ["2379"])
 
-    @unittest.skipUnless(e2e.namespaces_work(), "the default ports need a network namespace")
-    def test_the_recovery_of_other_nodes_ignores_the_local_cluster(self):
-        self.coracle("cluster", "init", "--secure", *self.ports)
-        (self.here / "data").mkdir()
-        for mode in 0o755, 0o777:  # the second one makes the cluster unusable
-            self.cluster_dir.chmod(mode)
-            done = e2e.coracle("recover", "--data-dir=data", IMPATIENT, cwd=self.here, prefix=["unshare", "--net"])
-            self.assertEqual((done.returncode, set(re.findall(r"1:(\d+)", done.stderr))), (4, {"7777"}), done)
-
 
 class Planted(Case):
     """The test listens at the cluster's first address, as an attacker would."""
@@ -113,7 +104,7 @@ class Planted(Case):
         login = {"CORACLE_USER": "root", "CORACLE_PASSWORD": "secret"}
         for command in ["put", "a", "b"], ["doctor"], ["hashkv"], ["bench", "--target=first"], ["archive", "archive"], ["compare", "127.0.0.1:1"]:
             self.assertIn(why, self.coracle(*command, code=2, **login))
-        for command in ["cluster", "status"], ["cluster", "kill", "leader"], ["cluster", "up"], ["recover", "--run"]:
+        for command in ["cluster", "status"], ["cluster", "kill", "leader"], ["cluster", "up"]:
             self.assertIn(why, self.coracle(*command, code=1, **login))
         self.assertRaises(BlockingIOError, self.listener.accept)
 

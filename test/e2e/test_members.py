@@ -543,15 +543,13 @@ class LostMajorityTest(e2e.TestCase):
         for node in lost:
             node.start()
         for node in lost:
-            stop_once_it_says(node, "removed", "this member was removed from the cluster")
-            node.start()
-            stop_once_it_says(node, "removed", 'command="coracle member add ')
+            stop_once_it_says(node, "forked", 'command="coracle member add ')
         wait_for_members(there)
         clients.check_history(there)
 
 
 class AddressTest(e2e.TestCase):
-    """Members must find each other at new addresses. A single one needs `member update`. test_identity.py has more cases."""
+    """A member moves with `member update`. test_identity.py and test_recover.py have more cases."""
 
     def move(self, node):
         """Stops the machine, and gives it other ports."""
@@ -580,19 +578,6 @@ class AddressTest(e2e.TestCase):
             node.start()
         for node in nodes:
             e2e.wait_until_writable(node)
-
-    def test_all_initial_members_move_at_once(self):
-        machines = Machines(self, 3)
-        nodes = machines.bootstrap(3)
-        for node in nodes:
-            self.move(node)
-        path = machines.write_configuration({node.name: node for node in nodes})
-        for node in nodes:
-            machines.start(node, node.name, f"--cluster-config-path={path}")
-        for node in nodes:
-            e2e.wait_until_writable(node)
-        self.wait_for_addresses(nodes)
-        e2e.wait_until_equal(nodes)
 
     def test_members_that_joined_move(self):
         machines = Machines(self, 3, secret=True)

@@ -5,17 +5,16 @@ import os
 import shlex
 import shutil
 import signal
-import struct
 import subprocess
 import unittest
 
 import cluster as e2e
-import peer
 from archiver import Archiver
 from test_k8s import NAMESPACE, Release
-from test_members import Machines, is_ready, peer_address, readyz_fields, wait_for_members, wait_for_obstacle, wait_until_durable
+from test_members import Machines, change_members, is_ready, join_flags, peer_address, readyz_fields, wait_for_members, wait_for_obstacle, wait_until_durable
 
 JUMP = 10**10
+FORKED = "continuing as a cluster of one"
 
 
 def follow(command, **options):
@@ -56,6 +55,17 @@ class ObstacleTest(e2e.TestCase):
         result = json.loads(done.stdout)
         return result["verdict"], " ".join(result["sentences"])
 
+    def join_again(self, nodes, fork):
+        """Adds the nodes to the fork, with empty directories."""
+        there = [fork]
+        for node in nodes:
+            node.end()
+        for node in nodes:
+            shutil.rmtree(node.data, ignore_errors=True)
+            e2e.wait_until_writable(fork)
+            there.append(self.machines.start(node, node.name, *join_flags(change_members("add", peer_address(node), "--force", nodes=[fork]))))
+            wait_for_members(there)
+
     def assert_said_everywhere(self, node, command):
         e2e.wait_until(lambda: f'command="{command}"' in node.log(), "the log names the command")
         doctor = e2e.coracle("doctor", f"--endpoints={node.endpoint()}")
@@ -79,7 +89,7 @@ class LostQuorumTest(ObstacleTest):
 
         done = follow(command)
         self.assertEqual(done.returncode, 0, done)
-        self.assertIn("May be lost", done.stdout)
+        self.assertIn("Writes that never reached it are lost", done.stdout)
         self.assertEqual((has(survivor, "first"), has(survivor, "lost")), (True, False))
 
         # A client that saw the lost write must not take later revisions for ones that it knows.
@@ -88,12 +98,6 @@ class LostQuorumTest(ObstacleTest):
         self.assertGreater(jumped, JUMP)
         watch = e2e.coracle("watch", "--prefix", "", f"--rev={seen + 1}", f"--endpoints={survivor.endpoint()}")
         self.assertIn("compacted", watch.stderr)
-
-        # The old files are a data directory of their own.
-        (kept,) = survivor.data.glob("before-recovery-*")
-        self.assertIn(str(kept), done.stdout)
-        backup = e2e.coracle("backup", self.directory() / "old.snap", f"--data-dir={kept}")
-        self.assertEqual(backup.returncode, 0, backup)
 
         # The state after the jump can be saved and replayed, and the request isn't repeated.
         self.assertEqual(e2e.coracle("backup", self.directory() / "new.snap", f"--endpoints={survivor.endpoint()}").returncode, 0)
@@ -104,7 +108,7 @@ class LostQuorumTest(ObstacleTest):
 
         # A lost member that returns learns that it is out, and can't start a second cluster while it reaches the first.
         lost[0].start()
-        self.assertEqual(wait_for_obstacle(lost[0], "removed"), f"coracle member add {peer_address(lost[0])}")
+        self.assertEqual(wait_for_obstacle(lost[0], "forked"), f"coracle member add {peer_address(lost[0])}")
         self.assertEqual(self.recover(lost[0], [survivor, lost[1]], code=1)[0], "recovered_elsewhere")
         self.assertFalse(has(survivor, "lost"))
 
@@ -119,18 +123,13 @@ class LostQuorumTest(ObstacleTest):
         behind.start()
         e2e.wait_until(lambda: "where node-2 runs" in readyz_fields(behind).get("advice", ""), "it names the newest member")
 
-        self.assertEqual(self.recover(behind, lost, code=1)[0], "newer_data")
-        self.assertEqual(self.recover(newest, [behind, *lost], code=1)[0], "can_come_back")
-        verdict, text = self.recover(newest, lost[:2], code=1)
-        self.assertEqual((verdict, "node-5" in text), ("not_all_seen", True))
-        self.assertIn("no other member named", self.recover(newest, [newest], code=1)[1])
-        self.assertEqual(self.recover(newest, [*lost[:2], self.machines.nodes[-1]], code=1)[0], "not_all_seen")  # as for a misspelled name
-        self.assertEqual(list(newest.data.glob("before-recovery-*")), [])
+        self.assertEqual(self.recover(behind, [newest, *lost], code=1)[0], "newer_data")
+        verdict, text = self.recover(newest, [*lost[:2], self.machines.nodes[-1]], code=1)  # as for a misspelled name
+        self.assertEqual((verdict, "--gone=node-3,node-4,node-5" in text), ("not_all_seen", True))
 
         self.assertEqual(follow(wait_for_obstacle(newest, "no_quorum", "node-3,node-4,node-5")).returncode, 0)
-        wait_for_members([behind, newest])
-        self.assertTrue(has(behind, "missed"))
-        e2e.wait_until_equal([behind, newest])
+        self.assertTrue(has(newest, "missed"))
+        wait_for_obstacle(behind, "forked")
 
     def test_two_disks_are_rolled_back(self):
         *stale, intact = nodes = self.begin()
@@ -149,10 +148,10 @@ class LostQuorumTest(ObstacleTest):
             shutil.copytree(old / node.name, node.data)
             node.start()
         self.assertEqual(follow(wait_for_obstacle(intact, "data_lost", "")).returncode, 0)
-        wait_for_members(nodes)
+        self.join_again(stale, intact)
         self.assertEqual([has(node, "kept") for node in nodes], [True] * 3)
 
-    def test_of_two_simultaneous_requests_at_most_one_acts(self):
+    def test_of_two_simultaneous_requests_one_acts(self):
         first, second, *lost = self.begin(5)
         for node in lost:
             node.kill()
@@ -162,38 +161,38 @@ class LostQuorumTest(ObstacleTest):
             for node in (first, second)
         ]
         codes = sorted(run.wait(e2e.WAIT_S) for run in runs)
-        self.assertIn(codes, ([0, 1], [1, 1]), commands)
-        self.assertEqual(sum("continuing as the only voter" in node.log() for node in (first, second)), codes.count(0))
+        self.assertEqual(codes, [0, 1], commands)
+        self.assertEqual(sum(FORKED in node.log() for node in (first, second)), 1)
 
     def test_a_request_lives_only_as_long_as_its_command(self):
         survivor, *lost = self.begin()
         for node in (survivor, *lost):
             node.kill()
-        self.assertIn("isn't running", self.recover(survivor, lost, code=1)[1])
+        stopped = e2e.coracle("recover", "--run", f"--data-dir={survivor.data_dir}")
+        self.assertEqual((stopped.returncode, "isn't running" in stopped.stderr), (4, True), stopped)
         survivor.flags.append("--rpc-timeout=60000")  # so the check lasts until the command is stopped
         survivor.start()
         command = [e2e.BINARY, *shlex.split(wait_for_obstacle(survivor, "no_quorum"))[1:]]
-        self.assertNotIn("checking a request", survivor.log())
 
         mailbox = survivor.data / "state.mailbox"
-        for count, (number, last_words) in enumerate([(signal.SIGINT, "The request is withdrawn. Nothing was changed.\n"), (signal.SIGKILL, "")], 1):
+        for number in signal.SIGINT, signal.SIGKILL:
             with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as run:
                 self.assertIn("is checking", run.stderr.readline())
                 second, copied = e2e.coracle(*command[1:]), mailbox.read_bytes()
                 run.send_signal(number)
-                self.assertEqual(run.stdout.read(), last_words)
+                self.assertEqual("withdrawn. Nothing was changed" in run.stderr.read(), number == signal.SIGINT)
             self.assertNotEqual(run.returncode, 0)
-            self.assertIn("another `coracle recover --run`", second.stderr)
-            e2e.wait_until(lambda: survivor.log().count("was withdrawn") == count, "the node drops the request")
+            self.assertIn("another `coracle recover`", second.stderr)
+            e2e.wait_until(lambda: b"node-2,node-3" not in mailbox.read_bytes(), "the node drops the request")
 
         survivor.kill()
         survivor.flags.pop()
         survivor.start()
         wait_for_obstacle(survivor, "no_quorum")
-        count = survivor.log().count("was withdrawn")
+        self.assertIn(b"node-2,node-3", copied)
         mailbox.write_bytes(copied)
-        e2e.wait_until(lambda: survivor.log().count("was withdrawn") > count, "the node drops a copied request")
-        self.assertNotIn("continuing as the only voter", survivor.log())
+        e2e.wait_until(lambda: b"node-2,node-3" not in mailbox.read_bytes(), "the node drops a copied request")
+        self.assertNotIn(FORKED, survivor.log())
 
     def test_the_archive_continues_in_a_new_timeline(self):
         survivor, *lost = self.begin()
@@ -211,14 +210,14 @@ class LostQuorumTest(ObstacleTest):
         restored = e2e.coracle("restore", target, "--id=restored", f"--data-dir={self.directory()}")
         self.assertEqual(restored.returncode, 0, restored)
 
-    def test_a_member_that_was_added_but_never_started_loses_nothing(self):
+    def test_a_member_that_was_added_but_never_started_is_named_by_its_id(self):
         survivor, lost, removed = self.begin()
         for arguments in (("remove", "node-3"), ("add", peer_address(self.machines.nodes[3]))):
             e2e.wait_until(lambda: e2e.coracle("member", *arguments, "--force", f"--endpoints={survivor.endpoint()}").returncode == 0, arguments)
         lost.kill()
         unstarted = next(member["member_id"] for member in survivor.cluster()["members"] if member["rpc_address"] == peer_address(self.machines.nodes[3]))
         done = follow(wait_for_obstacle(survivor, "no_quorum", f"node-2,{unstarted}"))
-        self.assertIn("No acknowledged write is lost", done.stdout)
+        self.assertEqual(done.returncode, 0, done)
         put(survivor, "later")
 
     @unittest.skipUnless(os.geteuid() == 0, "only root can run a node as another user")
@@ -238,7 +237,7 @@ class LostQuorumTest(ObstacleTest):
         mailbox.chmod(0o666)
         os.chown(mailbox, 1234, 1234)
         self.assertEqual(follow(command).returncode, 1)
-        self.assertNotIn("checking a request", survivor.log())
+        self.assertNotIn(FORKED, survivor.log())
         mailbox.unlink()
 
         self.assertEqual(follow(command).returncode, 0)
@@ -272,15 +271,10 @@ class AddressTest(ObstacleTest):
         copy.name = original.name
         self.move(copy, others)
         wait_for_obstacle(copy, "wrong_address")
-        self.assertEqual(self.recover(copy, others, code=1)[0], "can_come_back")
-
-        for node in others:
-            node.stop()
         self.recover(copy, others)
         put(copy, "only-in-the-copy")
         self.assertEqual([row["rpc_address"] for row in copy.cluster()["members"]], [peer_address(copy)])
-        for node in nodes:
-            node.start()
+        original.start()
         copy.kill()
         copy.start()
         put(copy, "only-in-the-copy")
@@ -312,38 +306,12 @@ class RemovalTest(ObstacleTest):
         self.assertEqual(self.recover(removed, lost, code=1)[0], "recovered_elsewhere")
         for node in lost:
             node.kill()
+        e2e.wait_until(lambda: e2e.coracle("recover", f"--data-dir={removed.data_dir}").returncode == 0, "it no longer hears of the others")
         self.recover(removed, lost)
         for _ in range(2):
             self.assertTrue(e2e.wait_until_writable(removed) or has(removed, "first"))
             removed.kill()
             removed.start()
-
-    def test_recover_undoes_a_false_removal(self):
-        """Release 0.5 believed anyone's notice. It left all voters with the mark, and with their configuration unchanged."""
-        nodes = self.begin()
-        for node in nodes:
-            node.kill()
-        for node in nodes:
-            mark_as_removed(node.data / "state")
-            node.start()
-        for node in nodes:
-            wait_for_obstacle(node, "removed")
-        newest = max(nodes, key=lambda node: (node.cluster()["last_term"], node.cluster()["last_index"]))
-        self.assertIn("No acknowledged write is lost", self.recover(newest, [])[1])
-        wait_for_members(nodes)
-        for node in nodes:
-            node.kill()
-            node.start()
-            self.assertTrue(e2e.wait_until_writable(node) or has(node, "first"))
-
-
-def mark_as_removed(path):
-    """Sets the flag in both slots of a Raft state file (src/replog/files/slots.h and raft_state.h)."""
-    content = bytearray(path.read_bytes())
-    for slot in (0, 8192):
-        content[slot + 24 + 66] = 1
-        struct.pack_into("<I", content, slot, peer.crc32c(content[slot + 4 : slot + 8192]))
-    path.write_bytes(content)
 
 
 class JoiningTest(ObstacleTest):
@@ -362,7 +330,7 @@ class JoiningTest(ObstacleTest):
 
 
 class EtcdTest(ObstacleTest):
-    def test_one_is_dead_one_is_wiped_and_one_is_intact(self):
+    def begin_as_etcd(self):
         ports, directory = e2e.free_ports(6), self.directory()
         nodes = [EtcdNode(f"m{i}", directory / f"m{i}", ("127.0.0.1", ports[i]), ("127.0.0.1", ports[3 + i])) for i in range(3)]
         for node in nodes:
@@ -371,50 +339,45 @@ class EtcdTest(ObstacleTest):
             node.flags.append("--initial-cluster=" + ",".join(f"{one.name}=http://{peer_address(one)}" for one in nodes))
             self.addCleanup(node.end)
             node.start()
-        intact, wiped, dead = nodes
         e2e.wait_until(lambda: all(map(is_ready, nodes)), "all vote")
-        put(intact, "first")
+        put(nodes[0], "first")
         e2e.wait_until_equal(nodes)
+        return nodes
+
+    def test_one_is_dead_one_is_wiped_and_one_is_intact(self):
+        intact, wiped, dead = nodes = self.begin_as_etcd()
         wait_until_durable(intact)
         wait_until_durable(dead)
         for node in nodes:
             node.kill()
         wiped.wipe()
         intact.start()
-        wiped.flags.append("--force-start=false")  # the flag is known
         wiped.start()
 
-        self.assertEqual(follow(wait_for_obstacle(intact, "no_quorum", "m2")).returncode, 0)
-        wait_for_members([intact, wiped])
-        self.assertTrue(has(wiped, "first"))
+        self.assertEqual(follow(wait_for_obstacle(intact, "no_quorum", "m1,m2")).returncode, 0)
+        self.assertTrue(has(intact, "first"))
+        self.assertGreater(intact.cluster()["revision"], JUMP)
 
-        dead.exit_expected = dead.start() or True
-        self.assertEqual(dead.wait(), 0)  # as a removed etcd does
-
-        # With --wal-dir, the segments are elsewhere. The command must not take them for lost.
-        wal = directory / "wal"
-        wal.mkdir()
-        for segment in list(dead.data_dir.glob("member/log/*.seg")):
-            segment.rename(wal / segment.name)
-        self.assertIn("--wal-dir", self.recover(dead, [intact, wiped], code=1)[1])
-        for segment in list(wal.iterdir()):
-            segment.rename(dead.data_dir / "member/log" / segment.name)
-
-        # It would only exit again, so the command works on its files, but not while the others continue.
-        self.assertEqual(self.recover(dead, [intact, wiped], code=1)[0], "recovered_elsewhere")
-        intact.kill()
-        wiped.kill()
-        self.recover(dead, [intact, wiped])
-        dead.exit_expected = False
+        # Unlike a member that its own cluster has removed, this one doesn't exit.
         dead.start()
-        put(dead, "later")
-        self.assertTrue(has(dead, "first"))
-        self.assertGreater(dead.cluster()["revision"], JUMP)
+        wait_for_obstacle(dead, "forked")
+
+    def test_a_removed_member_exits_and_so_needs_the_flag(self):
+        *lost, removed = self.begin_as_etcd()
+        change_members("remove", removed.name, "--force", nodes=lost)
+        self.assertEqual(removed.wait(), 0)
+        for node in lost:
+            node.kill()
+        self.assertIn("--force-new-cluster", e2e.coracle("recover", "--run", f"--data-dir={removed.data_dir}").stderr)
+        removed.flags.append("--force-new-cluster")
+        removed.start()
+        put(removed, "later")
+        self.assertTrue(has(removed, "first"))
 
 
 @unittest.skipUnless(e2e.namespaces_work(), "there are no network namespaces")
 class PodTest(ObstacleTest):
-    def test_two_of_three_volumes_are_lost(self):
+    def test_two_of_three_volumes_are_lost_and_the_waiting_pods_join_the_fork(self):
         release = Release(self, 3, 3)
         release.publish(0, 1, 2)
         release.create(0, 1, 2)
@@ -424,33 +387,34 @@ class PodTest(ObstacleTest):
         release.delete(0, 1, volumes=True)
         release.create(0, 1)
 
-        command = wait_for_obstacle(survivor, "data_lost", "")
+        command = wait_for_obstacle(survivor, "no_quorum", "coracle-0,coracle-1")
         wait_for_obstacle(release.nodes[1], "waiting_to_be_added")
         in_pod = {"KUBERNETES_SERVICE_HOST": "10.0.0.1", "CORACLE_ENDPOINTS": survivor.endpoint(), "CORACLE_USER": survivor.user}
         in_pod["CORACLE_STATEFULSET"] = f"{NAMESPACE}/coracle"
         doctor = e2e.coracle("doctor", environment=in_pod).stdout
         self.assertIn(f"$ kubectl -n {NAMESPACE} exec coracle-2 -- {command}\n", doctor)
-        plan = e2e.coracle("recover", "--gone=coracle-0,coracle-1", environment=in_pod).stdout
-        self.assertIn(f"kubectl -n {NAMESPACE} exec coracle-2 -- coracle recover --run --gone=coracle-0,coracle-1\n", plan)
+        plan = e2e.coracle("recover", environment={"CORACLE_DATA_DIR": str(survivor.data_dir)}).stdout
+        self.assertIn(f"    {command}\n", plan)
 
         done = follow(command, prefix=release.network.prefix(2))
         self.assertEqual(done.returncode, 0, done)
         self.assertEqual(release.check(3), cluster_id)
         self.assertNotIn("systemctl", doctor + plan + done.stdout + "".join(node.log() for node in release.nodes))
 
-    def test_recover_undoes_a_false_removal(self):
+    def test_a_removed_pod_that_stands_by_has_the_last_copy(self):
         release = Release(self, 3, 3)
         release.publish(0, 1, 2)
         release.create(0, 1, 2)
         cluster_id = release.check(3)
-        wait_until_durable(release.nodes[1])
-        release.delete(0, 1, 2)
-        for node in release.nodes:
-            mark_as_removed(node.data / "state")
-        release.create(0, 1, 2)
-        wait_for_obstacle(release.nodes[1], "standing_by")
+        *lost, removed = release.nodes
+        release.succeeds("member", "remove", removed.name, "--force")
+        wait_for_obstacle(removed, "standing_by")
+        self.assertEqual(self.recover(removed, lost, code=1)[0], "recovered_elsewhere")
+        wait_for_obstacle(removed, "standing_by")
 
-        self.recover(release.nodes[1], [release.nodes[0], release.nodes[2]])
+        release.delete(0, 1, volumes=True)
+        release.create(0, 1)
+        self.recover(removed, lost)
         self.assertEqual(release.check(3), cluster_id)
 
 

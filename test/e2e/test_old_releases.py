@@ -1,7 +1,9 @@
 """Tests that the backups since 0.4 and archives since 0.5 restore, and that data directories start, unless they are too old for an upgrade.
 Each directory test/e2e/data/RELEASE gets these cases. test/e2e/data/make.py describes the fixtures."""
 
+import ctypes
 import json
+import re
 import shutil
 import unittest
 
@@ -10,6 +12,7 @@ from archiver import Archiver
 from test_members import Machines, peer_address
 from test_upgrade import THIS_RELEASE
 
+CLONE_NEWNET = 0x40000000
 DATA = e2e.REPOSITORY / "test/e2e/data"
 RELEASES = sorted(path.name for path in DATA.glob("[0-9]*.[0-9]*"))
 OLDEST_UPGRADE = json.loads(e2e.coracle("version", "--json").stdout)["oldest_upgrade"]
@@ -17,6 +20,24 @@ OLDEST_UPGRADE = json.loads(e2e.coracle("version", "--json").stdout)["oldest_upg
 
 def numbers(release):
     return tuple(map(int, release.split(".")))
+
+
+def use_listed_ports(members):
+    """Gives the nodes the peer ports that their files list."""
+    state = e2e.run(e2e.BINARY, "debug", "state", members.nodes[0].data / "state", "--json")
+    ports = dict(re.findall(r"(node-\d)@127.0.0.1:(\d+)", state))
+    rows = json.loads(members.config_file.read_text())
+    for node, row in zip(members.nodes, rows):
+        node.rpc_port = int(ports[node.name])
+        row["rpc_url"] = peer_address(node)
+    members.config_file.write_text(json.dumps(rows))
+
+
+def setUpModule():
+    """Other tests may have the listed ports, so this one takes its own network namespace if it may. Its other ports are below their range."""
+    e2e.PORT_FIRST, e2e.PORT_END = 15000, 19000
+    if ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0:
+        e2e.run_ip("link", "set", "lo", "up")
 
 
 class Fixture:
@@ -41,6 +62,7 @@ class Fixture:
         members = self.new_cluster(3)
         for node in members.nodes:
             shutil.move(self.files / node.name, node.data_dir)
+        use_listed_ports(members)
         return members
 
     def assert_rejects(self, node, release, release_to_run):
@@ -202,12 +224,6 @@ class Upgrades(Fixture):
         for node in nodes:
             e2e.wait_until_writable(node)
 
-        def has_recorded_move(node):
-            """The nodes have new ports, and recording that revokes tokens, too."""
-            listed = self.response(node, self.user, "POST", "/v3/cluster/member/list", {}).body.decode()
-            return all(f":{one.rpc_port}" in listed for one in nodes)
-
-        e2e.wait_until(lambda: all(map(has_recorded_move, nodes)), "the new addresses are recorded")
         token = self.response(issuer, None, "POST", "/v3/auth/authenticate", {"name": "root", "password": "root-password"}).json()["token"]
         request = "POST", "/v3/auth/user/list", {}, {"Authorization": token}
         self.assertEqual(self.response(other, None, *request).status, 200)

@@ -137,7 +137,7 @@ class Servers(Replay):
         self.assertEqual([status(node)["recovering"] for node in nodes], [False, True, True])
         if later_writes:
             e2e.wait_until(lambda: status(good)["leader"], "the intact node leads briefly")
-        self.assertIn(f"{good.name} has the newest data", e2e.coracle("recover", f"--endpoints={good.endpoint()}").stdout)
+        self.assertIn(f"the data of {good.name} alone", e2e.coracle("recover", f"--data-dir={good.data_dir}").stdout)
         kill(nodes)
         configure(good, {"force-new-cluster": "true"})
         good.start()

@@ -202,6 +202,7 @@ class AlertsTest(e2e.TestCase):
         e2e.wait_until(lambda: all(node.request("GET", "/readyz").status == 200 for node in cluster.nodes), "all vote")
         for node in others:
             node.kill()
+        e2e.wait_until(lambda: recovered.cluster()["leader"] is None, "the quorum is lost")
         done = e2e.coracle("recover", "--run", f"--gone={others[0].name},{others[1].name}", f"--data-dir={recovered.data_dir}")
         self.assertEqual(done.returncode, 0, done)
         recovered.kill()
@@ -209,7 +210,7 @@ class AlertsTest(e2e.TestCase):
             node.start()
         e2e.wait_until(lambda: self.put(others[0], "only-here") == 0, "the others serve")
         recovered.start()
-        e2e.wait_until(lambda: all((metrics_of(node) or {}).get("coracle_split") for node in cluster.nodes), "both sides know")
+        e2e.wait_until(lambda: all((metrics_of(node) or {}).get("coracle_split") for node in others), "the old members know")
         recording = Recording(cluster.nodes)
         recording.minute()
         recovered.kill()

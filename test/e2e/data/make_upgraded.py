@@ -15,6 +15,7 @@ import shutil
 
 import make
 from make import HERE, e2e
+from test_old_releases import use_listed_ports
 
 
 class Upgrader(make.Maker):
@@ -34,6 +35,7 @@ class Upgrader(make.Maker):
         for node in nodes:
             shutil.move(old / "finished" / node.name, node.data_dir)
             node.user = "root:root-password" if is_protected else None
+        use_listed_ports(self.members)
 
         def succeeds(*arguments):
             return e2e.coracle(*arguments, *self.login, f"--endpoints={self.members.endpoints()}").returncode == 0

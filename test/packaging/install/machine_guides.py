@@ -334,21 +334,6 @@ class Operator:
             three.wait_for_log(line)
         self.test.assertIn("disk was wiped", three.paste(page.block("WARN|ERROR")))
 
-        # Two disks are rolled back.
-        at_once((one, two), "systemctl stop coracle; cp -a /var/lib/coracle/member copy; systemctl start coracle")
-        self.wait_until_ready()
-        self.put_color("orange")
-        self.assert_color("orange")
-        self.computer.paste_until(f"coracle status --endpoints=https://{three.address}:7777", r"(?s)( yes .*){3}")
-        at_once((one, two), "systemctl stop coracle")
-        at_once((one, two), "rm -r /var/lib/coracle/member; mv copy /var/lib/coracle/member; systemctl start --no-block coracle")
-        for node in one, two:
-            node.wait_for_log("stale disk")
-        three.paste_until("curl -s http://localhost:8888/readyz", "reason: data_lost")
-        three.paste("coracle recover --run")
-        self.wait_until_ready()
-        self.assert_color("orange")  # node-3 has kept it
-
         # A snapshot is corrupt. The node could repair it, so the rescue has nothing to lose.
         three.paste("systemctl stop coracle")
         snapshot = max((three.root / "var/lib/coracle/member/snapshot").glob("*.snap"))
@@ -358,7 +343,28 @@ class Operator:
         three.paste("systemctl start coracle")
         self.wait_until_ready()
         self.test.assertIn(".damaged-", three.paste(page.block("df -h")))
+        self.assert_color("purple")
+
+        # Two disks are rolled back.
+        at_once((two, three), "systemctl stop coracle; cp -a /var/lib/coracle/member copy; systemctl start coracle")
+        self.wait_until_ready()
+        self.put_color("orange")
         self.assert_color("orange")
+        self.computer.paste_until(f"coracle status --endpoints=https://{one.address}:7777", r"(?s)( yes .*){3}")
+        at_once((two, three), "systemctl stop coracle")
+        at_once((two, three), "rm -r /var/lib/coracle/member; mv copy /var/lib/coracle/member; systemctl start --no-block coracle")
+        for node in two, three:
+            node.wait_for_log("stale disk")
+        one.paste_until("curl -s http://localhost:8888/readyz", "reason: data_lost")
+        one.paste("coracle recover --run")
+        self.join_fork(Page(None, "guides/lost-quorum"))
+        self.assert_color("orange")  # node-1 has kept it
+
+    def join_fork(self, page):
+        self.nodes[0].paste_until(READY)
+        for node in self.nodes[1:]:
+            node.paste(page.block("member.old-"))
+            node.paste_until(READY)
 
     def recover_lost_quorum(self):
         page = Page(self.test, "guides/lost-quorum")
@@ -366,13 +372,10 @@ class Operator:
         self.computer.paste_until("! coracle status")
         command = page.block("--gone")
         self.nodes[0].paste_until(page.block("readyz"), f"command: {command.strip()}")
-        self.test.assertIn("May be lost", self.nodes[0].paste(command))
-        self.nodes[0].paste_until(READY)
-        for node in self.nodes[1:]:
-            token = re.search(r"--join-token=(\S+)", self.computer.paste_until(f"coracle member add {node.address}:6666 --force"))[1]
-            node.paste(f"systemctl set-environment CORACLE_JOIN_TOKEN={token}; systemctl start coracle; systemctl unset-environment CORACLE_JOIN_TOKEN")
-        self.wait_until_ready()
+        self.nodes[0].paste(page.block("cp -a"))
+        self.test.assertIn("node-1 has forked", self.nodes[0].paste(command))
         self.computer.paste_until(page.block("recovered.snap"))
+        self.join_fork(page)
         self.assert_color("orange")
 
     def wait_for_voters(self, commands, addresses):

@@ -1,0 +1,124 @@
+"""Tests --force-new-cluster: it forks without asking anybody, and only once, even if nobody removes it (src/replog/recovery/fork.h)."""
+
+import shutil
+
+import cluster as e2e
+from test_members import Machines, wait_for_members, wait_for_obstacle, wait_until_durable
+
+IGNORED = "this node doesn't fork"
+ALONE = "removed all other members"
+
+
+class ForkTest(e2e.TestCase):
+    def begin(self):
+        """Returns the three initial members. Two more machines are left for nodes that join."""
+        self.machines = Machines(self, 5, secret=True)
+        nodes = self.machines.bootstrap(3)
+        self.put(nodes[0], "first")
+        e2e.wait_until_equal(nodes)
+        wait_until_durable(nodes[0])
+        return nodes
+
+    def put(self, node, value):
+        e2e.wait_until_writable(node)
+        with node.client() as client:
+            e2e.wait_until(lambda: client.put("key", value).status == 200, "a write is acknowledged")
+
+    def assert_value(self, node, value):
+        e2e.wait_until_writable(node)
+        with node.client() as client:
+            self.assertIn(value.encode(), client.get("key").body)
+
+    def start_until(self, node, message):
+        node.log_file.unlink()
+        node.start()
+        e2e.wait_until(lambda: message in node.log(), f"it logs '{message}'")
+
+    def lose_quorum(self):
+        """Returns the survivor, which is stopped, and has force_new_cluster in its flags."""
+        survivor, *lost = self.begin()
+        for node in lost:
+            node.kill()
+        survivor.stop()
+        survivor.flags.append("--force-new-cluster")
+        return survivor
+
+    def recover_and_grow(self, survivor):
+        self.start_until(survivor, ALONE)
+        nodes = [survivor]
+        for node, name in zip(self.machines.nodes[3:], ("node-4", "node-5")):
+            nodes.append(self.machines.join(node, name, [survivor]))
+            wait_for_members(nodes)
+        return nodes
+
+    def test_a_forgotten_force_new_cluster_removes_nobody(self):
+        survivor, second, third = nodes = self.recover_and_grow(self.lose_quorum())
+        survivor.stop()
+        self.put(second, "meanwhile")
+
+        # After a power failure, the survivor is the first to start, and has lost its raft state as well.
+        second.kill()
+        third.kill()
+        self.start_until(survivor, IGNORED)
+        survivor.kill()
+        (survivor.data / "state").unlink()
+        self.start_until(survivor, IGNORED)
+        second.start()
+        third.start()
+        wait_for_members(nodes)
+        self.assert_value(survivor, "meanwhile")
+
+    def test_a_second_loss_of_quorum_is_recoverable(self):
+        survivor, *_ = nodes = self.recover_and_grow(self.lose_quorum())
+        self.put(survivor, "second")
+        wait_until_durable(survivor)
+        for node in nodes:
+            node.kill()
+        self.start_until(survivor, IGNORED)
+        survivor.stop()
+
+        survivor.flags.remove("--force-new-cluster")
+        survivor.start()
+        e2e.wait_until(survivor.cluster, "it has started without the flag")
+        survivor.kill()
+        survivor.flags.append("--force-new-cluster")
+        self.start_until(survivor, ALONE)
+        self.assert_value(survivor, "second")
+
+    def test_a_wiped_node_with_the_flag_joins_and_does_not_fork_later(self):
+        wiped, *_ = nodes = self.begin()
+        wiped.kill()
+        wiped.wipe()
+        wiped.flags.append("--force-new-cluster")
+        for reason in "it has no data", "the previous start also had":
+            self.start_until(wiped, reason)
+            self.assert_value(wiped, "first")
+            wait_for_members(nodes)
+            wiped.stop()
+
+    def test_the_flag_stops_a_healthy_majority(self):
+        forked, *others = self.begin()
+        forked.stop()
+        forked.flags.append("--force-new-cluster")
+        self.start_until(forked, ALONE)
+        for node in others:
+            wait_for_obstacle(node, "forked")
+            self.assertFalse(e2e.accepts_write(node))
+        self.assert_value(forked, "first")
+
+    def test_a_copy_at_another_address_becomes_a_cluster_of_its_own(self):
+        """Tools inspect or migrate data this way, while the cluster runs."""
+        nodes = self.begin()
+        copy = self.machines.nodes[3]
+        nodes[0].stop()
+        shutil.copytree(nodes[0].data, copy.data)
+        nodes[0].start()
+        self.machines.start(copy, nodes[0].name, "--force-new-cluster", "--listen-host=127.0.0.1")
+        self.assert_value(copy, "first")
+        self.put(copy, "only in the copy")
+        wait_for_members(nodes)
+        self.assert_value(nodes[0], "first")
+
+
+if __name__ == "__main__":
+    e2e.main()

@@ -207,15 +207,14 @@ TEST(test_raft_messages_are_sent_only_when_established)
     }
 }
 
-TEST(test_questions_are_only_for_data_members_that_know_them_and_keep_up)
+TEST(test_questions_are_only_for_data_members_that_keep_up)
 {
-    enum { FIT, NOT_ESTABLISHED, OLD_RELEASE, WITNESS, REMOVED, BACKLOGGED };
+    enum { FIT, NOT_ESTABLISHED, WITNESS, REMOVED, BACKLOGGED };
     static uint8_t backlog[PEERS_QUESTION_BACKLOG_BYTES];
     for (int kind = FIT; kind <= BACKLOGGED; kind++) {
         begin(&sim_keys);
         fixture.verdict = kind == NOT_ESTABLISHED ? HANDSHAKE_COMPARING : HANDSHAKE_ESTABLISHED;
         struct fake_script script = member;
-        text_format(script.hello.version, sizeof script.hello.version, "0.%d.0", kind == OLD_RELEASE ? 6 : 7);
         assert_non_null(connect_and_settle(&script)->stream);
 
         struct configuration members = fixture.members;

@@ -299,7 +299,7 @@ TEST(test_required_parts)
     struct bytes none = BYTES("");
     assert_int_equal(decode_with(HANDSHAKE_HELLO, BYTES(IDENTITY BOOTSTRAPPING), 0, none, 0), ERR_BAD_FRAME);
     assert_int_equal(decode_with(HANDSHAKE_HELLO, BYTES(IDENTITY), 5, BYTES(URL), 1), ERR_BAD_FRAME);
-    assert_int_equal(decode_with(HANDSHAKE_LOCATED, none, 1, none, 1), ERR_BAD_FRAME);
+    assert_int_equal(decode_with(HANDSHAKE_REJECT, BYTES("\x08\x01"), 14, none, 1), ERR_BAD_FRAME);
     assert_int_equal(decode_with(HANDSHAKE_MEMBERS, none, 0, none, 0), ERR_BAD_FRAME);
     assert_int_equal(decode_with(HANDSHAKE_HELLO, BYTES(HELLO), 2, BYTES("n\0n"), 1), ERR_BAD_FRAME);
 }
@@ -319,6 +319,12 @@ TEST(test_a_proof_has_exact_sizes_and_a_key)
         }
         buffer_free(&proof);
     }
+}
+
+TEST(test_the_address_in_a_located_of_release_0_7_is_ignored)
+{
+    assert_int_equal(decode_with(HANDSHAKE_LOCATED, BYTES(""), 1, BYTES(URL), 1), ERR_OK);
+    assert_int_equal(received.kind, HANDSHAKE_LOCATED);
 }
 
 TEST(test_a_later_release_may_add_fields_and_kinds)

@@ -458,15 +458,10 @@ TEST(test_revocations_are_counted)
     assert_int_equal(members.revocation_count, 3);
 }
 
-TEST(test_each_fork_gets_another_id_once_the_upgrade_is_finished)
+TEST(test_each_fork_gets_another_id)
 {
     begin(3);
-    members.release = 6;
     members.revocation_count = 5;
-    configuration_fork(&members, 1);
-    assert_int_equal(configuration_lineage(&members), 5);
-
-    members.release = 7;
     for (uint64_t random = 0; random < 50000; random++) {
         uint16_t before = members.fork_id;
         configuration_fork(&members, random);

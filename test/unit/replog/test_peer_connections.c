@@ -549,7 +549,6 @@ TEST(an_address_changes_while_its_member_is_connected)
     begin_certified();
     struct fake_peer *fake = connect_and_settle(&member);
     fixture.members.items[HOST_OTHER].peer_urls = member_urls_of("elsewhere", PEER_FIXTURE_PORT);
-    fixture.config.members.count = 1; /* otherwise the address in the settings would still be accepted */
     peer_fixture_refresh(&fixture);
     fake_send(fake, &(struct handshake_message){.kind = HANDSHAKE_HELLO, .hello = member.hello});
     peer_fixture_settle(&fixture);
@@ -559,17 +558,6 @@ TEST(an_address_changes_while_its_member_is_connected)
     assert_int_equal(fake_rejection(connect_and_settle(&member)), ERR_UNTRUSTED);
     certified_host = "elsewhere";
     assert_non_null(connect_and_settle(&member)->stream);
-    peer_fixture_free(&fixture);
-}
-
-/* The settings have the member's new address, while the log still has the old one. */
-TEST(an_address_of_the_settings_counts_as_well)
-{
-    begin_certified();
-    fixture.members.items[HOST_OTHER].peer_urls = member_urls_of("formerly", PEER_FIXTURE_PORT);
-    peer_fixture_refresh(&fixture);
-    connect_and_settle(&member);
-    assert_int_equal(fixture.connected_count, 1);
     peer_fixture_free(&fixture);
 }
 

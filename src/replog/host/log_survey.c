@@ -12,19 +12,6 @@
 /* A longer name is replaced by the ID, so that the names of all members fit into one command. */
 #define COMMAND_NAME_BYTES_MAX 63u
 
-struct peer_log member_own_log(const struct member *member)
-{
-    if (member->replog == NULL) return (struct peer_log){0};
-    struct raft_status status = replog_consensus(member->replog);
-    return (struct peer_log){.is_known = true,
-                             .last_term = status.last_term,
-                             .last_index = status.last_index,
-                             .is_recovering = status.recovering,
-                             .is_corrupt = fork_data_is_corrupt(&member->startup, member->replog),
-                             .has_leader =
-                                 status.leader != 0 && replog_current(member->replog)->applied_term == status.term};
-}
-
 static bool log_is_newer(const struct peer_log *log, const struct peer_log *than)
 {
     return incarnation_log_is_newer(log->last_term, log->last_index, than->last_term, than->last_index);

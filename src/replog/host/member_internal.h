@@ -171,9 +171,8 @@ void member_step_replog(struct member *member, struct replog_event *event);
 /* Has the next flush save the Raft state. */
 void member_request_save(struct member *member);
 
-/* ---- log_survey.c; all but the first need a log ---- */
+/* ---- log_survey.c; these need a log ---- */
 
-struct peer_log member_own_log(const struct member *member);
 void log_survey_take(const struct member *member, struct log_survey *out);
 /* Returns true if there is a leader, unless it is known that it can't commit. */
 bool member_has_working_leader(const struct member *member);
@@ -222,5 +221,6 @@ void member_correct_own_entry(struct member *member);
 void member_update_admission(struct member *member);
 void member_start_replog(struct member *member);
 void member_try_bootstrap(struct member *member);
+struct peer_log member_own_log(const struct member *member);
 
 #endif

@@ -52,6 +52,19 @@ static void member_get_last_seen(void *user, member_id receiver, struct peer_las
     *out = last_seen_build(&member->last_seen, receiver, member->replog);
 }
 
+struct peer_log member_own_log(const struct member *member)
+{
+    if (member->replog == NULL) return (struct peer_log){0};
+    struct raft_status status = replog_consensus(member->replog);
+    return (struct peer_log){.is_known = true,
+                             .last_term = status.last_term,
+                             .last_index = status.last_index,
+                             .is_recovering = status.recovering,
+                             .is_corrupt = fork_data_is_corrupt(&member->startup, member->replog),
+                             .has_leader =
+                                 status.leader != 0 && replog_current(member->replog)->applied_term == status.term};
+}
+
 static void member_get_status(void *user, struct peer_status *out)
 {
     struct member *member = user;

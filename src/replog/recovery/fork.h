@@ -30,11 +30,6 @@
 
 #include "replog/recovery/startup_recovery.h"
 
-static inline bool fork_is_wanted(const struct member_config *config, const struct raft_state *state)
-{
-    return config->fork_requested || (config->force_new_cluster && !state->had_force_flag);
-}
-
 /* Returns true if the member's files may hold more than it could read, or if its state has diverged. */
 bool fork_data_is_corrupt(const struct startup *startup, const struct replog *replog);
 

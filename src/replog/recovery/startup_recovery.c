@@ -7,7 +7,6 @@
 #include "base/probe.h"
 #include "replog/configuration/incarnation.h"
 #include "replog/files/disk_tools.h"
-#include "replog/recovery/fork.h"
 #include "replog/recovery/stale_disk.h"
 
 #include <inttypes.h>
@@ -203,7 +202,8 @@ static bool is_copied_single_node(const struct startup *startup, const struct ra
 {
     const struct member_config *config = startup->config;
     bool has_run_alone = state->members.count == 1 && state->file_identity != 0;
-    if (!has_run_alone || config->members.count == 1 || config->may_join || fork_is_wanted(config, state)) return false;
+    if (!has_run_alone || config->members.count == 1 || config->may_join || startup_wants_fork(config, state))
+        return false;
     bool has_new_name = strcmp(state->node_id, config->node_id) != 0 && state->members.removed_count == 0;
     return has_new_name || is_other_file(startup, state);
 }
@@ -258,7 +258,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     enum error loaded = state_file_load(startup->state_file, state, text), error = loaded;
     if (loaded == ERR_NO_FILE || loaded == ERR_CORRUPT_FILE) error = rebuild_raft_state(startup, loaded, state, text);
     if (error != ERR_OK) return error;
-    if (state->removed && !config->outlives_removal && !fork_is_wanted(config, state)) {
+    if (state->removed && !config->outlives_removal && !startup_wants_fork(config, state)) {
         /* This counts as a start without the flag. Otherwise a flag that was once forgotten could never act again. */
         if (state->had_force_flag && !config->force_new_cluster) {
             state->had_force_flag = false;
@@ -309,7 +309,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     }
     bool bootstrapped_alone = state->cluster_id != 0 && state->members.count == 1 && state->members.index == 0;
     if (bootstrapped_alone && config->names_initial_members && config->members.count > 1 &&
-        !fork_is_wanted(config, state)) {
+        !startup_wants_fork(config, state)) {
         return error_format(
             text, ERR_CONFIG,
             "%s shows that this node is a single-node cluster, but the configuration lists %u members. To add the "

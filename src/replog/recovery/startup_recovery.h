@@ -72,6 +72,12 @@ struct startup {
     void *machine; /* the state machine for the new replog */
 };
 
+/* Returns true if the operator has asked for a fork at this start (fork.h). */
+static inline bool startup_wants_fork(const struct member_config *config, const struct raft_state *state)
+{
+    return config->fork_requested || (config->force_new_cluster && !state->had_force_flag);
+}
+
 /*
  * Loads or creates the raft state, and durably starts a new incarnation. If the state is corrupt, or missing although
  * other files exist, it is rebuilt from the identity in the WAL metadata. If that is lost too, the node waits to join a

@@ -6,7 +6,6 @@
 #include "base/probe.h"
 #include "base/release.h"
 #include "test/sim/checks/sim_check_store.h"
-#include "test/sim/checks/sim_forks.h"
 #include "test/sim/ports/sim_keys.h"
 
 #define RESTART_NS_MAX (2 * TIME_NS_PER_S)
@@ -317,7 +316,7 @@ static void node_start(struct sim_node *node)
     sim_world_fold(cluster->world, (uint64_t)error);
     if (error == ERR_OK && !node->disk.dead) {
         node->state = SIM_NODE_UP;
-        sim_forks_check(node);
+        if (cluster->check_node != NULL) cluster->check_node(node);
         if (!sim_node_is_clone(node)) sim_checker_started(&cluster->checker, node->number);
         return;
     }
@@ -360,7 +359,7 @@ static void iteration_ended(void *user, unsigned number)
     struct sim_node *node =
         number < SIM_FIRST_CLONE ? &cluster->nodes[number] : &cluster->clones[number - SIM_FIRST_CLONE];
     if (node->state == SIM_NODE_UP) server_check_invariants(node->server);
-    sim_forks_check(node);
+    if (cluster->check_node != NULL) cluster->check_node(node);
     if (sim_node_is_clone(node)) return;
     /* Also check an iteration in which the node exited, because it may have acknowledged something first. */
     if (cluster->nodes[number].state != SIM_NODE_DOWN) sim_checker_check(&cluster->checker, number);

@@ -130,6 +130,8 @@ struct sim_cluster {
     uint64_t crashes, power_losses, stops, failed_starts;
     const struct sim_cluster_hooks *hooks; /* NULL if there are none */
     void *hooks_user;
+    /* Called after each start and loop iteration of a node or clone. May be NULL. */
+    void (*check_node)(struct sim_node *node);
 };
 
 /* `config` holds the limits and times; this function fills in the members. All nodes are down at first. */

@@ -14,7 +14,7 @@
 
 #include "test/sim/sim_cluster.h"
 
-/* Call it after the node's start, and after each loop iteration. */
+/* For sim_cluster.check_node. It also maintains sim_node.seen and sim_cluster.forked. */
 void sim_forks_check(struct sim_node *node);
 
 #endif

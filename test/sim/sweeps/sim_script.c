@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "test/sim/checks/sim_forks.h"
 #include "test/sim/clients/sim_workload.h"
 
 #define OPERATION_TIMEOUT (5 * TIME_NS_PER_S)
@@ -233,6 +234,7 @@ void sim_script_begin(struct sim_script *script, uint64_t seed, const struct ser
     sim_cluster_init(&script->cluster, &script->world, &script->network, config, node_count, NULL);
     script->cluster.hooks = &hooks;
     script->cluster.hooks_user = script;
+    script->cluster.check_node = sim_forks_check;
     script->net = sim_net_host(&script->network, SIM_NODES_MAX, "client");
     sim_loop_init(&script->loop, &script->world, SIM_NODES_MAX);
     sim_script_use_node(script, 0, false);

@@ -238,7 +238,7 @@ static bool lock_mailbox(const struct surviving_node *node)
     int mailbox = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
     mem_free(path);
 
-    /* A shared lock fails only beside another command. The exclusive one may have to wait for a moment, because a pod
+    /* A shared lock fails only beside another command. The exclusive one may have to wait briefly, because a pod
        that stands by also takes a shared lock, to see whether this command runs (node/pod.h). */
     if (mailbox >= 0 && flock(mailbox, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) return false;
     if (mailbox >= 0) flock(mailbox, LOCK_EX);

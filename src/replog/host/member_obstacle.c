@@ -317,12 +317,13 @@ static void advise_on_other_fork(const struct member *member, struct obstacle *o
             address);
         obstacle_set(out, OBSTACLE_FORKED, REMEDY_MEMBER_ADD);
     } else {
-        ADVISE(
-            out,
-            "The other fork runs at %.100s. The two sides exchange no data, and each may accept writes. Back up both "
-            "sides. Then stop the nodes of one, move their data aside, and add them to the other side with `coracle "
-            "member add`, or with `coracle member replace` if it still lists them.",
-            address);
+        ADVISE(out,
+               "The other fork runs at %.100s. The two sides exchange no data, and each may accept writes. If that "
+               "name or "
+               "address wrongly leads to a test cluster, correct it. Otherwise back up both sides. Then stop the nodes "
+               "of one, move their data aside, and add them to the other side with `coracle "
+               "member add`, or with `coracle member replace` if it still lists them.",
+               address);
         obstacle_set(out, OBSTACLE_SPLIT, REMEDY_CHOOSE_SIDE);
     }
 }

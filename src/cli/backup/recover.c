@@ -297,9 +297,9 @@ static const char recover_description[] =
     "Without --run, nothing is changed. The command prints the last term and index of the node and of its\n"
     "peers, and the command that recovers the cluster.\n\n"
     "With --run, the node restarts as a fork: a cluster of one with its own data, which the others join\n"
-    "empty. Old members stop serving when they hear of the fork. The node rejects the request if the cluster\n"
-    "has a leader, if a connected member has newer data, or if --gone lacks a member whose data is unknown.\n"
-    "Copy the node's data directory first.\n\n"
+    "empty. Old members stop serving when they hear of the fork. The node rejects the request if the\n"
+    "cluster has a leader, if a connected member has newer data, or if --gone lacks a member whose data\n"
+    "is unknown. Copy the node's data directory first.\n\n"
     "Exit code 0: the node has forked; or, without --run, it can fork or needn't; 1: the node rejects the\n"
     "request; 4: the node isn't running.\n";
 

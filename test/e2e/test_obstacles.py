@@ -143,6 +143,7 @@ class LostQuorumTest(ObstacleTest):
         wait_until_durable(intact)
         for node in stale:
             node.kill()
+        wait_for_obstacle(intact, "no_quorum")  # a leader would send them its log, and any of the three might have to fork
         for node in stale:
             node.wipe()
             shutil.copytree(old / node.name, node.data)

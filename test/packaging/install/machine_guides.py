@@ -352,6 +352,7 @@ class Operator:
         self.assert_color("orange")
         self.computer.paste_until(f"coracle status --endpoints=https://{one.address}:7777", r"(?s)( yes .*){3}")
         at_once((two, three), "systemctl stop coracle")
+        one.paste_until("curl -s http://localhost:8888/readyz", "reason: no_quorum")  # a leader would send them its log
         at_once((two, three), "rm -r /var/lib/coracle/member; mv copy /var/lib/coracle/member; systemctl start --no-block coracle")
         for node in two, three:
             node.wait_for_log("stale disk")

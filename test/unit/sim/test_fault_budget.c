@@ -280,7 +280,8 @@ TEST(test_an_all_corrupt_cluster_names_the_corrupt_files)
 }
 
 /* A node with an empty disk has no corrupt file to report. The node logs the members that it waits for, because they
-   have lost their knowledge of the cluster. */
+   have lost their knowledge of the cluster. A member that still has it admits no new key without a leader, and
+   reports the loss itself. */
 TEST(test_an_empty_member_of_an_all_corrupt_cluster_names_missing_members)
 {
     unsigned waiting = 0;
@@ -291,8 +292,13 @@ TEST(test_an_empty_member_of_an_all_corrupt_cluster_names_missing_members)
         sim_budget_corrupt_all(&budget);
         run_for(20 * TIME_NS_PER_S);
         if (cluster.nodes[2].state == SIM_NODE_UP && server_replog(cluster.nodes[2].server) == NULL) {
-            waiting++;
             struct obstacle obstacle = sim_node_obstacle(&cluster.nodes[2]);
+            if (obstacle.reason == OBSTACLE_NO_CREDENTIAL) {
+                assert_true(sim_node_obstacle(&cluster.nodes[0]).reason == OBSTACLE_DATA_LOST ||
+                            sim_node_obstacle(&cluster.nodes[1]).reason == OBSTACLE_DATA_LOST);
+                continue;
+            }
+            waiting++;
             assert_true(strstr(obstacle.names, "node-1") != NULL || strstr(obstacle.names, "node-2") != NULL);
         }
         tear_down();

@@ -589,12 +589,20 @@ static bool has_no_listed_leader(struct run *run)
     return !has_listed_leader(run);
 }
 
+/* A few split votes can take as long as a shorter election timeout. */
+#define SUCCESSION_TIMEOUT_MIN (500 * TIME_NS_PER_MS)
+
 /* Removes the leader of a healthy cluster. Its successor must not wait for the election timeout. */
 static void check_succession(struct run *run, struct sim_run_report *report)
 {
     struct sim_cluster *cluster = &run->cluster;
+    if (cluster->config.member.election_timeout < SUCCESSION_TIMEOUT_MIN) return;
+
+    /* The followers may not have reconnected to each other yet. */
+    run_until(run, PEERS_RECONNECT_TIME(cluster->config.member.rpc_timeout), never);
     unsigned leader = sim_cluster_leader(cluster);
-    if (cluster->voters < 3 || leader >= cluster->node_count || run->op.rest.done != NULL) return;
+    if (violated(run, report) || cluster->voters < 3 || leader >= cluster->node_count || run->op.rest.done != NULL)
+        return;
 
     sim_operator_remove(&run->op, leader);
     run_until(run, TIME_NS_PER_S, has_no_listed_leader);
@@ -631,6 +639,16 @@ static bool fork_has_converged(struct run *run)
     return has_written(run) && has_converged(run);
 }
 
+static bool joins_by_itself(const struct sim_node *node)
+{
+    if (node->state != SIM_NODE_UP || !node->joins || node->has_token || node->was_corrupted) return false;
+
+    /* If the old cluster had begun to add the node, the fork has removed its key. Only a secret outweighs that. */
+    struct raft_state state;
+    return node->has_secret || !sim_files_read_state(&node->disk, &state) ||
+           !configuration_has_removed(sim_cluster_members(node->cluster), state.member);
+}
+
 /* Lets the other nodes join the fork empty. Old members run until it is their turn. A node that is already waiting to
    join must do so by itself. */
 static bool grow_fork(struct run *run, struct sim_run_report *report)
@@ -638,8 +656,7 @@ static bool grow_fork(struct run *run, struct sim_run_report *report)
     struct sim_cluster *cluster = &run->cluster;
     for (unsigned i = 0; i < cluster->node_count; i++) {
         struct sim_node *node = &cluster->nodes[i];
-        bool waits = node->state == SIM_NODE_UP && node->joins && !node->has_token && !node->was_corrupted;
-        if (node->seen.self == 0 && !waits) node->is_left_behind = true;
+        if (node->seen.self == 0 && !joins_by_itself(node)) node->is_left_behind = true;
     }
     for (unsigned i = 0; i < cluster->node_count; i++) {
         if (!cluster->nodes[i].is_left_behind || cluster->nodes[i].absent) continue;

@@ -117,6 +117,10 @@ static struct peer *peer_of(const struct peer_connection *connection)
 
 static void record_stall(const struct peer_connection *connection)
 {
+    /* Both sides are silent while one dials the other back. With longer timeouts, a member that has moved would be
+       rejected less often than PEERS_RECONNECT_TIME, and would forget why it has no leader. */
+    if (connection->state == HANDSHAKE_LOCATING) return;
+
     struct peer *peer = peer_of(connection);
     if (peer != NULL) timer_set(&peer->stall_memory, peers_now(connection->peers) + PEERS_STALL_MEMORY);
 }

@@ -89,7 +89,8 @@ static void request_entry(struct sim_join_tokens *tokens, const struct public_ke
 {
     struct sim_cluster *cluster = tokens->cluster;
     const struct sim_node *node = &cluster->nodes[tokens->node];
-    bool is_learner = replaced != NULL ? replaced->role == MEMBER_LEARNER : cluster->config.serves_as_learner;
+    bool is_second_site = cluster->config.serves_as_learner && tokens->node >= cluster->config.member.members.count;
+    bool is_learner = replaced != NULL ? replaced->role == MEMBER_LEARNER : is_second_site;
     struct buffer body = {0};
     buffer_append_format(&body, "{\"peer_urls\":[\"http://%s:%u\"],\"force\":true", node->settings.peer_host,
                          SIM_RPC_PORT);

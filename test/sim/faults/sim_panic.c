@@ -170,7 +170,10 @@ static void renumber_members(struct panic *panic, struct sim_relocation *relocat
     if (sim_cluster_leader(cluster) < SIM_NODES_MAX) return; /* the old names' cached IP addresses still work */
 
     FOR_EACH_NODE (i, panic->members) {
-        panic_require(panic, sim_node_obstacle(&cluster->nodes[i]).remedy == REMEDY_COMPARE_LOGS,
+        /* A partial list may not show that a majority has moved. Then the node reports only its own move. */
+        enum obstacle_remedy remedy = sim_node_obstacle(&cluster->nodes[i]).remedy;
+        bool is_partial = cluster->nodes[i].settings.list == SIM_LIST_PARTIAL;
+        panic_require(panic, remedy == REMEDY_COMPARE_LOGS || (is_partial && remedy == REMEDY_MEMBER_UPDATE),
                       "a member doesn't report that the addresses have changed");
     }
     sim_cluster_exempt(cluster, SIM_EXEMPT_UNNOTICED_FORK);

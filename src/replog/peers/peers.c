@@ -447,11 +447,12 @@ static time_ns peer_connection_deadline(const struct peer_connection *connection
     if (connection->state == HANDSHAKE_CLOSED || connection->state == HANDSHAKE_CONNECTING) return TIME_NS_NEVER;
     const struct peer *peer = peer_of(connection);
     bool has_stalled = peer != NULL && timer_is_running(peer->stall_memory, connection->last_received);
-    time_ns timeout = connection->peers->config->rpc_timeout * (has_stalled ? PEERS_STALL_TIMEOUTS : 1);
+    time_ns rpc_timeout = connection->peers->config->rpc_timeout;
+    time_ns timeout = rpc_timeout * (has_stalled ? PEERS_STALL_TIMEOUTS : 1);
     if (peer_connection_is_identified(connection)) return connection->last_received + timeout;
-    /* If only the peer is still searching, wait for its rejection, which says why. */
+    /* If only the peer is still searching, wait for its rejection, which says why. It may remember a stall. */
     bool is_found = connection->state == HANDSHAKE_LOCATING && connection->identity.found_at.host[0] != 0;
-    return connection->since + (is_found ? 2 * timeout : timeout);
+    return connection->since + timeout + (is_found ? PEERS_STALL_TIMEOUTS * rpc_timeout : 0);
 }
 
 static time_ns next_tick_time(const struct peer_connection *connection)

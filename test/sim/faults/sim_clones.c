@@ -108,6 +108,7 @@ static void start_clones(struct sim_clones *clones)
     sim_cluster_start_clones(cluster, clones->originals, list);
     clones->state = SIM_CLONES_RUNNING;
     clones->count++;
+    clones->newest = sim_nodes_newest(cluster->clones, cluster->node_count);
     clones->fork_at = cluster->world->now + (time_ns)random_below(&clones->random, FORK_DELAY_NS_MAX);
     if (cluster->node_count == 1) check_sole_clone(clones);
 
@@ -180,12 +181,12 @@ static bool originals_are_down(const struct sim_clones *clones)
 static void fork_newest_clone(struct sim_clones *clones)
 {
     struct sim_cluster *cluster = clones->cluster;
-    const struct sim_node *newest = sim_nodes_newest(cluster->clones, cluster->node_count);
+    const struct sim_node *newest = clones->newest;
     clones->fork_at = TIME_NS_NEVER;
     if (newest == NULL) return;
 
     const struct replog *replog = sim_node_replog(newest);
-    if (replog_current(replog)->leader != 0) {
+    if (replog != NULL && replog_current(replog)->leader != 0) {
         if (configuration_count_voters(replog_members(replog), MEMBERS_ALL) > 1)
             sim_checker_violated(&cluster->checker, "the clone of node-%u has a leader without a fork",
                                  newest->member + 1);

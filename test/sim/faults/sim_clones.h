@@ -37,8 +37,9 @@ struct sim_clones {
     time_ns stop_deadline, fork_at;
     struct sim_live_copy live_copy;
 
-    raft_index copied_index; /* the commit index when the copy began */
-    uint32_t copied_chain;   /* the chain value at copied_index; 0 if unknown */
+    raft_index copied_index;       /* the commit index when the copy began */
+    uint32_t copied_chain;         /* the chain value at copied_index; 0 if unknown */
+    const struct sim_node *newest; /* the clone to fork, even if it has exited because its original was removed */
     bool must_serve;
     struct sim_writer clones_writer, originals_writer;
     uint64_t count; /* how often clones were started */

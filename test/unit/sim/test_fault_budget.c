@@ -296,10 +296,10 @@ TEST(test_an_empty_member_of_an_all_corrupt_cluster_names_missing_members)
             if (obstacle.reason == OBSTACLE_NO_CREDENTIAL) {
                 assert_true(sim_node_obstacle(&cluster.nodes[0]).reason == OBSTACLE_DATA_LOST ||
                             sim_node_obstacle(&cluster.nodes[1]).reason == OBSTACLE_DATA_LOST);
-                continue;
+            } else {
+                waiting++;
+                assert_true(strstr(obstacle.names, "node-1") != NULL || strstr(obstacle.names, "node-2") != NULL);
             }
-            waiting++;
-            assert_true(strstr(obstacle.names, "node-1") != NULL || strstr(obstacle.names, "node-2") != NULL);
         }
         tear_down();
     }

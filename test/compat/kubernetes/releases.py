@@ -177,6 +177,12 @@ class Release:
     def pod_uids(self):
         return {name: pod["metadata"]["uid"] for name, pod in self.pods().items()}
 
+    def delete_pods(self, *flags):
+        """Returns once the members' pods are gone. kubectl's own wait can hang if new pods take their names."""
+        before = self.pod_uids()
+        self.namespace.kubectl("delete", "pods", *before, "--wait=false", *flags)
+        e2e.wait_until(lambda: set(before.values()).isdisjoint(self.pod_uids().values()), "the old pods are gone", interval=0.5)
+
     def host(self, ordinal):
         return f"{self.name}-{ordinal}.{self.name}-peers.{self.namespace.name}.svc.cluster.local"
 

@@ -184,7 +184,7 @@ class LifeTest(HelmTest):
     def test_06_all_pods_deleted_at_once(self):
         for how, flags in ("deleted", ()), ("deleted by force", ("--force", "--grace-period=0")):
             before = self.release.pod_uids()
-            self.namespace.kubectl("delete", "pods", *before, *flags)
+            self.release.delete_pods(*flags)
             self.writer.verify(f"all pods {how}")
             self.assert_all_pods_replaced(before)
 
@@ -241,7 +241,7 @@ class LifeTest(HelmTest):
             self.assertIn(address, self.namespace.kubectl("exec", "dns", "--", "nslookup", "-type=a", "boat.example.org.", "127.0.0.1:5353"))
 
         eventually(lambda: resolves_to("192.0.2.1"))
-        self.namespace.kubectl("delete", "pods", *self.release.pods())
+        self.release.delete_pods()
         self.writer.verify("all pods deleted under CoreDNS")
         eventually(lambda: resolves_to("192.0.2.2"))
         with self.release.client(self.release.service_ip(), f"dns:{password}") as client:
@@ -424,7 +424,7 @@ class OtherValuesTest(OwnReleasesTest):
         release, writer = self.install(auth=auth, restore=restore, acknowledged=writer.acknowledged)
         release.lose_volume(0)
         writer.verify("volume 0 lost after the restore")
-        self.namespace.kubectl("delete", "pods", *release.pods())
+        release.delete_pods()
         writer.verify("all pods deleted after the restore")
 
     def follow_the_install_guide(self, terminal):
@@ -591,7 +591,7 @@ class GitOpsTest(OwnReleasesTest):
         release.values["auth"] = {"rootPassword": "chosen"}
         self.namespace.kubectl("annotate", "pods", *release.pods(), "changed=true")
         argo.sync()
-        self.namespace.kubectl("delete", "pods", *release.pods())
+        release.delete_pods()
         writer.verify("a new password for the deleted Secret")
 
     def test_syncs_with_deleted_secrets_while_no_pod_runs(self):

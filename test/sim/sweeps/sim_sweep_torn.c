@@ -10,7 +10,7 @@
 #include "replog/log/wal_format.h"
 #include "test/sim/sweeps/sim_sweep.h"
 
-enum { NODES = 3, SECTORS_MAX = 64, WRITES_MAX = 128, WRITES_PER_SNAPSHOT = 24 };
+enum { NODES = 3, SECTORS_MAX = 64, WRITES_MAX = 128, WRITES_PER_SNAPSHOT = 24, SEEDS_MAX = 16 };
 
 /* A log sector that the last write changed. */
 struct changed {
@@ -69,9 +69,9 @@ static bool is_as_wanted(const struct torn *torn, struct last_write want)
     return (first->offset == 0) == want.begins_segment && (file.number != file.created_as) == want.in_used_file;
 }
 
-static bool run_script(struct torn *torn, struct last_write want, struct sim_script *script)
+static bool run_script(struct torn *torn, struct last_write want, uint64_t seed, struct sim_script *script)
 {
-    sim_script_begin(script, 1, &torn->config, NODES);
+    sim_script_begin(script, seed, &torn->config, NODES);
     sim_script_start_all(script);
     if (!sim_script_settle(script, true, 10 * TIME_NS_PER_S))
         return sim_script_fail(script, "the cluster didn't bootstrap");
@@ -102,8 +102,15 @@ static bool run_script(struct torn *torn, struct last_write want, struct sim_scr
         return sim_script_fail(script, "the last write changed %u sectors", torn->sector_count);
     }
     if (!done) return sim_script_fail(script, "no write had the required position in its segment");
+    return true;
+}
+
+/* Returns true if the last write has changed as many sectors on each node. That depends on timing, because each node
+   divides its entries into batches by itself. */
+static bool logs_are_alike(struct torn *torn)
+{
     for (unsigned node = 1; node < NODES; node++) {
-        if (find_changes(torn, node) != torn->sector_count) return sim_script_fail(script, "the logs differ");
+        if (find_changes(torn, node) != torn->sector_count) return false;
     }
     return true;
 }
@@ -115,11 +122,15 @@ static uint64_t sweep_begin(bool all, bool subsets, struct last_write want, void
     torn->all = all;
     torn->subsets = subsets;
     sim_script_config(&torn->config);
-    struct sim_script script;
-    bool good = run_script(torn, want, &script);
-    snprintf(text, text_bytes, "%s", script.text);
-    sim_script_end(&script);
-    if (!good) return 0;
+    for (uint64_t seed = 1;; seed++) {
+        struct sim_script script;
+        bool good = run_script(torn, want, seed, &script), is_alike = good && logs_are_alike(torn);
+        if (good && !is_alike && seed == SEEDS_MAX) good = sim_script_fail(&script, "the logs differ");
+        snprintf(text, text_bytes, "%s", script.text);
+        sim_script_end(&script);
+        if (!good) return 0;
+        if (is_alike) break;
+    }
     if (subsets) return (UINT64_C(1) << torn->sector_count) * NODES;
     uint64_t cuts = (uint64_t)torn->sector_count * SIM_SECTOR_BYTES;
     return all ? cuts : cuts * NODES;

@@ -210,7 +210,7 @@ class Traces(unittest.TestCase):
     def test_a_trace_is_ordered_and_complete(self):
         outcome = sim("--seed=1", "--nodes=3", "--seconds=2", "--trace")
         lines = outcome.out.splitlines()[:-1]
-        times = [float(re.match(r" +(\d+\.\d{6}) (?:-|node-\d|client-\d+) ", line)[1]) for line in lines]
+        times = [float(re.match(r" +(\d+\.\d{6}) (?:-|node-\d|clone-\d+|client-\d+) ", line)[1]) for line in lines]
         self.assertEqual(times, sorted(times))
         for what in ["-> node-", "<- node-", "disk: fdatasync", "became leader", " put key ", "faults end"]:
             self.assertTrue(any(what in line for line in lines), what)

@@ -198,6 +198,7 @@ void connection_http1_continue_upload(struct client_connection *client)
 
     if (connection_may_upload(client, bytes)) {
         http1->upload_bytes = bytes;
+        http1->upload_wait = connection_now(client) - client->active;
         client->active = connection_now(client); /* the wait doesn't count toward the request's timeout */
     } else {
         connection_pause(client, true);

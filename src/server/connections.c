@@ -31,6 +31,8 @@
 /* The time limit for receiving a request, measured from its first byte. The limit grows by one second for every
    HTTP_BYTES_PER_SECOND_MIN bytes received. */
 #define REQUEST_TIME_MAX (10 * TIME_NS_PER_S)
+/* The longest pause between two TCP retransmissions: Linux's TCP_RTO_MAX. */
+#define RETRANSMISSION_TIMEOUT_MAX (120 * TIME_NS_PER_S)
 #define SWEEP_INTERVAL (1 * TIME_NS_PER_S)
 #define IMPAIRED_SWEEP_INTERVAL (250 * TIME_NS_PER_MS)
 
@@ -604,8 +606,14 @@ static void update_stall(struct client_connection *client, time_ns now)
 
 static time_ns request_time_max(const struct client_connection *client)
 {
-    size_t bytes = client->http1 != NULL ? http1_parser_memory_bytes(client->http1->parser) : 0;
-    return REQUEST_TIME_MAX + (time_ns)(bytes / HTTP_BYTES_PER_SECOND_MIN) * TIME_NS_PER_S;
+    const struct client_http1 *http1 = client->http1;
+    if (http1 == NULL) return REQUEST_TIME_MAX;
+
+    /* While an upload waits, the kernel may drop segments that don't fit into the socket's buffer. The client's TCP
+       doubles its pause after each attempt (RFC 6298 §5.5), so it can stay silent for as long again as it has waited. */
+    time_ns backoff = http1->upload_bytes > 0 ? MIN(http1->upload_wait, RETRANSMISSION_TIMEOUT_MAX) : 0;
+    size_t bytes = http1_parser_memory_bytes(http1->parser);
+    return REQUEST_TIME_MAX + backoff + (time_ns)(bytes / HTTP_BYTES_PER_SECOND_MIN) * TIME_NS_PER_S;
 }
 
 /* Enforces the timeouts of a connection and its requests. */

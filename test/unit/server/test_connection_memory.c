@@ -425,6 +425,26 @@ TEST_WITH(test_an_upload_counts_as_long_as_it_arrives, open_node, close_fixture)
     }
 }
 
+/* The client's TCP may have backed off meanwhile. */
+TEST_WITH(test_an_upload_may_stay_silent_for_as_long_again_as_it_has_waited, open_node, close_fixture)
+{
+    struct client_socket *next = connect_user(), *steady = connect_user();
+    begin_http1_upload(steady, "Transfer-Encoding: chunked\r\n\r\nf0000\r\n");
+    begin_http1_upload(next, "Content-Length: 1000000\r\n\r\n");
+    for (unsigned second = 0; second < 10; second++) {
+        for (unsigned i = 0; i < 5; i++) socket_send(steady, bytes_of(part, sizeof part));
+        clients_wait(&fixture, 1);
+    }
+    assert_true(next->paused);
+    socket_leave(steady);
+
+    clients_wait(&fixture, 18);
+    assert_true(next->open && !next->paused);
+    assert_string_equal(socket_take(next), "");
+    clients_wait(&fixture, 4);
+    assert_non_null(strstr(socket_take(next), "HTTP/1.1 408"));
+}
+
 TEST_WITH(test_no_upload_stalls_while_resumed_ones_fill_the_link, open_node, close_fixture)
 {
     for (unsigned i = 0; i < UPLOADER_COUNT; i++) begin_http1_upload(connect_user(), LENGTH_HEADER);

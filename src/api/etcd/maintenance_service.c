@@ -66,7 +66,13 @@ static void add_errors(struct etcd_call *call, Etcdserverpb__StatusResponse *res
 {
     struct alarms alarms = api_alarms(call->api);
     response->errors = arena_alloc(&call->arena, (1 + alarms.count) * sizeof response->errors[0]);
-    if (response->leader == 0) response->errors[response->n_errors++] = (char *)"etcdserver: no leader";
+
+    /* kubeadm counts a member as healthy if its status has no errors. */
+    if (response->leader == 0)
+        response->errors[response->n_errors++] = (char *)"etcdserver: no leader";
+    else if (!call->api->host->is_witness && (!call->api->caught_up || !api_has_store(call->api)))
+        response->errors[response->n_errors++] = (char *)"the member is catching up";
+
     for (uint32_t i = 0; i < alarms.count; i++) {
         struct buffer text = {0};
         buffer_append_format(&text, "memberID:%" PRIu64 " alarm:%s", alarms.items[i].member,

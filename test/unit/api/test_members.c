@@ -328,6 +328,21 @@ TEST_WITH(test_learners_reject_most, setup, teardown)
     }
 }
 
+TEST_WITH(test_a_status_has_an_error_until_the_member_has_caught_up, setup, teardown)
+{
+    fixture.api.caught_up = false;
+    json_t *status = request_json("POST /v3/maintenance/status", "{}", 200);
+    json_t *errors = json_object_get(status, "errors");
+    assert_int_equal(json_array_size(errors), 1);
+    assert_string_equal(json_string_value(json_array_get(errors, 0)), "the member is catching up");
+    json_decref(status);
+
+    fixture.api.caught_up = true;
+    status = request_json("POST /v3/maintenance/status", "{}", 200);
+    assert_null(json_object_get(status, "errors"));
+    json_decref(status);
+}
+
 int main(void)
 {
     json_object_seed(1);

@@ -23,12 +23,17 @@ var compact = flag.Bool("compact", false, "add etcd's client that compacts ten t
 
 // restartingCompactor restarts etcd's compacting client after one particular panic. That client picks a random revision
 // between its last one and that of a member's Status. Unlike etcd, a new member responds to Status before it has caught
-// up ("Requests right after a start" in docs/reference/etcd-differences.md), so the range can be empty.
-type restartingCompactor struct{ traffic.Traffic }
+// up ("Requests right after a start" in docs/reference/etcd-differences.md), so the range can be empty. Only faults that
+// start a member may use it.
+type restartingCompactor struct {
+	traffic.Traffic
+	t *testing.T
+}
 
 func (r restartingCompactor) RunCompactLoop(ctx context.Context, c *client.RecordingClient, p traffic.RunCompactLoopParam) {
 	defer func() {
 		if reason := recover(); reason == "invalid argument to Int63n" {
+			r.t.Log("restarting the compacting client, since a Status had an older revision")
 			r.RunCompactLoop(ctx, c, p)
 		} else if reason != nil {
 			panic(reason)

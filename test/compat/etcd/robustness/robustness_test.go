@@ -158,7 +158,9 @@ func run(
 	profile := load
 	if *compact {
 		profile.Compaction = &traffic.CompactionFrequent
-		requests = restartingCompactor{requests}
+		if fault.Name() == failpoint.KillFailpoint.Name() || fault.Name() == failpoint.MemberReplace.Name() {
+			requests = restartingCompactor{requests, t}
+		}
 	}
 
 	group, ctx := errgroup.WithContext(t.Context())

@@ -48,6 +48,10 @@ build() {
         ;;
     debug) options=("${checked[@]}" '-Db_sanitize=address,undefined' -Dwerror=true) ;;
     tsan) options=("${checked[@]}" -Db_sanitize=thread -Dwerror=true) ;;
+    valgrind) # unlike a release build, it doesn't zero variables
+        need valgrind
+        options=("${checked[@]}" -Dwerror=true)
+        ;;
     lint) options=(--buildtype=debug -Dunit_tests=false) ;;
     coverage) options=("${checked[@]}" -Db_coverage=true) ;;
     fuzz) compiler=clang options=("${checked[@]}" "${fuzz[@]}") ;;

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# lint.sh - ./dev lint. ./dev sources it.
+# lint.sh - ./dev lint and ./dev analyze. ./dev sources it.
 
 readonly LINTERS=(clang-format clang-tidy shellcheck ruff actionlint codespell vocabulary)
 
@@ -35,6 +35,21 @@ lint_codespell() {
 
 lint_vocabulary() {
     python3 -B tools/vocabulary.py
+}
+
+# analyze [FILE]...: runs Clang's static analyzer, and fails if it reports something that isn't known to be false.
+analyze() {
+    local checks='-*,clang-analyzer-*,-*.insecureAPI.*,-*optin.*,-*osx.*,-*cplusplus.*' log=build/lint/analyzer.log
+    need "${BUILD_PACKAGES[@]}" "${LINT_PACKAGES[@]}"
+    build lint proto/libcoracle_proto.a proto/libcoracle_peer_proto.a
+
+    git ls-files --error-unmatch "${@:-src/*.c}" |
+        xargs -P "$(nproc)" -n 1 clang-tidy -p build/lint --quiet --checks="$checks" --warnings-as-errors='-*' &>$log ||
+        die "the analyzer failed (its output: $log)"
+    if sed -nE 's|^.*/(src/[^:]+):[0-9:]+ warning: (.*) \[clang-analyzer.*|\1: \2|p' $log | sort -u | grep -vxFf tools/analyzer-false-reports.txt; then
+        die "these reports are new, and $log has their paths. Fix them, or explain them in tools/analyzer-false-reports.txt"
+    fi
+    say "the analyzer found nothing new"
 }
 
 # Runs all linters at once, and then shows the output of each.

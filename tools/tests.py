@@ -31,6 +31,8 @@ NOT_IN_CI = re.compile(r"compat/(apps/(?!.*/quick$)|etcd/robustness|(clients-bui
 # The tests that never wait for a clock, a disk or a socket.
 COMPUTING_TESTS = re.compile(r"(?!unit/(backup|cli|node|os)/)(unit|sim|explore)/")
 COMPUTING_NICENESS = 5
+# Finds reads of uninitialized memory, which the sanitizers don't. ASan already finds the leaks.
+VALGRIND = ("valgrind", "--quiet", "--error-exitcode=1", "--leak-check=no", "--fair-sched=yes")
 # The directories in build/ that a test can depend on, but that aren't Meson's.
 PACKAGING_COMMANDS = {"dist": ["./dev", "release", "--keep"], "package": ["./dev", "package"]}
 
@@ -55,7 +57,9 @@ def select(build_dir, parts):
     names = [test["name"] for test in introspect(build_dir, "tests")]
     if build_dir.endswith("tsan"):  # TSan finds nothing in single-threaded programs
         names = [name for name in names if name.startswith(("unit/", "e2e/", "compat/clients/"))]
-    if build_dir.endswith(("tsan", "coverage")):  # the layering checks inspect object files, and run none of their code
+    if build_dir.endswith("valgrind"):  # real processes would miss their deadlines, and the tests of the simulator and the explorer take too long
+        names = [name for name in names if name.startswith(("unit/", "fuzz/")) and not name.startswith(("unit/sim/", "unit/explore/"))]
+    if build_dir.endswith(("tsan", "coverage", "valgrind")):  # the layering checks inspect object files, and run none of their code
         names = [name for name in names if not name.startswith("unit/layers/")]
     return [name for name in names if any(part in name for part in parts) or not (parts or NOT_IN_CI.match(name))]
 
@@ -153,7 +157,7 @@ def need(phases, words):
 def meson_test(build_dir, niceness, *arguments):
     """Meson appends "-python3", the wrapper's name, to the names of its logs."""
     python = shutil.which("python3", path=f"/usr/bin:{os.environ['PATH']}")  # not a version manager's slow shim
-    wrapper = shlex.join([python, "-IS", str(ROOT / "tools/run_test.py"), str(niceness)])
+    wrapper = shlex.join([python, "-IS", str(ROOT / "tools/run_test.py"), str(niceness), *(VALGRIND if build_dir.endswith("valgrind") else ())])
     return ["meson", "test", "-C", build_dir, "--no-rebuild", "--print-errorlogs", f"--wrapper={wrapper}", *arguments]
 
 
@@ -275,7 +279,8 @@ def run_tests(phases, options, builds, names):
         "CORACLE_BINARY_CHECKED": f"{here}/{build_dir}/coracle",
         "CORACLE_SIMULATOR": f"{here}/build/{builds['simulator']}/coracle-sim",
     }
-    common = [f"--timeout-multiplier={10 if options.long else 1}"]  # the timeouts are meant for samples
+    is_slow = options.long or options.checked == "valgrind"
+    common = [f"--timeout-multiplier={10 if is_slow else 1}"]  # the timeouts are meant for samples, at full speed
     common += [f"--test-args=-k {options.only}"] if options.only else []
 
     def start(phase, log, jobs, niceness, group, **more):
@@ -346,7 +351,7 @@ def parse_arguments():
         of_test.add_argument(flag, action="store_true")
     of_test.add_argument("--only", metavar="CASE")
     of_test.add_argument("--jobs", type=int, metavar="N")
-    for flag, build in ("--asan", "debug"), ("--tsan", "tsan"), ("--coverage", "coverage"):
+    for flag, build in ("--asan", "debug"), ("--tsan", "tsan"), ("--valgrind", "valgrind"), ("--coverage", "coverage"):
         of_test.add_argument(flag, dest="checked", action="store_const", const=build)
 
     of_fuzz = argparse.ArgumentParser(prog="./dev fuzz", allow_abbrev=False)

@@ -6,6 +6,7 @@
  *     connection_http2.c   HTTP/2: concurrent gRPC calls and plain requests
  *     http_call.c          a plain (non-gRPC) request and its response, over either protocol
  *     host_header_check.c  the Host header check against DNS rebinding
+ *     call_failover.c      which gRPC calls are rejected so that the client repeats them elsewhere
  *     connection_shedding.c  sends the clients of a slow member to the others
  *     connection_load.c    whose load a call is, and the log of slow requests
  *     connection_limits.c  limits on the number and CPU time of connections
@@ -88,7 +89,7 @@ struct client_http2 {
     bool shutting_down;
     time_ns received_at;
     struct timer keepalive_timeout; /* set while a keepalive ping has had no response */
-    /* For connection_shedding.c. */
+    /* For call_failover.c and connection_shedding.c. */
     struct failover_check failover;
     uint32_t stream_round_count; /* how often its streams were ended, although its endpoints are unknown */
     bool is_go_client, is_sent_away;

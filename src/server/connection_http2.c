@@ -15,6 +15,7 @@
 #include "api/routes.h"
 #include "base/check.h"
 #include "base/mem.h"
+#include "server/call_failover.h"
 #include "server/connection.h"
 
 /* A grpc-timeout above this value (146 years) counts as no timeout, so that arithmetic on a deadline can't overflow. */
@@ -24,20 +25,6 @@
 #define SCRATCH_BYTES_KEPT (256u * 1024)
 /* A pooled call struct keeps its message buffer up to this size. */
 #define SPARE_MESSAGE_BYTES_MAX 256u
-
-/* The streams of a Go client with unknown endpoints are ended this often, each time once they have this age. Its load
-   balancer may bring them back by chance. */
-#define STREAM_ROUNDS_MAX 3u
-#define STREAM_AGE_MIN (1500 * TIME_NS_PER_MS)
-/* A call is useless for a failover check unless its client has this long to repeat it, after any pause of the server. */
-#define REPEAT_TIME_MIN (100 * TIME_NS_PER_MS)
-
-/* What a client does when this member rejects its call with ETCD_ERROR_ELSEWHERE. */
-enum failover_kind {
-    FAILS_OVER_UNKNOWN,
-    FAILS_OVER_IF_POSSIBLE, /* etcd's Go client repeats the call; see failover_check.h */
-    FAILS_OVER_SURELY,      /* Coracle's client has said that it has another endpoint */
-};
 
 struct plain_request {
     struct http_call call;
@@ -65,13 +52,9 @@ struct http2_call {
     bool identifying;
     struct forwarded_client forwarded;
     struct caller caller;
-    bool needs_leader;
-    bool proposed;   /* the call has proposed a command, so it is a write */
-    bool has_effect; /* and that may have been applied */
-    enum failover_kind failover;
     client_traits traits;
-    struct call_fingerprint fingerprint; /* the hash is 0 unless the call arrived while this member was impaired */
-    size_t request_bytes, upload_bytes;  /* its parts of those in struct client_http2 */
+    struct call_failover failover;
+    size_t request_bytes, upload_bytes; /* its parts of those in struct client_http2 */
     bool awaits_result;
     const struct buffer *piece; /* receives the next part of a streamed response, from piece_offset on */
     size_t piece_offset;
@@ -118,7 +101,7 @@ static void call_submit_request(struct http2_call *call, const struct awaited_re
 {
     struct awaited_request own = *request;
     own.deadline = call->deadline;
-    if (own.wait == API_PROPOSE) call->proposed = true;
+    if (own.wait == API_PROPOSE) call->failover.proposed = true;
     set_awaits_result(call, true);
     awaited_requests_submit(&call->client->clients->awaited_requests, &call->pending, &own);
 }
@@ -343,60 +326,13 @@ static void http2_on_announce(void *user, uint64_t size_bytes)
     grpc_begin_large_message(((struct http2_call *)user)->http, (uint32_t)size_bytes);
 }
 
-/* A member that is unavailable only because it is behind still has a leader. Kubernetes would list everything again if
-   its watches were told otherwise. */
-static bool has_given_up_on_leader(const struct api *api)
-{
-    return api_is_unavailable(api) && replog_unavailable_error(api->replog) == ERR_NO_LEADER;
-}
-
-/* Call it when a call of the Go client is rejected so that the client repeats it. */
-static void begin_failover_check(struct http2_call *call)
-{
-    struct client_http2 *http2 = call->client->http2;
-    if (call->fingerprint.hash == 0 || !failover_check_wants_call(&http2->failover)) return;
-    time_ns pause = replog_current(call->client->clients->api->replog)->pause;
-    if (call->deadline - connection_now(call->client) < REPEAT_TIME_MIN + 2 * pause) return;
-    http2->failover.is_local = call->client->is_on_loopback;
-    failover_check_begin(&http2->failover, call->fingerprint, call->method->stream != NULL);
-    http2_ping(http2->grpc);
-}
-
-/* The Go client gives up a write or a watch after "no leader", even if its other members have one. So it gets that error
-   only where it has asked for it, or for a read, and only once it has shown that it has no other member. */
-static struct bytes text_for_failover(struct http2_call *call, struct bytes text)
-{
-    const struct etcd_method *method = call->method;
-    bool is_repeatable = !call->has_effect && (method->stream == NULL || method->resumes);
-    if (!is_repeatable || !bytes_equal(text, bytes_of_string(etcd_error_text(ETCD_ERROR_NO_LEADER)))) return text;
-
-    bool is_read = method->large == &etcd_large_range && !call->proposed;
-    const struct api *api = call->client->clients->api;
-    bool is_only_behind = api_is_unavailable(api) && !has_given_up_on_leader(api);
-    if (call->client->http2->failover.verdict == FAILOVER_NONE && !is_only_behind && (call->needs_leader || is_read))
-        return text;
-    begin_failover_check(call);
-    return bytes_of_string(etcd_error_text(ETCD_ERROR_ELSEWHERE));
-}
-
-/* The Go client logs in for each stream. If that fails, it ends the stream's watches, unless it can repeat the login. */
-static bool should_repeat_login(const struct http2_call *call, enum grpc_status status, struct bytes text)
-{
-    if (status == GRPC_OK || call->failover != FAILS_OVER_IF_POSSIBLE) return false;
-    if (!etcd_is_login(call->method)) return false;
-    if (status == GRPC_UNAVAILABLE) return !bytes_equal(text, bytes_of_string(etcd_error_text(ETCD_ERROR_NO_LEADER)));
-    return bytes_equal(text, bytes_of_string(etcd_error_text(ETCD_ERROR_TOO_MANY_REQUESTS)));
-}
-
 static void finish_grpc_call(struct http2_call *call, enum grpc_status status, struct bytes text)
 {
-    if (should_repeat_login(call, status, text)) {
-        status = GRPC_UNAVAILABLE;
-        text = bytes_of_string(etcd_error_text(ETCD_ERROR_ELSEWHERE));
+    if (status != GRPC_OK) {
+        call_failover_adapt_error(&call->failover, &status, &text);
+        call->client->clients->failed++;
+        audit_rejected_grpc(call->caller.audit, status, text);
     }
-    if (status == GRPC_UNAVAILABLE && call->failover == FAILS_OVER_IF_POSSIBLE) text = text_for_failover(call, text);
-    if (status != GRPC_OK) call->client->clients->failed++;
-    if (status != GRPC_OK) audit_rejected_grpc(call->caller.audit, status, text);
     count_call_end(call, status);
     grpc_finish(call->http, status, text);
     notify_output(call->client);
@@ -504,55 +440,6 @@ static void open_grpc_stream(struct http2_call *call)
     list_call(call);
 }
 
-/* Returns true if calls that require a leader must be rejected. Such calls are still accepted for one election timeout
-   after the leader is lost, because the failed leader's clients reach other members before a new leader is elected. If
-   this member can't reach a quorum, it can't expect the election to succeed, so it rejects the calls immediately. */
-static bool lacks_a_leader(const struct connections *clients)
-{
-    const struct api *api = clients->api;
-    if (api->replog == NULL || has_given_up_on_leader(api)) return true;
-    if (replog_current(api->replog)->leader != 0) return false;
-    return clients->leader_is_away || (api->reaches_quorum != NULL && !api->reaches_quorum(api->user));
-}
-
-/* Notes that a call of the Go client has arrived, if this member may reject it. `request` is empty for a stream. Returns
-   true if the client has repeated a rejected call. */
-static bool note_arrival(struct http2_call *call, struct bytes request)
-{
-    const struct connections *clients = call->client->clients;
-    if (call->failover != FAILS_OVER_IF_POSSIBLE || clients->api->replog == NULL) return false;
-    if (!clients->is_impaired && !lacks_a_leader(clients)) return false;
-    call->fingerprint.hash = bytes_hash(request, etcd_method_number(call->method)) | 1;
-    return failover_check_match(&call->client->http2->failover, call->fingerprint);
-}
-
-/* Returns true if this member is slow, and the client will repeat the call at another one. */
-static bool call_has_alternative(const struct http2_call *call)
-{
-    if (call->failover == FAILS_OVER_UNKNOWN || !connections_shed(call->client->clients)) return false;
-    return etcd_is_sheddable(call->method) &&
-           (call->failover == FAILS_OVER_SURELY || call->client->http2->is_sent_away);
-}
-
-/* Returns true, and rejects the call, if the request of a unary call is for another member. */
-static bool reject_for_failover(struct http2_call *call, struct bytes request)
-{
-    const struct connections *clients = call->client->clients;
-    struct failover_check *check = &call->client->http2->failover;
-    bool has_returned = note_arrival(call, request);
-    if (call->needs_leader && lacks_a_leader(clients)) {
-        fail_grpc_call(call, ETCD_ERROR_NO_LEADER);
-        return true;
-    }
-    if (has_returned || !connections_shed(clients) || !etcd_is_sheddable(call->method)) return false;
-
-    enum failover_phase before = check->phase;
-    begin_failover_check(call);
-    bool rejects = check->phase != before || failover_check_is_closing(check);
-    if (rejects) fail_grpc_call(call, ETCD_ERROR_ELSEWHERE);
-    return rejects;
-}
-
 static void update_call_owner(const struct http2_call *call)
 {
     if (etcd_is_check(call->method)) return;
@@ -610,14 +497,10 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
 static bool begin_grpc_call(struct http2_call *call, struct bytes token)
 {
     const struct connections *clients = call->client->clients;
-    bool awaits_request = call->failover == FAILS_OVER_IF_POSSIBLE && call->method->stream == NULL;
     enum etcd_error rejection = ETCD_ERROR_NONE;
     etcd_rejects_for_state(clients->api, call->method, !(call->traits & CLIENT_RETRIES), &rejection);
-    if (call->needs_leader && lacks_a_leader(clients) && (!awaits_request || rejection != ETCD_ERROR_NONE))
-        rejection = ETCD_ERROR_NO_LEADER;
-    if (rejection == ETCD_ERROR_NONE && call_has_alternative(call)) rejection = ETCD_ERROR_ELSEWHERE;
+    rejection = call_failover_check_headers(&call->failover, rejection);
     if (rejection != ETCD_ERROR_NONE) {
-        note_arrival(call, (struct bytes){0});
         begin_audit(call, token);
         fail_grpc_call(call, rejection);
         return true;
@@ -636,18 +519,11 @@ static bool should_hold_call(const struct http2_call *call, time_ns now)
     /* The node has no replog yet, so defer the call indefinitely. The client hasn't received the HTTP/2 server preface,
        so it can still choose another node. */
     if (clients->api->kv == NULL) return true;
-    if (call->needs_leader && lacks_a_leader(clients)) return false;
+    if (call_failover_lacks_leader(&call->failover)) return false;
 
     bool has_deadline = call->deadline != TIME_NS_NEVER;
     if (has_deadline && now >= call->deadline) return false;
     return (has_deadline && !clients->config->api_timeout_is_limit) || now < call->began + clients->config->api_timeout;
-}
-
-static enum failover_kind failover_kind_of(const struct http2_call *call)
-{
-    if (call->client->is_trusted_proxy) return FAILS_OVER_UNKNOWN;
-    if (call->traits & CLIENT_HAS_ALTERNATIVE) return FAILS_OVER_SURELY;
-    return call->traits & CLIENT_IS_GO ? FAILS_OVER_IF_POSSIBLE : FAILS_OVER_UNKNOWN;
 }
 
 static void http2_on_call(void *user, struct http2_stream *http, const struct grpc_request *request)
@@ -658,7 +534,6 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
     clients->requests_total++;
     call->http = http;
     call->deadline = request->timeout > TIMEOUT_MAX ? TIME_NS_NEVER : call->began + request->timeout;
-    call->needs_leader = request->has_leader;
     call->forwarded = connection_forwarded_client(client, request->http->headers, request->http->header_count);
     load_call_begin(
         &call->load, clients->api->load,
@@ -677,9 +552,7 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
     }
     load_set_method(&call->load, call->method->path, true); /* it can't be slow without a request */
     call->traits = known_client_traits(request->http->headers, request->http->header_count);
-    call->failover = failover_kind_of(call);
-    client->http2->is_go_client |= call->failover == FAILS_OVER_IF_POSSIBLE;
-    call->fingerprint.timeout = request->timeout;
+    call_failover_init(&call->failover, client, call->method, request, call->traits, call->deadline);
     call->is_counted = true;
     call->calls = &call->client->clients->api->host->calls[etcd_method_number(call->method)];
     call->calls->started++;
@@ -737,7 +610,12 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
         etcd_stream_message(call->stream, message);
         return;
     }
-    if (call->failover == FAILS_OVER_IF_POSSIBLE && reject_for_failover(call, message)) return;
+    enum etcd_error rejection = call_failover_check_request(&call->failover, message);
+    if (rejection != ETCD_ERROR_NONE) {
+        fail_grpc_call(call, rejection);
+        return;
+    }
+
     struct buffer *out = scratch_buffer(clients);
     call->etcd.small_only = http2_is_full(http2_of(client));
     struct load_step step = load_step_begin(clients->api->load);
@@ -787,7 +665,8 @@ static void http2_on_result(struct pending *pending, const struct kv_result *res
     struct http2_call *call = CONTAINER_OF(pending, struct http2_call, pending);
     struct connections *clients = call->client->clients;
     forget_request(call);
-    call->has_effect |= call->proposed && result->error != ERR_NO_LEADER && result->error != ERR_NOT_READY;
+    if (call->failover.proposed && result->error != ERR_NO_LEADER && result->error != ERR_NOT_READY)
+        call->failover.has_effect = true;
     if (call->plain != NULL) {
         http_call_continue(&call->plain->call, result);
         return;
@@ -960,7 +839,6 @@ static void resume_held_call(struct http2_call *call, time_ns now)
 
 static void sweep_call(struct http2_call *call, time_ns now)
 {
-    const struct connections *clients = call->client->clients;
     resume_held_call(call, now);
     if (call->plain != NULL) {
         if (is_streaming_call(call)) api_stream_tick(&call->plain->call.api, now);
@@ -968,31 +846,20 @@ static void sweep_call(struct http2_call *call, time_ns now)
         return; /* the call has no stream: it is unary, or still deferred */
     } else if (now >= call->deadline) {
         etcd_stream_finish(call->stream, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
-    } else if (call->needs_leader && (clients->leader_is_lost || has_given_up_on_leader(clients->api))) {
-        if (call->failover == FAILS_OVER_IF_POSSIBLE) etcd_stream_send_away(call->stream, ETCD_ERROR_NO_LEADER);
-        etcd_stream_fail(call->stream, ETCD_ERROR_NO_LEADER);
-    } else {
+    } else if (!call_failover_end_leaderless_stream(&call->failover, call->stream)) {
         etcd_stream_tick(call->stream, now);
     }
 }
 
-/* Ends the watches and keep-alive streams that should resume at another member. A Go client that only has such streams
-   can't be checked, so it is given a few chances to leave. One on this host, such as kubeadm's API server, is left
-   alone. */
 static void shed_streams(struct client_connection *client, time_ns now)
 {
-    struct client_http2 *http2 = client->http2;
-    bool may_try = http2->failover.verdict != FAILOVER_NONE && http2->stream_round_count < STREAM_ROUNDS_MAX &&
-                   !client->is_on_loopback;
     bool has_tried = false;
     struct http2_call *call;
-    LIST_FOREACH (call, &http2->listed, in_list) {
-        if (call->stream == NULL || call->stream->finished || !call->method->resumes) continue;
-        bool is_tried = may_try && call->failover == FAILS_OVER_IF_POSSIBLE && now >= call->began + STREAM_AGE_MIN;
-        if (is_tried || call_has_alternative(call)) etcd_stream_send_away(call->stream, ETCD_ERROR_ELSEWHERE);
-        has_tried |= is_tried;
+    LIST_FOREACH (call, &client->http2->listed, in_list) {
+        if (call->stream != NULL)
+            has_tried |= call_failover_shed_stream(&call->failover, call->stream, now - call->began);
     }
-    http2->stream_round_count += has_tried;
+    client->http2->stream_round_count += has_tried;
 }
 
 /* Pings a silent client, so that proxies keep its connection, and resets the connection if the client is gone. */
@@ -1017,9 +884,8 @@ void connection_http2_sweep(struct client_connection *client, time_ns now)
     connection_review_shedding(client);
     if (connections_shed(clients)) {
         shed_streams(client, now);
-    } else if (!clients->is_impaired && !lacks_a_leader(clients)) {
-        client->http2->failover = (struct failover_check){0};
-        client->http2->stream_round_count = 0;
+    } else {
+        call_failover_reset_if_healthy(client);
     }
 
     struct http2_call *call;

@@ -1,0 +1,57 @@
+/*
+ * call_failover.h - decides whether a gRPC call is rejected so that its client repeats it at another member, and with
+ * which error. That happens while this member is slow, or has no leader.
+ *
+ * Only two clients are known to repeat a call: Coracle's own, and etcd's Go client. All others keep their calls here,
+ * and get etcd's errors unchanged. failover_check.h finds out whether a Go client has another endpoint, and
+ * connection_shedding.c then sends its entire connection away.
+ */
+#ifndef CORACLE_SERVER_CALL_FAILOVER_H
+#define CORACLE_SERVER_CALL_FAILOVER_H
+
+#include "api/etcd/stream.h"
+#include "server/connection.h"
+
+/* What a client does when this member rejects its call with ETCD_ERROR_ELSEWHERE. */
+enum failover_kind {
+    FAILS_OVER_UNKNOWN,
+    FAILS_OVER_IF_POSSIBLE, /* etcd's Go client repeats the call, here if it has no other endpoint */
+    FAILS_OVER_SURELY,      /* Coracle's client has said that it has another endpoint */
+};
+
+/* Part of each call. A zeroed struct never fails over. */
+struct call_failover {
+    enum failover_kind kind;
+    bool needs_leader;
+    struct client_connection *client;
+    const struct etcd_method *method;
+    time_ns deadline;
+    struct call_fingerprint fingerprint; /* the hash is 0 unless the call arrived while this member was impaired */
+
+    /* The caller keeps these two up to date. */
+    bool proposed;   /* the call has proposed a command, so it is a write */
+    bool has_effect; /* that command may have been applied, so the call must not be repeated */
+};
+
+/* Fills a zeroed struct when the call's headers have arrived. `client` and `method` are borrowed until the call ends. */
+void call_failover_init(struct call_failover *call, struct client_connection *client, const struct etcd_method *method,
+                        const struct grpc_request *request, client_traits traits, time_ns deadline);
+/* Returns true if the call requires a leader, and this member has none to offer. */
+bool call_failover_lacks_leader(const struct call_failover *call);
+
+/* These two functions return the error with which the call must fail, or ETCD_ERROR_NONE. Call the first before
+   authentication, with the error that the member's state demands, if any. Call the second with a unary call's request. */
+enum etcd_error call_failover_check_headers(struct call_failover *call, enum etcd_error rejection);
+enum etcd_error call_failover_check_request(struct call_failover *call, struct bytes request);
+/* Call it before a call fails. Replaces an error at which the Go client would give up, if it can safely try again. */
+void call_failover_adapt_error(struct call_failover *call, enum grpc_status *status, struct bytes *text);
+
+/* Ends the call's stream, and returns true, if it requires a leader that this member has lost. */
+bool call_failover_end_leaderless_stream(const struct call_failover *call, struct etcd_stream *stream);
+/* Call it at each sweep while this member sheds clients. Ends a watch or keep-alive stream that should resume at another
+   member. Returns true if that was only an attempt; the caller counts such sweeps in client_http2.stream_round_count. */
+bool call_failover_shed_stream(const struct call_failover *call, struct etcd_stream *stream, time_ns age);
+/* Call it at each other sweep. Once this member is healthy, forgets what the checks have found about the client. */
+void call_failover_reset_if_healthy(struct client_connection *client);
+
+#endif

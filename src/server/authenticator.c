@@ -5,7 +5,6 @@
 #include "api/etcd/etcd.h"
 #include "api/routes.h"
 #include "api/status/usage_report.h"
-#include "base/crc32c.h"
 #include "base/digest.h"
 #include "base/hex.h"
 #include "base/mem.h"
@@ -29,13 +28,12 @@ struct cached_credential {
     uint64_t cache_key; /* part of an HMAC of the credentials, so clients can't choose their slot */
     uint64_t user;
     time_ns used;
-    /* For a JWT, its revision claim. For a built-in token that this member has issued, users.revision when its
-       signature was last valid. Otherwise 0. */
+    /* For a JWT, its revision claim. For a built-in token, users.revision when its signature was last valid. */
     uint64_t revision;
     uint64_t not_before_s, expires_s; /* only for JWTs */
-    /* Only for passwords, whose cache_key stands for the user: */
-    uint64_t password_digest;
-    struct timer guess_pause;
+    /* The keyed_digest of a password, or of an entire built-in token that this member has issued. Otherwise 0. */
+    uint64_t digest;
+    struct timer guess_pause; /* only for passwords, whose cache_key stands for the user */
 };
 
 struct authenticator {
@@ -44,9 +42,9 @@ struct authenticator {
     struct signer *signer; /* NULL if there is none */
     struct hmac *hmac;
     time_ns token_ttl;
-    uint8_t password_key[SHA256_BYTES]; /* zero until it is first needed */
-    struct cached_credential *seen;     /* the cache, indexed by cache_key */
-    struct buffer decoded;              /* the decoded user name and password of HTTP Basic */
+    uint8_t digest_key[SHA256_BYTES]; /* random, and never replicated; zero until it is first needed */
+    struct cached_credential *seen;   /* the cache, indexed by cache_key */
+    struct buffer decoded;            /* the decoded user name and password of HTTP Basic */
 };
 
 struct authenticator *authenticator_new(const struct api *api, struct loop *loop, struct signer *signer,
@@ -92,6 +90,17 @@ static uint64_t cache_key_of(const uint8_t signature[SIGNATURE_BYTES])
 }
 
 /* ---- credential cache ---- */
+
+/* Returns an odd digest that only this process can compute. So a client can't search for a collision offline. */
+static uint64_t keyed_digest(struct authenticator *authenticator, struct bytes credentials)
+{
+    struct bytes key = bytes_of(authenticator->digest_key, sizeof authenticator->digest_key);
+    if (get_u64(key.data) == 0) loop_entropy(authenticator->loop, authenticator->digest_key, key.size);
+
+    uint8_t mac[SHA256_BYTES];
+    hmac_compute(authenticator->hmac, key, &credentials, 1, mac);
+    return cache_key_of(mac);
+}
 
 /* Returns the CACHE_WAYS slots in which the entry for `cache_key` may be stored. */
 static struct cached_credential *cache_set_of(struct authenticator *authenticator, uint64_t cache_key)
@@ -153,18 +162,15 @@ static bool issue_jwt(struct authenticator *authenticator, uint64_t number, stru
     return jwt_issue(authenticator->signer, buffer_bytes(&user->name), users->revision, now_s, out);
 }
 
-/* The key covers the entire token, because a cached token may be accepted without verifying its signature. */
-static uint64_t token_cache_key(struct bytes token, const uint8_t signature[SIGNATURE_BYTES])
+/* `digest` is 0 unless this member has issued the token. */
+static void cache_token(struct authenticator *authenticator, uint64_t cache_key, uint64_t user, uint64_t digest)
 {
-    return cache_key_of(signature) ^ (uint64_t)crc32c(0, token.data, token.size) << 32;
-}
-
-static void cache_token(struct authenticator *authenticator, uint64_t cache_key, uint64_t user, bool was_issued_here)
-{
-    uint64_t revision = was_issued_here ? kv_users(authenticator->api->kv)->revision : 0;
-    time_ns now = loop_now(authenticator->loop);
-    auth_cache_insert(authenticator, &(struct cached_credential){
-                                         .cache_key = cache_key, .user = user, .used = now, .revision = revision});
+    struct cached_credential entry = {.cache_key = cache_key,
+                                      .user = user,
+                                      .used = loop_now(authenticator->loop),
+                                      .revision = kv_users(authenticator->api->kv)->revision,
+                                      .digest = digest};
+    auth_cache_insert(authenticator, &entry);
 }
 
 /* A built-in token looks like "5.66a1b2c3.9f86d081884c7d65.0123456789abcdef0123456789abcdef": the user's number, the
@@ -185,7 +191,7 @@ bool authenticator_issue_token(struct authenticator *authenticator, uint64_t num
     buffer_append_format(out, ".%s", hex);
 
     struct bytes token = bytes_of(out->data + begin, out->size - begin);
-    cache_token(authenticator, token_cache_key(token, signature), number, true);
+    cache_token(authenticator, cache_key_of(signature), number, keyed_digest(authenticator, token));
     return true;
 }
 
@@ -225,12 +231,15 @@ static bool authenticate_token(struct authenticator *authenticator, struct bytes
     if (!hex_decode(bytes_of(reader.at, reader_left(&reader)), signature, sizeof signature)) return true;
 
     struct bytes text = bytes_of(token.data, token.size - reader_left(&reader) - 1);
-    uint64_t cache_key = token_cache_key(token, signature);
+    uint64_t cache_key = cache_key_of(signature);
     const struct cached_credential *seen = auth_cache_find(authenticator, cache_key);
     bool is_in_use = seen != NULL && seen->user == number;
-    bool was_issued_here = is_in_use && seen->revision != 0;
-    bool is_genuine = (was_issued_here && seen->revision == users->revision) ||
-                      verify_token_signature(authenticator, text, signature);
+    uint64_t issued_digest = is_in_use ? seen->digest : 0;
+
+    /* After the secret was revoked, only the member that has issued the token can still recognize it. */
+    bool is_genuine = verify_token_signature(authenticator, text, signature);
+    if (!is_genuine && issued_digest != 0 && seen->revision == users->revision)
+        is_genuine = issued_digest == keyed_digest(authenticator, token);
 
     /* The token might refer to a user, password or secret that the issuing member has applied, but this member hasn't
        yet. In that case, wait for a read barrier, and verify the token again. */
@@ -241,7 +250,7 @@ static bool authenticate_token(struct authenticator *authenticator, struct bytes
     bool is_new = wall_clock_s(authenticator) <= (time_ns)made_s + authenticator->token_ttl / TIME_NS_PER_S;
     if (!is_genuine || !(is_new || is_in_use) || users_find_id(users, number) == NULL) return true;
 
-    cache_token(authenticator, cache_key, number, was_issued_here);
+    cache_token(authenticator, cache_key, number, issued_digest);
     *out = (struct caller){.user = number};
     return true;
 }
@@ -321,14 +330,10 @@ static bool begin_password_check(struct authenticator *authenticator, struct byt
 /* Returns the entry that the cache has if this is the user's password. */
 static struct cached_credential password_entry_of(struct authenticator *authenticator, uint64_t user, struct bytes text)
 {
-    uint8_t mac[SHA256_BYTES];
-    struct bytes key = bytes_of(authenticator->password_key, sizeof authenticator->password_key);
-    if (get_u64(key.data) == 0) loop_entropy(authenticator->loop, authenticator->password_key, key.size);
-    hmac_compute(authenticator->hmac, key, &text, 1, mac);
-    return (struct cached_credential){.cache_key = bytes_hash(key, user) | 1,
-                                      .user = user,
-                                      .used = loop_now(authenticator->loop),
-                                      .password_digest = cache_key_of(mac)};
+    uint64_t digest = keyed_digest(authenticator, text);
+    struct bytes key = bytes_of(authenticator->digest_key, sizeof authenticator->digest_key);
+    return (struct cached_credential){
+        .cache_key = bytes_hash(key, user) | 1, .user = user, .used = loop_now(authenticator->loop), .digest = digest};
 }
 
 static void cache_password(struct authenticator *authenticator, struct cached_credential entry, uint64_t *of_connection)
@@ -336,7 +341,7 @@ static void cache_password(struct authenticator *authenticator, struct cached_cr
     const struct cached_credential *seen = auth_cache_find(authenticator, entry.cache_key);
     if (seen != NULL) entry.guess_pause = seen->guess_pause;
     auth_cache_insert(authenticator, &entry);
-    if (of_connection != NULL && *of_connection == 0) *of_connection = entry.password_digest;
+    if (of_connection != NULL && *of_connection == 0) *of_connection = entry.digest;
 }
 
 /* Returns the user if the cache confirms the password. Otherwise the problem is ERR_DENIED if the cache has another one,
@@ -347,13 +352,13 @@ static struct caller find_cached_password(struct authenticator *authenticator, c
     if (!begin_password_check(authenticator, credentials->text, &named, &(struct awaited_request){0})) return unknown;
     struct cached_credential entry = password_entry_of(authenticator, named.user, credentials->text);
     uint64_t *of_connection = credentials->connection_password;
-    bool is_proven = of_connection != NULL && *of_connection == entry.password_digest;
+    bool is_proven = of_connection != NULL && *of_connection == entry.digest;
     if (of_connection != NULL && *of_connection != 0 && !is_proven) *of_connection = SEVERAL_PASSWORDS;
 
     struct cached_credential *seen = auth_cache_find(authenticator, entry.cache_key);
     if (seen == NULL || seen->user != named.user) return unknown;
     if (!is_proven && timer_is_running(seen->guess_pause, entry.used)) return unknown;
-    if (seen->password_digest != entry.password_digest) {
+    if (seen->digest != entry.digest) {
         timer_set(&seen->guess_pause, entry.used + GUESS_PAUSE);
         authenticator->api->host->logins_rejected++;
         return (struct caller){.problem = ERR_DENIED};

@@ -3,6 +3,7 @@
 
 #include "../api/fixture.h"
 #include "../unit.h"
+#include "base/crc32c.h"
 #include "codec/base64.h"
 #include "server/jwt.h"
 
@@ -114,6 +115,46 @@ TEST_WITH(a_token_identifies_its_user, begin, finish)
         token.data[i] = was;
     }
     token.size--;
+    assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
+}
+
+/* Changes the nonce, but not the token's CRC. A CRC is linear, so among 33 changes,
+   some cancel each other out. Gaussian elimination finds them. */
+static void forge_token_with_same_crc(void)
+{
+    enum { CRC_BITS = 32, NONCE_DIGITS = 16, SIGNATURE_DIGITS = 32 };
+    uint8_t *nonce = token.data + token.size - SIGNATURE_DIGITS - 1 - NONCE_DIGITS;
+    uint32_t original = crc32c(0, token.data, token.size), differences[CRC_BITS] = {0};
+    uint64_t causes[CRC_BITS], flips;
+
+    /* The digits of this test's nonce are 0 and 1, so they remain digits if any of their three low bits flips. */
+    for (unsigned flip = 0;; flip++) {
+        nonce[flip / 3] ^= (uint8_t)(1u << flip % 3);
+        uint32_t difference = crc32c(0, token.data, token.size) ^ original;
+        nonce[flip / 3] ^= (uint8_t)(1u << flip % 3);
+
+        flips = UINT64_C(1) << flip;
+        while (difference != 0 && differences[__builtin_ctz(difference)] != 0) {
+            flips ^= causes[__builtin_ctz(difference)];
+            difference ^= differences[__builtin_ctz(difference)];
+        }
+        if (difference == 0) break;
+        differences[__builtin_ctz(difference)] = difference;
+        causes[__builtin_ctz(difference)] = flips;
+    }
+
+    for (unsigned flip = 0; flip <= CRC_BITS; flip++) nonce[flip / 3] ^= (uint8_t)((flips >> flip & 1) << flip % 3);
+    assert_int_equal(crc32c(0, token.data, token.size), original);
+}
+
+TEST_WITH(without_the_secret_the_issuer_accepts_only_the_exact_token, begin, finish)
+{
+    assert_true(authenticator_issue_token(authenticator, number_of("ann"), &token));
+    buffer_clear(&users()->secret);
+    assert_int_equal(identify_by_token().user, number_of("ann"));
+    assert_int_equal(identify_by_token().user, number_of("ann"));
+
+    forge_token_with_same_crc();
     assert_int_equal(identify_by_token().problem, ERR_BAD_AUTH_TOKEN);
 }
 

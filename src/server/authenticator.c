@@ -5,6 +5,7 @@
 #include "api/etcd/etcd.h"
 #include "api/routes.h"
 #include "api/status/usage_report.h"
+#include "base/check.h"
 #include "base/digest.h"
 #include "base/hex.h"
 #include "base/mem.h"
@@ -311,19 +312,28 @@ static bool authenticate_jwt(struct authenticator *authenticator, struct bytes t
 
 /* ---- passwords ---- */
 
-/* Prepares a request to verify the password against the named user's hash, and sets out->user. Returns false if the
-   credentials are malformed. */
-static bool begin_password_check(struct authenticator *authenticator, struct bytes text, struct caller *out,
+/* Sets *user to the user whom the credentials name, or to NULL. Returns false if they are malformed. */
+static bool decode_password(struct authenticator *authenticator, struct bytes text, const struct user **user,
+                            struct bytes *password)
+{
+    struct bytes name;
+    buffer_clear(&authenticator->decoded);
+    if (!credentials_decode(text, &authenticator->decoded, &name, password)) return false;
+    *user = users_find(kv_users(authenticator->api->kv), name);
+    return true;
+}
+
+/* Prepares a request to verify the password against the named user's hash. Returns false if the credentials are
+   malformed. */
+static bool begin_password_check(struct authenticator *authenticator, struct bytes text, struct login *login,
                                  struct awaited_request *awaited_request)
 {
-    struct bytes name, password;
-    buffer_clear(&authenticator->decoded);
-    if (!credentials_decode(text, &authenticator->decoded, &name, &password)) return false;
-    const struct user *user = users_find(kv_users(authenticator->api->kv), name);
-    out->user = user != NULL ? user->id : 0;
+    const struct user *user;
+    if (!decode_password(authenticator, text, &user, &awaited_request->password)) return false;
+    login->claimed_user = user != NULL ? user->id : 0;
     awaited_request->wait = API_CHECK_PASSWORD;
-    awaited_request->password = password;
     awaited_request->hash = user_password_hash(user);
+    awaited_request->is_counted = login->is_counted;
     return true;
 }
 
@@ -344,72 +354,81 @@ static void cache_password(struct authenticator *authenticator, struct cached_cr
     if (of_connection != NULL && *of_connection == 0) *of_connection = entry.digest;
 }
 
-/* Returns the user if the cache confirms the password. Otherwise the problem is ERR_DENIED if the cache has another one,
-   and ERR_NOT_READY if it can't tell, or must not. */
-static struct caller find_cached_password(struct authenticator *authenticator, const struct credentials *credentials)
+/* Returns the user's ID if the cache confirms the password, and otherwise 0. */
+static uint64_t find_cached_password(struct authenticator *authenticator, const struct credentials *credentials,
+                                     struct login *login)
 {
-    struct caller named = {0}, unknown = {.problem = ERR_NOT_READY};
-    if (!begin_password_check(authenticator, credentials->text, &named, &(struct awaited_request){0})) return unknown;
-    struct cached_credential entry = password_entry_of(authenticator, named.user, credentials->text);
+    const struct user *user;
+    struct bytes password;
+    if (!decode_password(authenticator, credentials->text, &user, &password)) return 0;
+
+    struct cached_credential entry = password_entry_of(authenticator, user != NULL ? user->id : 0, credentials->text);
     uint64_t *of_connection = credentials->connection_password;
     bool is_proven = of_connection != NULL && *of_connection == entry.digest;
     if (of_connection != NULL && *of_connection != 0 && !is_proven) *of_connection = SEVERAL_PASSWORDS;
 
     struct cached_credential *seen = auth_cache_find(authenticator, entry.cache_key);
-    if (seen == NULL || seen->user != named.user) return unknown;
-    if (!is_proven && timer_is_running(seen->guess_pause, entry.used)) return unknown;
+    if (seen == NULL || seen->user != entry.user) return 0;
+    if (!is_proven && timer_is_running(seen->guess_pause, entry.used)) return 0;
     if (seen->digest != entry.digest) {
         timer_set(&seen->guess_pause, entry.used + GUESS_PAUSE);
         authenticator->api->host->logins_rejected++;
-        return (struct caller){.problem = ERR_DENIED};
+        login->is_counted = true;
+        return 0;
     }
     cache_password(authenticator, entry, of_connection);
-    return named;
+    return entry.user;
 }
 
 /* Authenticates in two steps: a read barrier brings this node's copy of the users up to date, and then the password is
-   hashed. The function is called again after each step. In between, out->problem records the step in progress: that of
-   find_cached_password for the barrier, ERR_BAD_PASSWORD for the hash. */
+   hashed. The function is called again after each step that has succeeded. */
 static bool authenticate_password(struct authenticator *authenticator, const struct credentials *credentials,
-                                  const struct kv_result *result, struct caller *out,
-                                  struct awaited_request *awaited_request)
+                                  struct login *login, struct caller *out, struct awaited_request *awaited_request)
 {
-    if (result == NULL) {
-        *out = find_cached_password(authenticator, credentials);
-        if (out->user == 0) awaited_request->wait = API_READ;
-        return out->user != 0;
+    *out = (struct caller){.problem = ERR_BAD_PASSWORD};
+    if (login->step == LOGIN_BEGINS) {
+        uint64_t user = find_cached_password(authenticator, credentials, login);
+        if (user != 0) {
+            *out = (struct caller){.user = user};
+            return true;
+        }
+        login->step = LOGIN_AWAITS_BARRIER;
+        awaited_request->wait = API_READ;
+        return false;
     }
 
-    struct caller step = *out;
-    *out = (struct caller){.problem = ERR_BAD_PASSWORD};
-    if (step.problem != ERR_BAD_PASSWORD) {
-        awaited_request->is_counted = step.problem == ERR_DENIED;
-        return !begin_password_check(authenticator, credentials->text, out, awaited_request);
+    if (login->step == LOGIN_AWAITS_BARRIER) {
+        login->step = LOGIN_AWAITS_HASH;
+        return !begin_password_check(authenticator, credentials->text, login, awaited_request);
     }
-    if (step.user == 0 || users_find_id(kv_users(authenticator->api->kv), step.user) == NULL) return true;
-    cache_password(authenticator, password_entry_of(authenticator, step.user, credentials->text),
+
+    /* The ID is gone if the user was deleted during the hash, or got another password. */
+    CHECK(login->step == LOGIN_AWAITS_HASH);
+    uint64_t user = login->claimed_user;
+    if (user == 0 || users_find_id(kv_users(authenticator->api->kv), user) == NULL) return true;
+    cache_password(authenticator, password_entry_of(authenticator, user, credentials->text),
                    credentials->connection_password);
-    *out = (struct caller){.user = step.user};
+    *out = (struct caller){.user = user};
     return true;
 }
 
 /* Checks the password of a status request without a read barrier, which is impossible while there is no leader. This
-   node's copy of the passwords might be stale. So a match isn't cached, and a mismatch is reported as ERR_NO_LEADER.
-   While the password is being hashed, out->problem is ERR_NO_LEADER, too. */
+   node's copy of the passwords might be stale. So a match isn't cached, and a mismatch is reported as ERR_NO_LEADER. */
 static bool authenticate_password_locally(struct authenticator *authenticator, const struct credentials *credentials,
-                                          const struct kv_result *result, struct caller *out,
+                                          const struct kv_result *result, struct login *login, struct caller *out,
                                           struct awaited_request *awaited_request)
 {
-    if (result != NULL) {
-        bool matches = result->error == ERR_OK && out->user != 0;
-        *out = matches ? (struct caller){.user = out->user} : (struct caller){.problem = ERR_NO_LEADER};
-        return true;
+    uint64_t user;
+    if (result == NULL) {
+        *login = (struct login){.step = LOGIN_AWAITS_LOCAL_HASH};
+        user = find_cached_password(authenticator, credentials, login);
+    } else {
+        user = result->error == ERR_OK ? login->claimed_user : 0;
     }
-    *out = find_cached_password(authenticator, credentials);
-    if (out->user != 0) return true;
-    awaited_request->is_counted = out->problem == ERR_DENIED;
-    *out = (struct caller){.problem = ERR_NO_LEADER};
-    return !begin_password_check(authenticator, credentials->text, out, awaited_request);
+
+    *out = user != 0 ? (struct caller){.user = user} : (struct caller){.problem = ERR_NO_LEADER};
+    if (user != 0 || result != NULL) return true;
+    return !begin_password_check(authenticator, credentials->text, login, awaited_request);
 }
 
 /* ---- all credentials ---- */
@@ -433,8 +452,8 @@ const struct kv_result *authenticator_check_deadline(const struct kv_result *res
 }
 
 bool authenticator_identify(struct authenticator *authenticator, const struct credentials *credentials,
-                            const char *common_name, const struct kv_result *result, struct caller *out,
-                            struct awaited_request *awaited_request)
+                            const char *common_name, const struct kv_result *result, struct login *login,
+                            struct caller *out, struct awaited_request *awaited_request)
 {
     if (result == NULL) *out = (struct caller){.user = 0};
     const struct kv *kv = authenticator->api->kv;
@@ -456,7 +475,8 @@ bool authenticator_identify(struct authenticator *authenticator, const struct cr
             return authenticate_jwt(authenticator, credentials->text, result, out, awaited_request);
         return authenticate_token(authenticator, credentials->text, result, out, awaited_request);
     case CREDENTIALS_PASSWORD:
-        return authenticate_password(authenticator, credentials, result, out, awaited_request);
+        if (result == NULL) *login = (struct login){.step = LOGIN_BEGINS};
+        return authenticate_password(authenticator, credentials, login, out, awaited_request);
     case CREDENTIALS_NONE:
         break;
     }
@@ -471,7 +491,7 @@ static bool is_status_without_quorum(const struct api *api, const struct http1_r
 
 bool authenticator_identify_http(struct authenticator *authenticator, const struct http1_request *request,
                                  const char *common_name, struct flow *flow, const struct kv_result *result,
-                                 struct caller *out, struct awaited_request *awaited_request)
+                                 struct login *login, struct caller *out, struct awaited_request *awaited_request)
 {
     if (api_is_check(request->path) && !api_wants_prefix_metrics(request)) return true;
     const struct api *api = authenticator->api;
@@ -484,13 +504,13 @@ bool authenticator_identify_http(struct authenticator *authenticator, const stru
     struct credentials credentials = credentials_of(http1_request_header(request, "authorization"));
     credentials.connection_password = &flow->password;
     if (credentials.kind == CREDENTIALS_PASSWORD &&
-        (result == NULL ? is_status_without_quorum(api, request) : out->problem == ERR_NO_LEADER)) {
-        return authenticate_password_locally(authenticator, &credentials, result, out, awaited_request);
+        (result == NULL ? is_status_without_quorum(api, request) : login->step == LOGIN_AWAITS_LOCAL_HASH)) {
+        return authenticate_password_locally(authenticator, &credentials, result, login, out, awaited_request);
     }
     /* Ignore the client certificate for the JSON gateway, as etcd does. There, the gateway is a proxy that connects
        with its own certificate. */
     if (etcd_is_json_path(request->path)) common_name = NULL;
-    return authenticator_identify(authenticator, &credentials, common_name, result, out, awaited_request);
+    return authenticator_identify(authenticator, &credentials, common_name, result, login, out, awaited_request);
 }
 
 void authenticator_set_owner(const struct authenticator *authenticator, const struct caller *caller, struct flow *flow)
@@ -504,10 +524,12 @@ void authenticator_set_owner(const struct authenticator *authenticator, const st
 void authenticator_set_owner_early(struct authenticator *authenticator, const struct http1_request *head,
                                    const char *common_name, uint64_t origin, struct flow *flow)
 {
+    struct login login;
     struct caller caller;
     struct awaited_request awaited_request;
     if (flow->owner != 0 || api_is_check(head->path)) return;
-    if (!authenticator_identify_http(authenticator, head, common_name, flow, NULL, &caller, &awaited_request)) return;
+    if (!authenticator_identify_http(authenticator, head, common_name, flow, NULL, &login, &caller, &awaited_request))
+        return;
     caller.origin = origin;
     authenticator_set_owner(authenticator, &caller, flow);
 }

@@ -19,6 +19,10 @@
  * The cache must not let a client test guesses for free. So a password that differs from the user's cached one counts
  * as a failed login at once, and for the next seconds, that user's requests queue for the hasher, right or wrong. Only
  * connections that have sent the right password, and never another one since, still use the cache then.
+ *
+ * The hasher has a cache, too (os/crypto/bcrypt.h), and neither can replace the other. This one spares a request the
+ * read barrier and the queue. That one is behind the queue, so it also helps a crowd whose logins are already waiting,
+ * and the requests that bypass this one after a guess.
  */
 #ifndef CORACLE_SERVER_AUTHENTICATOR_H
 #define CORACLE_SERVER_AUTHENTICATOR_H
@@ -33,6 +37,13 @@
 
 struct authenticator;
 
+/* How far the check of a request's password has got. The caller only provides the memory. */
+struct login {
+    enum login_step { LOGIN_BEGINS, LOGIN_AWAITS_BARRIER, LOGIN_AWAITS_HASH, LOGIN_AWAITS_LOCAL_HASH } step;
+    bool is_counted;       /* the cache has another password, so the metrics already count a failed login */
+    uint64_t claimed_user; /* whose hash the password is compared with; 0 if there is no such user */
+};
+
 /* All arguments are borrowed. If `signer` isn't NULL, auth tokens are JSON Web Tokens (jwt.h) with their own expiration
    time. As in etcd, any change of users or roles makes earlier JWTs invalid for requests that read or write keys.
    A user's new password makes that user's JWTs invalid for all requests. */
@@ -45,19 +56,19 @@ void authenticator_free(struct authenticator *authenticator);
  * no credentials. Pass NULL as `result` the first time.
  *
  * Returns true when done: *out then has the user, or the error in out->problem. Returns false if *awaited_request must
- * be submitted first; then call this function again with that request's `result` and the same *out. The password and
- * hash in *awaited_request are borrowed. They are valid only until `credentials` is freed, or until any function of
- * this module is called again.
+ * be submitted first; then call this function again with that request's `result` and the same *login and *out. The
+ * password and hash in *awaited_request are borrowed. They are valid only until `credentials` is freed, or until any
+ * function of this module is called again.
  */
 bool authenticator_identify(struct authenticator *authenticator, const struct credentials *credentials,
-                            const char *common_name, const struct kv_result *result, struct caller *out,
-                            struct awaited_request *awaited_request);
+                            const char *common_name, const struct kv_result *result, struct login *login,
+                            struct caller *out, struct awaited_request *awaited_request);
 
 /* Like authenticator_identify, for an HTTP request. Health checks (api_is_check) aren't authenticated. If there is no
    leader, the password of a status request (api_is_status) is verified without a read barrier. */
 bool authenticator_identify_http(struct authenticator *authenticator, const struct http1_request *request,
                                  const char *common_name, struct flow *flow, const struct kv_result *result,
-                                 struct caller *out, struct awaited_request *awaited_request);
+                                 struct login *login, struct caller *out, struct awaited_request *awaited_request);
 /* Sets flow->owner, which says whose share of the CPU time the connection uses: the caller's user, or the
    client's host if there is no user. Does nothing if authentication is on and the caller has no valid credentials. */
 void authenticator_set_owner(const struct authenticator *authenticator, const struct caller *caller, struct flow *flow);

@@ -55,6 +55,7 @@ struct http_call {
     /* A request that is deferred until the node can serve it, or until it is authenticated. */
     struct http1_request *held;
     bool waits_for_node;
+    struct login login;
     time_ns began;
     struct load_call load;
 };

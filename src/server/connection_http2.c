@@ -50,6 +50,7 @@ struct http2_call {
     struct buffer token;            /* the auth token, kept until the call is authenticated */
     bool waits_for_node;
     bool identifying;
+    struct login login;
     struct forwarded_client forwarded;
     struct caller caller;
     client_traits traits;
@@ -465,8 +466,9 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     credentials.connection_password = &client->flow.password;
     struct awaited_request request = {.wait = API_DONE};
     struct load_step step = load_step_begin(client->clients->api->load);
-    call->identifying = !authenticator_identify(client->clients->authenticator, &credentials,
-                                                connection_common_name(client), result, &call->caller, &request);
+    call->identifying =
+        !authenticator_identify(client->clients->authenticator, &credentials, connection_common_name(client), result,
+                                &call->login, &call->caller, &request);
     load_step_end(&call->load, step);
     if (call->identifying) {
         request.caller.origin = connection_origin(client, &call->forwarded);

@@ -47,7 +47,7 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
     struct awaited_request awaited_request = {.wait = API_DONE, .caller = {.origin = origin, .load = &call->load}};
     struct load_step step = load_step_begin(clients->api->load);
     bool is_known = authenticator_identify_http(clients->authenticator, request, connection_common_name(client),
-                                                &client->flow, result, caller, &awaited_request);
+                                                &client->flow, result, &call->login, caller, &awaited_request);
     load_step_end(&call->load, step);
     if (!is_known) {
         connection_identify_user(client, &call->load, 0);

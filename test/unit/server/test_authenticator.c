@@ -13,6 +13,7 @@ static struct fixture fixture;
 static struct authenticator *authenticator;
 static time_ns now;
 static struct buffer token;
+static struct login login;
 /* The last awaited request that authenticator_identify returned. */
 static struct awaited_request awaited_request;
 
@@ -89,10 +90,11 @@ static struct caller identify_by_token(void)
     struct credentials credentials = {.kind = CREDENTIALS_TOKEN, .text = buffer_bytes(&token)};
     struct caller caller;
     awaited_request = (struct awaited_request){0};
-    if (!authenticator_identify(authenticator, &credentials, NULL, NULL, &caller, &awaited_request)) {
+    if (!authenticator_identify(authenticator, &credentials, NULL, NULL, &login, &caller, &awaited_request)) {
         assert_int_equal(awaited_request.wait, API_READ);
         struct kv_result result = {.error = ERR_OK};
-        assert_true(authenticator_identify(authenticator, &credentials, NULL, &result, &caller, &awaited_request));
+        assert_true(
+            authenticator_identify(authenticator, &credentials, NULL, &result, &login, &caller, &awaited_request));
     }
     return caller;
 }
@@ -233,11 +235,11 @@ static bool identify_by_password(const char *both, const struct kv_result *reque
     base64_encode(text(both), &encoded);
     struct credentials credentials = {
         .kind = CREDENTIALS_PASSWORD, .text = buffer_bytes(&encoded), .connection_password = connection_password};
-    bool known = authenticator_identify(authenticator, &credentials, NULL, requested, caller, &awaited_request);
+    bool known = authenticator_identify(authenticator, &credentials, NULL, requested, &login, caller, &awaited_request);
     if (!known && requested == NULL) {
         const struct kv_result confirmed = {.error = ERR_OK};
         assert_int_equal(awaited_request.wait, API_READ);
-        known = authenticator_identify(authenticator, &credentials, NULL, &confirmed, caller, &awaited_request);
+        known = authenticator_identify(authenticator, &credentials, NULL, &confirmed, &login, caller, &awaited_request);
     }
     buffer_free(&encoded);
     return known;
@@ -251,6 +253,7 @@ TEST_WITH(a_password_is_checked_once_in_a_while, begin, finish)
     assert_int_equal(awaited_request.wait, API_CHECK_PASSWORD);
     assert_true(bytes_equal(awaited_request.password, text("ann's")));
     assert_true(bytes_equal(awaited_request.hash, text("hash of ann's")));
+    assert_int_equal(caller.user, 0); /* not before the password is verified */
     assert_true(identify_by_password("ann:ann's", &good, &caller));
     assert_int_equal(caller.user, number_of("ann"));
     assert_true(identify_by_password("ann:ann's", NULL, &caller)); /* the password is cached */
@@ -320,19 +323,19 @@ TEST_WITH(a_certificate_counts_without_credentials, begin, finish)
 {
     struct credentials none = {.kind = CREDENTIALS_NONE};
     struct caller caller;
-    assert_true(authenticator_identify(authenticator, &none, "ann", NULL, &caller, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &none, "ann", NULL, &login, &caller, &awaited_request));
     assert_int_equal(caller.user, number_of("ann"));
-    assert_false(
-        authenticator_identify(authenticator, &none, "bob", NULL, &caller, &awaited_request)); /* the user may be new */
+    assert_false(authenticator_identify(authenticator, &none, "bob", NULL, &login, &caller,
+                                        &awaited_request)); /* the user may be new */
     assert_int_equal(awaited_request.wait, API_READ);
-    assert_true(authenticator_identify(authenticator, &none, "bob", &(struct kv_result){.error = ERR_OK}, &caller,
-                                       &awaited_request));
+    assert_true(authenticator_identify(authenticator, &none, "bob", &(struct kv_result){.error = ERR_OK}, &login,
+                                       &caller, &awaited_request));
     assert_int_equal(caller.problem, ERR_DENIED);
-    assert_true(authenticator_identify(authenticator, &none, NULL, NULL, &caller, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &none, NULL, NULL, &login, &caller, &awaited_request));
     assert_true(caller.user == 0 && caller.problem == ERR_OK);
     make_token("root");
     struct credentials credentials = {.kind = CREDENTIALS_TOKEN, .text = buffer_bytes(&token)};
-    assert_true(authenticator_identify(authenticator, &credentials, "ann", NULL, &caller, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &credentials, "ann", NULL, &login, &caller, &awaited_request));
     assert_int_equal(caller.user, number_of("root"));
 }
 
@@ -343,9 +346,10 @@ TEST_WITH(credentials_are_rechecked_if_authentication_turns_out_to_be_on, begin,
     struct credentials none = {.kind = CREDENTIALS_NONE};
     struct caller with_password, with_certificate, anonymous;
     change(USERS_DISABLE, "", "", "");
-    assert_true(authenticator_identify(authenticator, &credentials, NULL, NULL, &with_password, &awaited_request));
-    assert_true(authenticator_identify(authenticator, &none, "ann", NULL, &with_certificate, &awaited_request));
-    assert_true(authenticator_identify(authenticator, &none, NULL, NULL, &anonymous, &awaited_request));
+    assert_true(
+        authenticator_identify(authenticator, &credentials, NULL, NULL, &login, &with_password, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &none, "ann", NULL, &login, &with_certificate, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &none, NULL, NULL, &login, &anonymous, &awaited_request));
     assert_int_equal(permissions_identify(users(), &with_password), ERR_OK);
     change(USERS_ENABLE, "", "", "");
     assert_int_equal(permissions_identify(users(), &with_password), ERR_NOT_READY);

@@ -222,4 +222,7 @@ struct kv_status kv_status(const struct kv *kv);
    be full earlier, with data that compresses like the present data. Returns 0 if there is no limit. Clients may see it. */
 uint64_t kv_capacity_bytes(const struct kv *kv, uint64_t quota_bytes);
 
+/* Aborts unless the state is consistent, including the store. For tests; it takes a bounded time. */
+void kv_check_invariants(const struct kv *kv);
+
 #endif

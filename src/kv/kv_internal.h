@@ -1,6 +1,7 @@
 /*
  * kv_internal.h - the definition of struct kv, and the functions that the files of src/kv share.
  *
+ *     kv_invariants.c    what is true between two events
  *     kv_machine.c       creation, and the callbacks for the replicated log
  *     kv_snapshot.c      writes and loads snapshots
  *     kv_proposal.c      checks commands before they enter the log

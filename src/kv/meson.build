@@ -5,6 +5,7 @@ kv_sources = files(
     'command.c',
     'content_scrub.c',
     'kv.c',
+    'kv_invariants.c',
     'kv_machine.c',
     'kv_proposal.c',
     'kv_snapshot.c',

@@ -852,5 +852,5 @@ void server_check_invariants(const struct server *server)
 {
     member_check_invariants(server->member);
     connections_check_invariants(server->clients);
-    if (server_replog(server) != NULL) store_check_invariants(kv_store(server->kv));
+    if (server_replog(server) != NULL) kv_check_invariants(server->kv);
 }

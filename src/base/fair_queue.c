@@ -29,8 +29,11 @@ void fair_queue_push(struct fair_queue *queue, struct fair_item *item, uint64_t 
         lane = mem_alloc(sizeof *lane);
         *lane = (struct fair_lane){.hash = hash, .end = &lane->first};
         hash_table_insert(&queue->by_owner, &lane->link, lane_hash, 0);
-        if (is_urgent) TAILQ_INSERT_HEAD(&queue->lanes, lane, in_queue);
-        if (!is_urgent) TAILQ_INSERT_TAIL(&queue->lanes, lane, in_queue);
+        if (is_urgent) {
+            TAILQ_INSERT_HEAD(&queue->lanes, lane, in_queue);
+        } else {
+            TAILQ_INSERT_TAIL(&queue->lanes, lane, in_queue);
+        }
     }
     item->next = NULL;
     *lane->end = item;
@@ -68,7 +71,7 @@ void fair_queue_serve(struct fair_queue *queue, fair_queue_taker *take, void *us
         }
         TAILQ_REMOVE(&queue->lanes, lane, in_queue);
         TAILQ_INSERT_TAIL(&queue->lanes, lane, in_queue);
-        if (next == NULL) next = lane;
+        if (next == NULL) next = lane; /* it was the last one, so it has the next turn, too */
     }
 }
 

@@ -25,7 +25,9 @@
 #define COUNTER_COUNT 4096u
 /* All counters are halved each time this many passwords have been hashed. */
 #define DECAY_INTERVAL_HASHES 1024u
-#define LEVEL_COUNT 63u /* see level_of_job */
+/* A job's level is the sum of the logarithms of two 32-bit counters. */
+#define COUNTER_LOG2_MAX 31u
+#define LEVEL_COUNT (2 * COUNTER_LOG2_MAX + 1)
 
 struct password_job {
     TAILQ_ENTRY(password_job) in_queue;
@@ -74,10 +76,15 @@ static uint32_t *hash_counter_of(struct os_passwords *passwords, uint64_t who)
     return &passwords->counters[random_mix(who ^ secret) % COUNTER_COUNT];
 }
 
+static unsigned log2_of_counter(uint32_t counter)
+{
+    return counter == 0 ? 0 : COUNTER_LOG2_MAX - (unsigned)__builtin_clz(counter);
+}
+
 /* Lower levels go first. The level rises each time the failures of the user, or of the host, double. */
 static unsigned level_of_job(const struct password_job *job)
 {
-    return (unsigned)(62 - __builtin_clz(*job->of_user | 1) - __builtin_clz(*job->of_origin | 1));
+    return log2_of_counter(*job->of_user) + log2_of_counter(*job->of_origin);
 }
 
 static uint64_t hash_of_job(const struct hash_link *link, uint64_t seed)
@@ -230,9 +237,8 @@ static enum error passwords_port_ask(struct passwords *port, const struct passwo
     if (password.size > 0) memcpy(job->password, password.data, MIN(password.size, BCRYPT_BYTES_MAX));
     if (hash.size > 0) memcpy(job->hash, hash.data, hash.size);
     job->compares = hash.size > 0;
-    job->of_user =
-        /* The stored password hash identifies the user; all unknown users share one counter. */
-        hash_counter_of(passwords, name_hash(job->hash));
+    /* The stored password hash identifies the user; all unknown users share one counter. */
+    job->of_user = hash_counter_of(passwords, name_hash(job->hash));
     job->of_origin = hash_counter_of(passwords, question->origin);
     pthread_mutex_lock(&passwords->mutex);
     enqueue_password_job(passwords, job);

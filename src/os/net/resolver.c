@@ -77,6 +77,9 @@ void resolver_submit(struct resolver *resolver, uv_loop_t *loop, const char *hos
         lookup->is_listed = true;
         LIST_INSERT_HEAD(resolver, lookup, in_resolver);
         CHECK(uv_async_init(loop, &lookup->finished, lookup_on_finished) == 0);
+
+        /* getaddrinfo blocks for many seconds if DNS is down. In libuv's small pool, it would hold up TLS handshakes, so
+           the pool is only the last resort. */
         if (!os_thread_start("resolver", lookup_thread_main, lookup, &lookup->thread))
             CHECK(uv_queue_work(loop, &lookup->pool_job, lookup_run, lookup_complete) == 0);
     }

@@ -24,6 +24,12 @@
 #define TLS_HANDSHAKE_RECORD 22 /* RFC 8446 §5.1 */
 /* A worker gets new work only once in a loop iteration, which takes long under load. So a job has several flights. */
 #define JOB_FLIGHTS_MAX 16u
+/* Started handshakes go first. The rest of a job is kept for new ones, or peers that send single bytes could starve
+   them. */
+#define JOB_STARTED_FLIGHTS_MAX 12u
+/* A hostile peer can make a started handshake take 150 KiB, far more than one that waits. So a port with little memory
+   starts only one of this many that it may hold. */
+#define HANDSHAKES_PER_SLOT 32u
 
 /* A peer's time is counted in ticks, so that a pause of this process doesn't count. */
 #define TICK_MS 100u
@@ -221,13 +227,13 @@ static void dequeue_handshake(struct tls_handshake *handshake)
     if (!TAILQ_EMPTY(&source->hellos)) TAILQ_INSERT_TAIL(&all->turns, source, in_turns);
 }
 
-/* A hostile peer can make a started handshake take 150 KiB, so a port with little memory has fewer slots. */
 static size_t slot_count(const struct handshakes *all)
 {
     size_t max = all->security->handshakes_max;
-    return max == 0 ? HANDSHAKES_MAX : MIN(MAX(max / 32, HANDSHAKES_MIN), HANDSHAKES_MAX);
+    return max == 0 ? HANDSHAKES_MAX : MIN(MAX(max / HANDSHAKES_PER_SLOT, HANDSHAKES_MIN), HANDSHAKES_MAX);
 }
 
+/* A source gets no more slots than are still free, so a single host that floods leaves half of them to the others. */
 static bool has_slot_for(const struct handshakes *all, const struct handshake_source *source)
 {
     return !all->accepts || source->started_count + all->started_count < slot_count(all);
@@ -364,7 +370,9 @@ static bool evict_slow_peer(struct handshakes *all)
     const struct handshake_source *next = TAILQ_FIRST(&all->turns);
     if (next == NULL) return false;
 
-    uint32_t grace_ms = all->security->is_peer_port ? GRACE_MS_MIN : all->grace_ms; /* members are no crowd */
+    /* A long grace period lets a crowd of slow, honest clients finish. The peer port has few honest connections, so if
+       its slots are full, that is a flood, which must not keep the members apart. */
+    uint32_t grace_ms = all->security->is_peer_port ? GRACE_MS_MIN : all->grace_ms;
     struct tls_handshake *handshake;
     TAILQ_FOREACH (handshake, &all->started, in_started) {
         bool is_slow = handshake->state == WAITING && handshake->peer_ms > grace_ms;
@@ -453,12 +461,11 @@ static void add_to_job(struct handshake_job *job, struct tls_handshake *handshak
     all->starts_newest = !all->starts_newest;
 }
 
-/* Started handshakes go first, but leave a quarter of each job to new ones. */
 static void start_handshake_jobs(struct handshakes *all)
 {
     for (; all->job_count < all->job_count_max; all->job_count++) {
         struct handshake_job job = {.work.data = all};
-        while (job.count < JOB_FLIGHTS_MAX * 3 / 4 && !TAILQ_EMPTY(&all->flights))
+        while (job.count < JOB_STARTED_FLIGHTS_MAX && !TAILQ_EMPTY(&all->flights))
             add_to_job(&job, TAILQ_FIRST(&all->flights));
         while (job.count < JOB_FLIGHTS_MAX) {
             struct tls_handshake *hello = next_hello(all);

@@ -26,6 +26,9 @@ void client_memory_set_limit(struct client_memory *memory, struct client_memory_
 
     uint64_t usable_bytes = process_bytes / 100 * USABLE_PERCENT;
     uint64_t left_bytes = usable_bytes - MIN(limit.store_bytes, usable_bytes);
+
+    /* A growing store takes no memory away that clients already use. Otherwise one writer would get all others
+       disconnected. */
     uint64_t kept_bytes = MIN(memory->budget_bytes, memory->measured_bytes + memory->minimum_bytes);
     if (process_bytes < memory->process_bytes) kept_bytes = 0; /* or a lowered limit would get the process killed */
     memory->process_bytes = process_bytes;

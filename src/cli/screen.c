@@ -11,6 +11,9 @@
 #define ENTER_SEQUENCE "\033[?1049h\033[?25l\033[?7l"
 #define LEAVE_SEQUENCE "\033[?7h\033[?25h\033[?1049l"
 #define BEGIN_LINE_FORMAT "\033[%dH" SCREEN_NORMAL "\033[K"
+/* For a terminal that reports no size, such as a serial line. */
+#define DEFAULT_COLUMNS 80
+#define DEFAULT_LINES 24
 
 static struct termios saved_modes;
 
@@ -25,7 +28,8 @@ struct screen_size screen_measure(void)
 {
     struct winsize size = {0};
     ioctl(STDOUT_FILENO, TIOCGWINSZ, &size);
-    return (struct screen_size){size.ws_col > 0 ? size.ws_col : 80, size.ws_row > 0 ? size.ws_row : 24};
+    return (struct screen_size){size.ws_col > 0 ? size.ws_col : DEFAULT_COLUMNS,
+                                size.ws_row > 0 ? size.ws_row : DEFAULT_LINES};
 }
 
 void screen_enter(void)

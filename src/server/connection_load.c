@@ -57,7 +57,7 @@ struct load_client *connection_identify_program(struct client_connection *client
         if (http1_equals(headers[i].name, "user-agent")) program = headers[i].value;
     }
     program.size = min_u64(program.size, LOAD_NAME_BYTES);
-    uint64_t sender_hash = bytes_hash(program, bytes_hash(host, 0)) | 1;
+    uint64_t sender_hash = bytes_hash(program, bytes_hash(host, 0)) | 1; /* 0 means "no request yet" */
     if (sender_hash != client->sender_hash) {
         load_client_unref(client->identity);
         client->identity = load_client_new(host.size > 0 ? host : host_of_address(client->address), program);

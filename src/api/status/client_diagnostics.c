@@ -52,6 +52,7 @@ static void name_client(const struct cluster_state *cluster, const struct report
     buffer_append_format(what, "%s%s at %s", user != NULL ? "User " : "The client", name, client->host);
     if (client->program[0] != '\0') buffer_append_format(what, " (%s)", client->program);
 
+    /* The operator will paste this command, so a user's name must not smuggle another one into it. */
     const char *word = is_plain_word(name) ? name : client->host;
     if (is_plain_word(word)) text_format(out->command, sizeof out->command, "coracle top --client=%s", word);
 }
@@ -98,7 +99,7 @@ bool client_diagnostics_check(const struct cluster_state *cluster, uint32_t inde
 
     *out = (struct diagnostic){.level = DIAGNOSTIC_NOTE};
     out->member_count = list_reporters(cluster, role, client, out->members);
-    if (out->members[0].state != state) return false;
+    if (out->members[0].state != state) return false; /* one diagnostic covers all these members */
 
     struct buffer what = {0};
     name_client(cluster, client, &what, out);

@@ -8,12 +8,17 @@
 #define SHORT_PERIOD_S 2u
 #define LONG_PERIOD_S 20u
 #define CACHE_ROWS 256u
+/* A cache tag of 0 means that the row is unused, so all others have this bit. */
+#define TAG_IN_USE (UINT64_C(1) << 63)
+/* 2^64 divided by the golden ratio. Its multiples differ in many bits, so they make good seeds for a hash. */
+#define SEED_STEP UINT64_C(0x9e3779b97f4a7c15)
 
 /* What the model adds for the protocol and the system calls, which no step contains. A byte costs one unit. */
 #define REQUEST_WORK 6000u
 #define EVENT_WORK 1000u
 
-/* A member is busy if it uses this part of a core. A client dominates it after this many short periods. */
+/* A member is busy if it uses this part of a core. A client dominates it after this many short periods. Otherwise
+   `coracle doctor` would blame the only client of an idle cluster, or one that has sent a single large request. */
 #define BUSY_PERCENT 10u
 #define DOMINANT_PERIODS_MIN 2u
 /* Much CPU time belongs to no client, such as that for replication: a flood of writes explains about a third. A client
@@ -119,6 +124,8 @@ static const struct load_row *find_majority(const struct load_summary *summary, 
             *work += row->counts[LOAD_WORK];
             if (row->counts[LOAD_WORK] > heaviest->counts[LOAD_WORK]) heaviest = row;
         }
+
+        /* A row whose host was folded away sums many small clients, none of which is to blame. */
         bool is_crowd = first->client.user_id == 0 && first->client.host[0] == '*';
         bool has_most = *work > summary->totals[LOAD_WORK] / 2 && *work > summary->cpu_ns / DOMINANT_CPU_SHARE;
         if (has_most && !is_crowd) return heaviest;
@@ -272,7 +279,7 @@ static void report_counts(const struct load_call *call)
     struct load *load = call->load;
     uint64_t target =
         call->shape == LOAD_OTHER ? bytes_hash(bytes_of_string(call->method), call->target) : call->target;
-    uint64_t tag = (call->client->id + target) | CACHE_ROWS;
+    uint64_t tag = (call->client->id + target) | TAG_IN_USE;
     size_t slot = tag % CACHE_ROWS;
     if (load->cache_tags[slot] == tag) {
         load_add_counts(load->cache[slot].counts, call->counts);
@@ -406,7 +413,7 @@ void load_describe(struct load_call *call, enum load_shape shape, struct bytes k
     key.size = MIN(key.size, sizeof call->key);
     range_end.size = MIN(range_end.size, sizeof call->range_end);
     size_t prefix_bytes = prefix_bytes_of(key, range_end);
-    uint64_t target = bytes_hash(bytes_of(key.data, prefix_bytes), (shape + 1) * UINT64_C(0x9e3779b97f4a7c15));
+    uint64_t target = bytes_hash(bytes_of(key.data, prefix_bytes), (shape + 1) * SEED_STEP);
     if (call->has_key && target != call->target) load_call_flush(call);
 
     call->has_key = true;

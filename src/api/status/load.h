@@ -98,7 +98,8 @@ struct load_call {
 /* With a thousand calls in flight, cache misses on their records cost more than all counting. */
 static inline void load_call_prefetch(const struct load_call *call)
 {
-    for (size_t offset = 0; offset < offsetof(struct load_call, key) + 64; offset += 64)
+    const size_t cache_line_bytes = 64, used_bytes = offsetof(struct load_call, key) + cache_line_bytes;
+    for (size_t offset = 0; offset < used_bytes; offset += cache_line_bytes)
         __builtin_prefetch((const char *)call + offset, 1);
 }
 

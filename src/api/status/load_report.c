@@ -258,7 +258,8 @@ static const struct load_table *regroup_rows(struct cluster_load *load, const st
     return table;
 }
 
-/* A tenant that spreads its work over many prefixes has no heavy row, so it gets a subtotal. */
+/* A tenant that spreads its work over many prefixes has no heavy row, so it gets a subtotal. If one prefix has
+   half of that work, the subtotal would only repeat it. */
 static bool needs_subtotal(const struct load_table *prefixes, const struct load_row *subtotal)
 {
     for (const struct load_row *row = prefixes->rows; row < prefixes->rows + prefixes->count; row++) {
@@ -267,6 +268,14 @@ static bool needs_subtotal(const struct load_table *prefixes, const struct load_
             return false;
     }
     return true;
+}
+
+static bool is_row_of(const struct load_table *table, const struct load_row *row)
+{
+    for (uint32_t i = 0; i < table->count; i++) {
+        if (row == &table->rows[i]) return true;
+    }
+    return false;
 }
 
 static void write_prefixes(struct cluster_load *load, const struct load_table *requests)
@@ -282,7 +291,7 @@ static void write_prefixes(struct cluster_load *load, const struct load_table *r
 
     json_append_format(load->out, ",'prefixes':[");
     for (uint32_t i = 0; i < count; i++) {
-        bool is_subtotal = (uintptr_t)rows[i] - (uintptr_t)subtotals < sizeof *subtotals;
+        bool is_subtotal = is_row_of(subtotals, rows[i]);
         json_append_format(load->out, ",{'prefix':%s,'subtotal':%hhd", unless_hidden(load, rows[i]->request.prefix),
                            is_subtotal);
         write_counts(load, rows[i]->counts, load_table_is_lossy(requests));

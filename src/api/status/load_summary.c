@@ -4,12 +4,19 @@
 #include <sys/param.h>
 
 #include "base/check.h"
+#include "base/hex.h"
 #include "codec/protobuf_message.h"
 #include "proto/coracle.pb-c.h"
 
 #define ANY "*"
+#define ESCAPE_BYTES 4u /* as in "\x3d" */
+/* A flood of new names folds a table all the time. So folding looks at samples, instead of sorting the rows. */
 #define MEDIAN_SAMPLE_COUNT 15u
 #define DIVERSITY_SAMPLE_COUNT 32u
+/* A column is diverse if at most one in this many rows has the same text as its neighbor. */
+#define DIVERSE_ROWS_PER_REPEAT 8u
+/* The memory that decoding another member's summary may take. */
+#define DECODED_BYTES_MAX (4 * PROTOBUF_REQUEST_BYTES_MAX)
 /* Idle watches cause no work, but their owner should keep its row. */
 #define WATCH_SECOND_WEIGHT 1000u
 
@@ -20,15 +27,16 @@ void load_escape(struct bytes text, char *out, size_t out_bytes)
     size_t size = 0;
     for (size_t i = 0; i < text.size; i++) {
         uint8_t byte = text.data[i];
+        /* A client chooses these texts, and could forge fields of a log line with the other characters. */
         bool is_plain = byte >= ' ' && byte <= '~' && byte != '"' && byte != '\\' && byte != '=';
-        if (size + (is_plain ? 1 : 4) >= out_bytes) break;
+        if (size + (is_plain ? 1 : ESCAPE_BYTES) >= out_bytes) break;
         if (is_plain) {
             out[size++] = (char)byte;
             continue;
         }
         static const char digits[] = "0123456789abcdef";
-        memcpy(out + size, (char[]){'\\', 'x', digits[byte >> 4], digits[byte & 15]}, 4);
-        size += 4;
+        memcpy(out + size, (char[]){'\\', 'x', digits[byte >> 4], digits[byte & 0xf]}, ESCAPE_BYTES);
+        size += ESCAPE_BYTES;
     }
     out[size] = '\0';
 }
@@ -58,7 +66,7 @@ bool load_client_matches(const struct load_client *client, const char *text)
 {
     if (text[0] == '\0' || strcmp(text, client->user) == 0 || strcmp(text, client->host) == 0) return true;
     if (strcmp(text, client->program) == 0) return true;
-    char id[17];
+    char id[HEX_TEXT_BYTES(sizeof client->id)];
     if (strlen(text) != sizeof id - 1) return false;
     text_format(id, sizeof id, "%016" PRIx64, client->id);
     return strcmp(text, id) == 0;
@@ -142,7 +150,7 @@ static bool is_diverse(const struct load_table *table, enum fold_level level)
         previous = text;
         count++;
     }
-    return same_count <= count / 8;
+    return same_count <= count / DIVERSE_ROWS_PER_REPEAT;
 }
 
 /* Generalizes the light rows by one level, and merges those that have become equal. */
@@ -159,9 +167,10 @@ static void fold_by_level(struct load_table *table, enum fold_level level)
         bool is_light = row_weight(row) <= table->folded_work;
         if (is_light && is_of_client) generalize_client(&row->client, level);
         if (is_light && !is_of_client) generalize_request(&row->request, level);
-        /* A folded row is always an estimate. */
-        if (row_id(table, row) != id) row->kept_count = 0;
-        if (row_id(table, row) != id && row->missed_work == 0) row->missed_work = 1;
+        if (row_id(table, row) != id) { /* a folded row is always an estimate */
+            row->kept_count = 0;
+            row->missed_work = MAX(row->missed_work, 1);
+        }
         CHECK(insert_row(table, row, row->missed_work));
     }
 }
@@ -186,11 +195,14 @@ static void fold_light_rows(struct load_table *table)
 
     uint32_t light_count = 0;
     for (uint32_t i = 0; i < table->count; i++) light_count += row_weight(&table->rows[i]) <= table->folded_work;
+    uint32_t wanted_count = LOAD_ROWS_MAX - light_count / 2;
 
     /* The first round spares what the rows have in common, such as the program of a fleet. */
-    for (uint32_t i = 0; i < 2 * FOLD_LEVEL_COUNT && table->count > LOAD_ROWS_MAX - light_count / 2; i++) {
-        if (i >= FOLD_LEVEL_COUNT || is_diverse(table, i)) fold_by_level(table, i % FOLD_LEVEL_COUNT);
+    for (enum fold_level level = 0; level < FOLD_LEVEL_COUNT && table->count > wanted_count; level++) {
+        if (is_diverse(table, level)) fold_by_level(table, level);
     }
+    for (enum fold_level level = 0; level < FOLD_LEVEL_COUNT && table->count > wanted_count; level++)
+        fold_by_level(table, level);
 }
 
 void load_table_add(struct load_table *table, const struct load_row *row)
@@ -376,8 +388,8 @@ bool load_summary_decode(struct bytes encoded, uint32_t source, struct load_summ
     struct arena arena = {0};
     ProtobufCMessage *unpacked;
     load_summary_clear(out);
-    bool is_valid = protobuf_unpack(&coracle__load_summary__descriptor, encoded, 4 * PROTOBUF_REQUEST_BYTES_MAX, &arena,
-                                    &unpacked, NULL) == PROTOBUF_OK;
+    bool is_valid = protobuf_unpack(&coracle__load_summary__descriptor, encoded, DECODED_BYTES_MAX, &arena, &unpacked,
+                                    NULL) == PROTOBUF_OK;
     if (is_valid) {
         const Coracle__LoadSummary *message = (const Coracle__LoadSummary *)unpacked;
         for (size_t i = 0; i < message->n_totals && i < LOAD_COUNTER_COUNT; i++) out->totals[i] = message->totals[i];

@@ -50,6 +50,8 @@ void limit_append_remedy(enum limit limit, bool as_etcd, struct buffer *out)
     buffer_append_format(out, "%s%s", limit_texts[limit].remedy, flag);
 }
 
+/* Finds the client that has most of the rejections, by the Boyer-Moore majority vote. A table of all clients would grow
+   just when the member is at a limit. */
 static void tally_rejections(struct rejection_tally *tally, const struct load_client *client, uint64_t count)
 {
     tally->count += count;

@@ -13,6 +13,10 @@
 #define GAP_COLUMNS 2
 /* Columns are left out to give names this much space. Longer names may be cut. */
 #define NAME_COLUMNS_MIN 35
+/* The largest number that top_format_quantity has a unit for. A server could send any. */
+#define QUANTITY_MAX 999e12
+/* Longer periods are shown in minutes. */
+#define SHOWN_SECONDS_MAX 119
 
 const char *const top_view_names[TOP_VIEW_COUNT] = {"clients", "prefixes", "requests", "slowest"};
 
@@ -47,15 +51,15 @@ static const struct top_column slowest_columns[TOP_COLUMN_COUNT] = {
 
 /* ---- numbers ---- */
 
-/* Returns the field, clamped to the range that top_format_quantity has units for. */
 static double top_number(const json_t *object, const char *field)
 {
     const char *fraction = json_number_text(json_object_get(object, field));
     double value = fraction != NULL ? strtod(fraction, NULL) : (double)json_get_integer(object, field);
-    return fmin(fmax(value, 0), 999e12);
+    return fmin(fmax(value, 0), QUANTITY_MAX);
 }
 
-/* Writes at most four characters and the unit: "0.3", "17", "1.2k" or "340M". Returns `out`. */
+/* Writes at most four characters and the unit: "0.3", "17", "1.2k" or "340M". Returns `out`. The thresholds
+   are where rounding would give "1000", "0" and "10". */
 static const char *top_format_quantity(double value, const char *unit, char out[static CELL_BYTES])
 {
     static const char *const prefixes[] = {"", "k", "M", "G", "T"};
@@ -131,7 +135,8 @@ static struct top_label top_label_of(const json_t *row, enum top_view view)
     return label;
 }
 
-/* Moves `line` to `out`, cut to `columns`. All text from the server passes through here. */
+/* Moves `line` to `out`, cut to `columns`. All text from the server passes through here, so that it can't
+   send escape sequences to the terminal. */
 static void top_end_line(struct buffer *line, int columns, const char *style, struct buffer *out)
 {
     while (line->size > 0 && line->data[line->size - 1] == ' ') line->size--;
@@ -152,7 +157,11 @@ static void top_end_line(struct buffer *line, int columns, const char *style, st
 
 static void top_append_duration(double seconds, struct buffer *out)
 {
-    buffer_append_format(out, seconds < 120 ? "%.0f s" : "%.0f min", seconds < 120 ? seconds : seconds / 60);
+    if (seconds <= SHOWN_SECONDS_MAX) {
+        buffer_append_format(out, "%.0f s", seconds);
+    } else {
+        buffer_append_format(out, "%.0f min", seconds / 60);
+    }
 }
 
 int top_append_summary(const json_t *load, int64_t until_s, int columns, struct buffer *out)

@@ -23,6 +23,12 @@
 #define EXPENSIVE_WAITING_MAX 64u
 /* An administrator may always use 1/ADMIN_SHARE of it, whatever the others hold. */
 #define ADMIN_SHARE 8u
+/* Clients' commands wait once the unapplied entries take this part of raft_config.unapplied_bytes_max. The rest is for
+   the last command, and for the leader's own ones: a compaction must not be rejected because clients write too much. */
+#define UNAPPLIED_PERCENT_MAX 50u
+/* The followers may commit ahead of the leader's disk, and entries stay in memory until they are durable. This part of
+   the same limit bounds them. It is above the one at which leadership moves, so a slow disk stops no writes first. */
+#define UNDURABLE_PERCENT_MAX 75u
 
 static uint32_t window_slots(const struct replog_config *config)
 {
@@ -36,6 +42,9 @@ static uint64_t waiting_bytes_max(const struct replog_config *config)
 
 void write_budgets_weigh(const struct replog_config *config, struct proposal *proposal, uint64_t work)
 {
+    /* A command takes as many slots of its owner's share as its work and size are worth. Otherwise one client's few
+       expensive commands would delay everybody's cheap ones. The weight ends at half of all slots, so that others
+       still fit beside it. */
     uint64_t work_each = config->apply_work_max / window_slots(config) * REPLOG_QUEUE_ITERATIONS + 1;
     uint64_t bytes_each = config->raft.unapplied_bytes_max / window_slots(config) + 1;
     uint64_t bytes = proposal->entry->record_bytes;
@@ -79,6 +88,8 @@ static bool backlog_accepts(const struct replog *replog, raft_term term, struct 
 {
     if (cost.work == 0) return true;
     if (replog->current.applied_term != term) return false; /* the cost of earlier leaders' entries isn't known */
+
+    /* A command that copies data could replace it faster than it is freed, and so exhaust the memory. */
     if (cost.growth_bytes > 0 && replog->current.memory.retained_percent >= RETAINED_PERCENT_HOLDS_COPIES) return false;
     return replog->backlog.work / REPLOG_QUEUE_ITERATIONS < replog->config.apply_work_max &&
            replog->backlog.growth_bytes < replog->config.raft.unapplied_bytes_max;
@@ -88,10 +99,8 @@ bool write_budgets_fit_backlog(struct replog *replog, const struct raft_status *
 {
     const struct replog_config *config = &replog->config;
     if (status->role != RAFT_LEADER || proposal->owner == 0) return true;
-    /* The other half is for the last command, and for the leader's own ones, such as compactions. */
-    if (status->unapplied_bytes > config->raft.unapplied_bytes_max / 2) return false;
-    /* The others may commit ahead of this disk. This limit is above the one at which leadership moves for that. */
-    if (status->undurable_bytes > config->raft.unapplied_bytes_max / 4 * 3) return false;
+    if (status->unapplied_bytes > config->raft.unapplied_bytes_max * UNAPPLIED_PERCENT_MAX / 100) return false;
+    if (status->undurable_bytes > config->raft.unapplied_bytes_max * UNDURABLE_PERCENT_MAX / 100) return false;
 
     const struct replog_command_callbacks *commands = &replog->functions->commands;
     if (commands->worst_case == NULL || entry_type_of(proposal->entry) != ENTRY_COMMAND) return true;

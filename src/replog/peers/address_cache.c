@@ -31,6 +31,8 @@ void address_cache_free(struct address_cache *cache)
     slot_file_free(&cache->file);
 }
 
+/* A copy of the data directory has another file identity, and so finds no address. It would otherwise dial the original
+   cluster. */
 static uint64_t cached_name_of(const struct address_cache *cache, const struct member_url *url)
 {
     return (name_hash(url->host) + url->port) ^ cache->file_identity;

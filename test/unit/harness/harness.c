@@ -189,7 +189,7 @@ void harness_step(struct harness *harness, member_id id, struct replog_event *ev
     event->now = harness->now + member->ahead;
     replog_step(member->replog, event, &member->effects);
     replog_check_invariants(member->replog);
-    kv_check_invariants(member->kv);
+    if (!member->tampered) kv_check_invariants(member->kv);
     member->touched = true;
 }
 

@@ -2,9 +2,9 @@
  * call_failover.h - decides whether a gRPC call is rejected so that its client repeats it at another member, and with
  * which error. That happens while this member is slow, or has no leader.
  *
- * Only two clients are known to repeat a call: Coracle's own, and etcd's Go client. All others keep their calls here,
- * and get etcd's errors unchanged. failover_check.h finds out whether a Go client has another endpoint, and
- * connection_shedding.c then sends its entire connection away.
+ * Only two clients are known to repeat a call after ETCD_ERROR_ELSEWHERE: Coracle's own, and etcd's Go client. All others
+ * keep their calls here, and get etcd's errors unchanged. failover_check.h finds out whether a Go client has another
+ * endpoint, and connection_shedding.c then sends its entire connection away.
  */
 #ifndef CORACLE_SERVER_CALL_FAILOVER_H
 #define CORACLE_SERVER_CALL_FAILOVER_H
@@ -26,7 +26,7 @@ struct call_failover {
     struct client_connection *client;
     const struct etcd_method *method;
     time_ns deadline;
-    struct call_fingerprint fingerprint; /* the hash is 0 unless the call arrived while this member was impaired */
+    struct call_fingerprint fingerprint; /* the hash is 0 if the call arrived at a healthy member with a leader */
 
     /* The caller keeps these two up to date. */
     bool proposed;   /* the call has proposed a command, so it is a write */

@@ -68,7 +68,7 @@ struct client_http1 {
     struct http_call call;
     bool accepts_chunked; /* the last request allows a chunked response */
     size_t upload_bytes;  /* of the current request, if it is large and was admitted */
-    time_ns upload_wait;  /* for how long that request waited for its admission */
+    time_ns upload_wait;  /* from that request's first byte until its admission */
     struct {
         bool in_progress; /* a response is being streamed; the other fields describe it */
         bool begun;

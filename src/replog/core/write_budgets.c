@@ -27,7 +27,7 @@
    the last command, and for the leader's own ones: a compaction must not be rejected because clients write too much. */
 #define UNAPPLIED_PERCENT_MAX 50u
 /* The followers may commit ahead of the leader's disk, and entries stay in memory until they are durable. This part of
-   the same limit bounds them. It is above the one at which leadership moves, so a slow disk stops no writes first. */
+   the same limit bounds them. Usually, leadership has moved to a faster disk before it is reached. */
 #define UNDURABLE_PERCENT_MAX 75u
 
 static uint32_t window_slots(const struct replog_config *config)

@@ -297,16 +297,15 @@ bool kv_backup_next(struct kv_backup *backup, struct buffer *out)
     return done;
 }
 
-static void kv_backup_expire(struct kv_backup *backup, enum error error)
+static void kv_backup_release(struct kv_backup *backup)
 {
     LIST_REMOVE(backup, in_kv);
     kv_snapshot_release(backup->kv, &backup->snapshot);
-    backup->error = error;
 }
 
 void kv_backup_close(struct kv_backup *backup)
 {
-    if (backup->error == ERR_OK) kv_backup_expire(backup, ERR_NOT_READY);
+    if (backup->error == ERR_OK) kv_backup_release(backup);
     mem_free(backup);
 }
 
@@ -323,7 +322,9 @@ void kv_expire_backups(struct kv *kv, bool all)
 {
     for (struct kv_backup *next, *backup = LIST_FIRST(&kv->open_backups); backup != NULL; backup = next) {
         next = LIST_NEXT(backup, in_kv);
-        if (all || kv_backup_retains_too_much(backup)) kv_backup_expire(backup, all ? ERR_NOT_READY : ERR_NO_MEMORY);
+        if (!all && !kv_backup_retains_too_much(backup)) continue;
+        kv_backup_release(backup);
+        backup->error = all ? ERR_NOT_READY : ERR_NO_MEMORY;
     }
 }
 

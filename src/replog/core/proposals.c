@@ -541,14 +541,12 @@ static bool proposal_fail_if_due(struct fair_item *item, void *user)
         timer_set_earliest(&visit->replog->writes_timer, queued->proposal.deadline);
         return false;
     }
-    if (visit->error == ERR_OK) queued->proposal.request = 0;
     proposal_fail_waiting(visit->replog, &queued->proposal, visit->error);
     mem_free(queued);
     return true;
 }
 
-/* Fails the queued commands whose deadline is no later than `due`. With ERR_OK, they get no response. Those of other
-   members never do. */
+/* Fails the queued commands whose deadline is no later than `due`. Those of other members get no response. */
 static void proposals_fail_queued(struct replog *replog, time_ns due, enum error error)
 {
     fair_queue_sweep(&replog->write_queue, proposal_fail_if_due,
@@ -731,6 +729,15 @@ time_ns proposals_deadline(const struct replog *replog)
     return waiting->count > 0 ? MIN(timer_deadline(waiting->retry), deadline) : deadline;
 }
 
+static bool proposal_free_queued(struct fair_item *item, void *user)
+{
+    (void)user;
+    struct queued_proposal *queued = CONTAINER_OF(item, struct queued_proposal, item);
+    entry_unref(queued->proposal.entry);
+    mem_free(queued);
+    return true;
+}
+
 void proposals_free(struct replog *replog)
 {
     for (uint64_t sequence = replog->oldest_sequence; sequence < replog->next_sequence; sequence++) {
@@ -741,7 +748,7 @@ void proposals_free(struct replog *replog)
     struct waiting_proposals *waiting = &replog->waiting_proposals;
     for (uint32_t i = 0; i < waiting->count; i++) entry_unref(waiting->items[i].entry);
     mem_free(waiting->items);
-    proposals_fail_queued(replog, TIME_NS_NEVER, ERR_OK);
+    fair_queue_sweep(&replog->write_queue, proposal_free_queued, NULL);
     shares_free(&replog->waiting_shares);
     shares_free(&replog->write_shares);
 }

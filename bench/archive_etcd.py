@@ -12,9 +12,9 @@ import subprocess
 import tempfile
 import time
 
-from clusters import Certificates, Etcd, cpu_nanoseconds, wait_for
-from kubernetes import peak_mb, process_stat
-from load import coracle_bench
+from bench.clusters import Certificates, Etcd, cpu_nanoseconds, wait_for
+from bench.kubernetes import peak_mb, process_stat
+from bench.load import coracle_bench
 
 KEYS, VALUE_BYTES, PUTS_PER_S, ROUND_S = 5000, 4000, 40, 5
 COLUMNS = "CPU for a put, µs", "median latency, ms", "99th percentile, ms", "memory of all members, MB"

@@ -11,9 +11,9 @@ import statistics
 import subprocess
 import time
 
-import draw
-from clusters import Coracle, Etcd, wait_until_idle
-from load import KEYS, OUTSTANDING_1000, OUTSTANDING_64, VALUE_BYTES, fill_over_grpc
+from bench import draw
+from bench.clusters import Coracle, Etcd, wait_until_idle
+from bench.load import KEYS, OUTSTANDING_64, OUTSTANDING_1000, VALUE_BYTES, fill_over_grpc
 
 KEY_BYTES = 16
 REQUEST_KEYS = 10_000  # few enough to put them all before each round, so that every get finds its key

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Makes one member slow, and measures what etcd's unchanged Go client notices, for Coracle and the current etcd.
 
   ./dev bench faults                                        all rows of bench/faults.txt; each takes 40 s for each store
@@ -44,9 +43,7 @@ import shutil
 import subprocess
 import sys
 
-import charts
-import draw
-import kubernetes
+from bench import charts, draw, kubernetes
 
 ROWS = draw.ROOT / "bench/faults.txt"
 CHART_ROW = "good leader delay=100ms"

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Serves thousands of clients with Coracle and with the current etcd, and prints each result beside its goal.
 
   ./dev bench fleet                                          all rows, in about 20 minutes
@@ -23,8 +22,7 @@ import sys
 import tempfile
 import time
 
-import clusters
-import kubernetes
+from bench import clusters, kubernetes
 
 
 class Failed(Exception):

@@ -8,8 +8,8 @@ import shutil
 import subprocess
 import time
 
-from clusters import Coracle, Etcd, cpu_seconds, quietly, wait_for, wait_until_idle
-from load import ROOT
+from bench.clusters import Coracle, Etcd, cpu_seconds, quietly, wait_for, wait_until_idle
+from bench.load import ROOT
 
 LARGE_LIVE_BYTES = 15e9
 LARGE_MEMORY_BYTES = 8e9

@@ -12,7 +12,7 @@ import subprocess
 import threading
 import time
 
-from clusters import connect
+from bench.clusters import connect
 
 KEYS = 1_000_000
 VALUE_BYTES = 256

@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Measures Coracle and etcd in the same run. `./dev bench` builds what is needed and runs this program.
 
-    bench/run.py [--quick] [--json FILE] [SECTION ...]
+    ./dev bench [--quick] [--json FILE] [SECTION ...]
 
 Sections: throughput, grpc, watch, latency, memory, resident, restart, ranges, failover, replace, cables, far, idle, first, witness, steady, archive, tls.
 Without names, all of these run. The sections quotas, archive-etcd, charts, kubernetes, kubernetes-30g and kubernetes-join run only if they are named.
@@ -19,10 +18,9 @@ import re
 import subprocess
 import sys
 
-import charts
-import kubernetes
-from archive_etcd import archive_etcd
-from sections import Bench
+from bench import charts, kubernetes
+from bench.archive_etcd import archive_etcd
+from bench.sections import Bench
 
 SECTIONS = {
     "throughput": Bench.throughput,

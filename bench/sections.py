@@ -9,11 +9,10 @@ import signal
 import socket
 import statistics
 import subprocess
-import sys
 import tempfile
 import time
 
-from clusters import (
+from bench.clusters import (
     Certificates,
     Coracle,
     Etcd,
@@ -28,14 +27,14 @@ from clusters import (
     wait_for_fast,
     wait_until_idle,
 )
-from load import (
-    HandshakeFlood,
+from bench.load import (
     KEYS,
-    OUTSTANDING_1000,
     OUTSTANDING_64,
+    OUTSTANDING_1000,
     ROOT,
-    SteadyPuts,
     VALUE_BYTES,
+    HandshakeFlood,
+    SteadyPuts,
     bench_command,
     coracle_bench,
     fill,
@@ -549,8 +548,7 @@ class Bench:
 
     def cables(self):
         """Partitions the leader from the other members by silently dropping its packets."""
-        sys.path.insert(0, os.path.join(ROOT, "test", "e2e"))
-        import cluster as e2e  # provides networks that can be partitioned
+        from support import cluster as e2e  # provides networks that can be partitioned
 
         if not e2e.namespaces_work():
             self.say("cables: network namespaces aren't available, skipped")
@@ -583,8 +581,7 @@ class Bench:
 
     def far(self):
         """Measures a learner that serves clients, with a round trip of 100 ms between it and three voters."""
-        sys.path.insert(0, os.path.join(ROOT, "test", "e2e"))
-        import cluster as e2e
+        from support import cluster as e2e
 
         if not e2e.link_delay_works():
             self.say("far: network namespaces aren't available, skipped")

@@ -34,7 +34,7 @@ if unit_tests
 
     # test/DIRECTORY/test_NAME.py. ./dev test selects the binaries to run.
     python_tests = {
-        'unit/layers': ['cycles', 'dependencies', 'includes', 'link_maps', 'scripts', 'symbols'],
+        'unit/layers': ['cycles', 'dependencies', 'imports', 'includes', 'link_maps', 'scripts', 'symbols'],
         'compat/porcupine': ['porcupine'],
         'compat/etcd': ['archive', 'beside', 'differential', 'drop_in', 'etcdctl', 'fleet', 'migration', 'robustness', 'suite', 'users', 'wire'],
         'compat/etcd-releases': ['newest'],
@@ -238,6 +238,7 @@ if unit_tests
     first = ['packaging/install/package', 'chaos/run', 'e2e/members', 'e2e/old_releases', 'e2e/recover', 'sim/archive']
     python = find_program('/usr/bin/python3', 'python3') # the modules that ./dev installs belong to the system's Python
     test_environment.set('CORACLE_BUILD_DIR', meson.project_build_root())
+    test_environment.prepend('PYTHONPATH', meson.current_source_dir(), meson.project_source_root())
     foreach directory, names : python_tests
         foreach name : names
             own_environment = test_environment

@@ -12,7 +12,7 @@ import re
 import subprocess
 import sys
 
-import manual
+from tools import manual
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 
@@ -129,8 +129,7 @@ def metrics(program):
     names = {name for path in NODE_METRICS_SOURCES for name in re.findall(r'"((?:coracle|etcd|grpc_server|process|os)_\w+)"', source(path))}
 
     os.environ.setdefault("CORACLE_BINARY", program)  # the tests' module for real nodes reads it when it is imported
-    sys.path.insert(0, str(ROOT / "test/e2e"))
-    import cluster as e2e
+    from support import cluster as e2e
 
     with e2e.Cluster(2, {"election-timeout": 300, "heartbeat": 30}, binary=program) as cluster:
         node, directory, found = cluster.nodes[0], cluster.directory, {}

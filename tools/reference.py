@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Writes the generated pages of docs/reference/: commands, settings, metrics, errors and the REST API.
 
   reference.py PROGRAM
@@ -14,8 +13,7 @@ import re
 import sys
 import textwrap
 
-import interface
-import manual
+from tools import interface, manual
 
 DIRECTORY = interface.ROOT / "docs/reference"
 COLUMNS = 160

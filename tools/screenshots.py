@@ -1,19 +1,15 @@
-#!/usr/bin/env python3
 """Retakes the console's screenshots in docs/images, from a local cluster under a light load. Look at them before you commit them.
 
-Run it after ./dev build, as root, so that it gets a network namespace with the default ports. It needs chromium, chromium-driver and pngquant.
+Run it with ./dev python after ./dev build, as root, so that it gets a network namespace with the default ports.
+It needs chromium, chromium-driver and pngquant.
 """
 
 import json
-import pathlib
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "test/e2e"))
-
-import cluster as e2e  # noqa: E402
-from browser import Browser, isolate_network  # noqa: E402
+from support import cluster as e2e
+from support.browser import Browser, isolate_network
 
 CONSOLE = "http://localhost:7777/console/#/"
 WIDTH = 1160

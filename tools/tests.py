@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """./dev test and ./dev fuzz: selects tests, builds what they need, and lets Meson run them.
 
 Meson knows each test's command, timeout, priority and targets, and whether it must run alone (test/meson.build). This script adds what
@@ -20,7 +19,7 @@ import sys
 import tempfile
 import time
 
-import test_report
+from tools import test_report
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 CORES = len(os.sched_getaffinity(0))

@@ -1,4 +1,4 @@
-"""Checks histories with two checkers: test/e2e/history.py and the simulator's (test/sim/checks/sim_history.h). The two must
+"""Checks histories with two checkers: test/support/history.py and the simulator's (test/sim/checks/sim_history.h). The two must
 agree."""
 
 import json
@@ -6,9 +6,9 @@ import math
 import os
 import subprocess
 
-import cluster as e2e
-import history
-from history import ABSENT, DELETE, GET
+from support import cluster as e2e
+from support import history
+from support.history import ABSENT, DELETE, GET
 
 JUDGE = os.environ.get("CORACLE_CHAOS_JUDGE", str(e2e.REPOSITORY / "build/chaos/test/chaos/chaos_judge"))
 RIGHT, UNDECIDED, VIOLATED = 0, 1, 3

@@ -1,9 +1,8 @@
-#!/usr/bin/env python3
 """Tests real nodes under faults. Each node has its own network namespace, and a disk that loses unsynced writes. `./dev chaos`
 runs it.
 
-    test/chaos/run.py [--minutes N | --rounds N] [--seed S] [--nodes 1|3|5] [--witness] [--faults A,B,...]
-              [--clients N] [--mutant NAME] [--json] [--keep]
+    ./dev chaos [--minutes N | --rounds N] [--seed S] [--nodes 1|3|5] [--witness] [--faults A,B,...]
+                [--clients N] [--mutant NAME] [--json] [--keep]
 
   --minutes N   duration (2); the last checkpoint may take longer
   --rounds N    number of rounds, instead of a duration
@@ -19,7 +18,7 @@ runs it.
 
 Rounds of faults run under load. Every few rounds there is a checkpoint: the faults end, and the cluster must serve through every
 node. The history of all client operations since the last checkpoint must be linearizable, according to two checkers
-(test/e2e/history.py and the simulator's). Every node must return this state, revisions must continue where they were, keys of
+(test/support/history.py and the simulator's). Every node must return this state, revisions must continue where they were, keys of
 earlier checkpoints must be unchanged, and all nodes must have the same apply hash.
 
 Exit code: 0 clean, 1 can't run here, 2 usage, 3 correctness (a wrong response), 4 liveness (no service in time), 5 a node exited
@@ -39,15 +38,12 @@ import subprocess
 import sys
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE), str(HERE.parent / "e2e")]
-
-import cluster as e2e  # noqa: E402
-import judges  # noqa: E402
-import lossy  # noqa: E402
-import nemesis as chaos  # noqa: E402
-from history import ABSENT, GET, Operation  # noqa: E402
-from workload import Keys, Worker  # noqa: E402
+import judges
+from support import cluster as e2e
+from support import lossy
+from support import nemesis as chaos
+from support.history import ABSENT, GET, Operation
+from support.workload import Keys, Worker
 
 CLEAN, CANT_RUN, USAGE, CORRECTNESS, LIVENESS, CRASH = 0, 1, 2, 3, 4, 5
 WORDS = {CLEAN: "clean", CORRECTNESS: "correctness", LIVENESS: "liveness", CRASH: "crash"}

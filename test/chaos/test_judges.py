@@ -5,12 +5,9 @@ import os
 import random
 import unittest
 
-import lossy
-
-e2e = lossy.e2e
-import judges  # noqa: E402
-import test_kill  # noqa: E402
-from history import DELETE, GET, PUT, Operation  # noqa: E402
+import judges
+from support import cluster as e2e
+from support.history import DELETE, GET, PUT, Operation, random_history
 
 HISTORIES = 300 if e2e.QUICK else 1500
 
@@ -21,7 +18,7 @@ class JudgesTest(unittest.TestCase):
         rng = random.Random(2)
         verdicts = collections.Counter()
         for _ in range(HISTORIES):
-            operations = test_kill.random_history(rng)
+            operations = random_history(rng)
             for operation in operations:
                 operation.revision *= 10  # leaves gaps for writes of unknown outcome
             verdict, text = judges.simulators_verdict(operations)

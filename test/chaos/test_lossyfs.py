@@ -11,7 +11,7 @@ import tempfile
 import threading
 import unittest
 
-import lossy
+from support import lossy
 
 SECTOR = 512
 PAGE = 4096

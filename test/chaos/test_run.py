@@ -11,9 +11,9 @@ import subprocess
 import sys
 import unittest
 
-import lossy
+from support import cluster as e2e
+from support import lossy
 
-e2e = lossy.e2e
 RUN = e2e.REPOSITORY / "test/chaos/run.py"
 REASON = lossy.why_not() or (None if e2e.namespaces_work() else "no network namespaces here")
 RUNS_MAX = 5

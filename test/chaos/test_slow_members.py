@@ -5,14 +5,11 @@
 import concurrent.futures
 import json
 import pathlib
-import sys
 import tempfile
 import unittest
 
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[2] / directory) for directory in ("test/e2e", "bench")]
-
-import cluster as e2e
-import faults
+from bench import faults
+from support import cluster as e2e
 
 REASON = faults.why_not()
 

@@ -8,9 +8,9 @@ import socket
 import struct
 import threading
 
-import cluster as e2e
-import peer
-from test_members import FAST, Machines, members, peer_address, stop_once_it_says, wait_for_members, wait_for_obstacle
+from support import cluster as e2e
+from support import peer
+from support.members import FAST, Machines, members, peer_address, stop_once_it_says, wait_for_members, wait_for_obstacle
 
 ROOT = "root:a long password"
 REJECTED = "the cluster rejected this node"

@@ -9,9 +9,9 @@ import signal
 import subprocess
 import time
 
-import archiver
-import cluster as e2e
-from archiver import Archiver, call, contents, encoded, next_second, put
+from support import archiver
+from support import cluster as e2e
+from support.archiver import Archiver, call, contents, encoded, next_second, put
 
 
 class ArchiveTest(archiver.TestCase):

@@ -16,15 +16,11 @@ import random
 import re
 import shutil
 import subprocess
-import sys
 import threading
 import time
 
-import cluster as e2e
-
-sys.path.insert(0, str(e2e.REPOSITORY / "test/compat/s3"))
-
-import s3_servers  # noqa: E402
+from support import cluster as e2e
+from support import s3_servers
 
 TARGET = "s3://backups/prod"
 KILL_SECONDS = 15 if e2e.QUICK else 60 * float(os.environ.get("CORACLE_TEST_MINUTES", "60"))

@@ -7,9 +7,9 @@ import shutil
 import time
 import unittest
 
-import archiver
-import cluster as e2e
-from archiver import Archiver, Clock, contents, next_second, put
+from support import archiver
+from support import cluster as e2e
+from support.archiver import Archiver, Clock, contents, next_second, put
 
 DAY_S = 86400
 

@@ -14,11 +14,11 @@ import socket
 import struct
 import time
 
-import cluster as e2e
-import test_cli
+from support import cluster as e2e
+from support.command_line import CommandLine
 
 
-class UsersTest(test_cli.CommandLine):
+class UsersTest(CommandLine):
     def setUp(self):
         super().setUp()
         self.begin(1)
@@ -338,7 +338,7 @@ write      keys from "x" onward
         self.assertNotIn("sesame", shown)
 
 
-class WebTokensTest(test_cli.CommandLine):
+class WebTokensTest(CommandLine):
     """What becomes of a JSON Web Token, and of its calls, when users or roles change."""
 
     def setUp(self):

@@ -1,9 +1,8 @@
 """Tests that no accident of a client gets a node with 128 MiB killed, and that honest clients finish beside it."""
 
-import cluster as e2e
-import crowds
-import memory_limits
-from crowds import LIMIT
+from support import cluster as e2e
+from support import crowds, memory_limits
+from support.crowds import LIMIT
 
 
 class BackstopTest(crowds.TestCase, memory_limits.TestCase):

@@ -4,9 +4,9 @@ in test/unit/api/test_backup_status.c."""
 import json
 import subprocess
 
-import cluster as e2e
-from archiver import Archiver, call
-from backup_reports import DRILL_FAILED, DRILL_PASSED, SAFE, UNRESTORABLE, auth_status, field, report
+from support import cluster as e2e
+from support.archiver import Archiver, call
+from support.backup_reports import DRILL_FAILED, DRILL_PASSED, SAFE, UNRESTORABLE, auth_status, field, report
 
 
 def warnings(node):

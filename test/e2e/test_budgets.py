@@ -7,72 +7,15 @@ import re
 import socket
 import struct
 
-import cluster as e2e
+from support import cluster as e2e
+from support.calls import Streams
 
 CONNECTIONS = 100
 MIB = 1 << 20
-# HTTP/2: types and flags of frames (RFC 9113, section 6)
-DATA, HEADERS, SETTINGS, WINDOW_UPDATE = 0, 1, 4, 8
-END_STREAM, END_HEADERS = 1, 4
 
 
 def encode(text):
     return base64.b64encode(text.encode()).decode()
-
-
-def frame(kind, flags, stream, payload):
-    return struct.pack(">I", len(payload))[1:] + bytes((kind, flags)) + struct.pack(">I", stream) + payload
-
-
-def field(name, value):
-    """A header field as HPACK, without compression."""
-    return bytes((0, len(name))) + name.encode() + bytes((len(value),)) + value.encode()
-
-
-class Streams:
-    """An HTTP/2 connection with any number of requests in flight. Only the bodies of responses are kept."""
-
-    def __init__(self, node, token=None):
-        self.socket = socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S)
-        windows = frame(SETTINGS, 0, 0, struct.pack(">HI", 4, 1 << 30)) + frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30))
-        self.begin = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + windows
-        self.token = token
-        self.next = 1
-        self.received = b""
-
-    def send(self, path, body=None, kind="application/json", count=1, headers=None):
-        """Sends the same request `count` times. Without a body, the streams stay open."""
-        fields = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "localhost", "content-type": kind, **(headers or {})}
-        if self.token is not None:
-            fields["authorization"] = self.token
-        head = b"".join(field(name, value) for name, value in fields.items())
-        frames, self.begin = [self.begin], b""
-        for _ in range(count):
-            frames.append(frame(HEADERS, END_HEADERS, self.next, head))
-            if body is not None:
-                frames.append(frame(DATA, END_STREAM, self.next, body))
-            self.next += 2
-        try:
-            self.socket.sendall(b"".join(frames))
-        except OSError:
-            pass  # the node has closed the connection to admit other clients
-
-    def read_responses(self, count):
-        """Returns the bodies of the next `count` responses."""
-        bodies = []
-        while len(bodies) < count:
-            while len(self.received) < 9 or len(self.received) < 9 + int.from_bytes(self.received[:3], "big"):
-                more = self.socket.recv(1 << 20)
-                if not more:
-                    raise ConnectionError("the node closed the connection")
-                self.received += more
-            size, kind, flags = int.from_bytes(self.received[:3], "big"), self.received[3], self.received[4]
-            payload, self.received = self.received[9 : 9 + size], self.received[9 + size :]
-            if kind == SETTINGS and not flags:
-                self.socket.sendall(frame(SETTINGS, 1, 0, b""))
-            if kind == DATA and payload:
-                bodies.append(payload)
-        return bodies
 
 
 class BudgetsTest(e2e.TestCase):

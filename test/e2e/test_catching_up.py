@@ -1,61 +1,19 @@
 """Tests 'Nodes that are behind' in SECURITY.md: after a start, a node serves no data until it has caught up once."""
 
-import base64
 import concurrent.futures
 import json
-import socket
-import struct
 
-import cluster as e2e
-import header_blocks
-import test_permissions as permissions
-from test_members import FAST, Machines
-from test_second_site import command, open_stream
-from test_unavailable import APISIX, JETCD, json_call
+from support import cluster as e2e
+from support.archiver import encoded
+from support.calls import APISIX, command, json_call, open_stream
+from support.members import FAST, Machines
+from support.routes import server_methods, server_routes
+from support.unready_nodes import KEY, LOCAL_READ, OPEN_METHODS, OPEN_ROUTES, VALUE, call, is_live, send
 
-KEY, VALUE = "classified/key", "confidential"
 ROOT = "root:secret"
 SETTINGS = {**FAST, "bcrypt-cost": 4}
 IMPATIENT = {**SETTINGS, "api-timeout": 1500}
 PATIENT = {**SETTINGS, "api-timeout": e2e.WAIT_S * 1000}
-LOCAL_READ = f"/v1/data/{KEY}?serializable=true"
-
-# Everything else must be rejected, also routes and methods that are added later.
-OPEN_ROUTES = {"/v1/cluster", "/v1/findings", "/health", "/livez", "/livez/", "/readyz", "/readyz/", "/version", "/metrics", "/",
-               "/console", "/console/"}
-OPEN_METHODS = {"Maintenance/Status", "Health/Check", "Health/List", "Health/Watch"}
-
-
-def encoded(text):
-    return base64.b64encode(text.encode()).decode()
-
-
-def send(node, user, method, path, body=None, headers=None):
-    with e2e.Client(node.api_host, node.api_port, user=user) as client:
-        return client.request(method, path, body, headers)
-
-
-def call(node, path):
-    """Sends an empty message over gRPC, as jetcd. Returns the first message of the response, or None, and the trailers."""
-    fields = {":method": "POST", ":scheme": "http", ":authority": "localhost", ":path": path, "content-type": "application/grpc", **JETCD}
-    block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items()).encode("ascii")
-    request = permissions.frame(4, 0, 0, b"") + permissions.frame(1, 4, 1, block) + permissions.frame(0, 1, 1, bytes(5))
-    with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as connection, connection.makefile("rb") as frames:
-        connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + request)
-        while True:
-            size, kind, flags, stream = struct.unpack(">IBBI", b"\0" + frames.read(9))
-            payload = frames.read(size)
-            if stream == 1 and kind == 0:
-                return payload, b""
-            if stream == 1 and flags & 1:
-                return None, header_blocks.decoded(payload)
-
-
-def is_live(node):
-    try:
-        return send(node, None, "GET", "/livez").status == 200
-    except e2e.Unavailable:
-        return False
 
 
 class CatchingUpTest(e2e.TestCase):
@@ -99,8 +57,8 @@ class CatchingUpTest(e2e.TestCase):
         e2e.wait_until(lambda: stale.cluster().get("unavailable"), "the member has stopped waiting for the others")
         unknown_watch = json_call(stale, "watch", {"create_request": {"key": encoded(KEY)}}, "curl/8")
         self.addCleanup(unknown_watch.close)
-        methods = {path: gateway for path, gateway in permissions.server_methods().items() if path.rpartition(".")[2] not in OPEN_METHODS}
-        requests = [(method, path + KEY * path.endswith("/")) for path, verbs in permissions.server_routes() if path not in OPEN_ROUTES
+        methods = {path: gateway for path, gateway in server_methods().items() if path.rpartition(".")[2] not in OPEN_METHODS}
+        requests = [(method, path + KEY * path.endswith("/")) for path, verbs in server_routes() if path not in OPEN_ROUTES
                     for method in verbs]
         requests += [("GET", LOCAL_READ)]
         requests += [("POST", gateway) for gateway in methods.values() if gateway]
@@ -119,7 +77,7 @@ class CatchingUpTest(e2e.TestCase):
             response = send(stale, None, "GET", path)
             self.assertEqual(response.status, 200, path)
             self.assertNotRegex(response.body, b"classified|coracle_folder_", path)
-        for path in permissions.server_methods().keys() - methods.keys():
+        for path in server_methods().keys() - methods.keys():
             self.assertIsNotNone(call(stale, path)[0], path)
         self.assertEqual(send(stale, None, "GET", "/readyz/serializable_read").status, 503)
         self.assertTrue(stale.cluster()["catching_up"])

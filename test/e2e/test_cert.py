@@ -9,7 +9,7 @@ import ssl
 import subprocess
 import threading
 
-import cluster as e2e
+from support import cluster as e2e
 
 
 def openssl(*arguments):

@@ -1,15 +1,11 @@
 """Tests that the manual's charts show the committed results of `./dev bench charts`, and show them to scale."""
 
 import json
-import sys
 import unittest
 import xml.etree.ElementTree as ElementTree
 
-import cluster as e2e
-
-sys.path.insert(0, str(e2e.REPOSITORY / "bench"))
-
-import draw
+from bench import draw
+from support import cluster as e2e
 
 
 def elements(svg, tag):

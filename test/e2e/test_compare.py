@@ -1,7 +1,7 @@
 """Tests the comparison of two clusters with the same data. One is made from the other, and then they change
 independently."""
 
-import cluster as e2e
+from support import cluster as e2e
 
 
 class CompareTest(e2e.TestCase):

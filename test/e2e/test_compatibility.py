@@ -5,17 +5,13 @@ agree on the oldest release for an upgrade."""
 
 import json
 import re
-import sys
 import unittest
 
-import baseline
-import cluster as e2e
-from test_upgrade import THIS_RELEASE
-
-sys.path.insert(0, str(e2e.REPOSITORY / "tools"))
-
-import evidence
-from tests import NOT_IN_CI
+from support import baseline
+from support import cluster as e2e
+from support.upgrades import THIS_RELEASE
+from tools import evidence
+from tools.tests import NOT_IN_CI
 
 DEBIAN = {"bullseye": "11", "bookworm": "12", "trixie": "13"}
 ETCD_MODULES = "test/compat/etcd/go.mod"

@@ -4,9 +4,9 @@ import base64
 import hashlib
 import json
 
-import archiver
-import cluster as e2e
-from archiver import Archiver, call, encoded
+from support import archiver
+from support import cluster as e2e
+from support.archiver import Archiver, call, encoded
 
 PODS, VERSIONS, REPLICAS = 200, 3, 50
 POD_BYTES = 10_000

@@ -14,9 +14,8 @@ import subprocess
 import time
 import unittest
 
-import cluster as e2e
-import peer
-import peer_tls
+from support import cluster as e2e
+from support import peer, peer_tls
 
 # The command line of the original specification. D is a directory, and three such nodes share one host.
 LAUNCH_LINE = (

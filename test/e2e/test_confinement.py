@@ -7,8 +7,8 @@ import signal
 import sys
 import unittest
 
-import cluster as e2e
-import intruder
+from support import cluster as e2e
+from support import intruder
 
 LANDLOCK_CREATE_RULESET = 444
 HAS_LANDLOCK = ctypes.CDLL(None).syscall(LANDLOCK_CREATE_RULESET, None, ctypes.c_size_t(0), 1) > 0

@@ -15,10 +15,10 @@ import threading
 import time
 import unittest
 
-import cluster as e2e
-from browser import Browser, isolate_network
-from test_top_command import cause_load
-from test_witness import enable_authentication
+from support import cluster as e2e
+from support.browser import Browser, isolate_network
+from support.calls import cause_load
+from support.witnesses import enable_authentication
 
 KEYS = 20_000 if e2e.QUICK else 1_000_000
 CHANGES_A_SECOND = 5000

@@ -6,7 +6,7 @@ import json
 import socket
 import urllib.request
 
-import cluster as e2e
+from support import cluster as e2e
 
 
 def encoded(text):

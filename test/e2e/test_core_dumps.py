@@ -6,7 +6,7 @@ import signal
 import subprocess
 import unittest
 
-import cluster as e2e
+from support import cluster as e2e
 
 HARD_LIMIT = resource.getrlimit(resource.RLIMIT_CORE)[1]
 INHERITED_BYTES = 2**20

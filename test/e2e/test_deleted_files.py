@@ -3,8 +3,8 @@
 
 import shutil
 
-import cluster as e2e
-from test_members import wait_until_durable
+from support import cluster as e2e
+from support.members import wait_until_durable
 
 VALUE = e2e.incompressible(300_000).encode()
 SEGMENT_BYTES = 4 << 20

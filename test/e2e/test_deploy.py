@@ -8,25 +8,12 @@ import os
 import pathlib
 import re
 import subprocess
-import sys
 import tempfile
 
-import cluster as e2e
+from support import cluster as e2e
+from support.yaml_files import read_yaml
 
 DEPLOY = e2e.REPOSITORY / "deploy"
-TO_JSON = "import json, sys, yaml; json.dump(list(yaml.safe_load_all(sys.stdin)), sys.stdout)"
-
-
-def read_yaml(path):
-    """Returns all documents of the file. The tests may run with another interpreter than the one that Debian's python3-yaml is
-    for."""
-    problems = []
-    for python in dict.fromkeys([sys.executable, "/usr/bin/python3"]):
-        result = subprocess.run([python, "-c", TO_JSON], input=path.read_text(), capture_output=True, text=True)
-        if result.returncode == 0:
-            return json.loads(result.stdout)
-        problems.append(result.stderr)
-    raise AssertionError(f"{path}: {problems}")
 
 
 def flags_of_help():
@@ -167,8 +154,9 @@ class TestsTest(e2e.TestCase):
 
     def test_tests_that_run_go_declare_it(self):
         texts = {file: file.read_text() for file in self.FILES if file.name != "test_deploy.py"}
-        uses_go = r'"go",|go_test\(|build_(etcd|programs)\(|from s3_servers|"clients/go"'
-        uses_go += r'|import (faults|fleet|go_suite|s3_servers|test_control_plane|test_suite|upstream|machine_guides)'
+        uses_go = r'"go",|go_test\(|build_(etcd|programs)\(|"clients/go"'
+        uses_go += r'|from (bench|support)\b.*\b(etcd_\w+_cases|faults|fleet|go_suite|machine_guides|s3_servers)\b'
+        uses_go += r'|from (control_plane|suite) import|import upstream'
         runs = {file for file, text in texts.items() if re.search(uses_go, text)}
         says = {file for file, text in texts.items() if re.search(r"^# needs: .*\bgo\b", text, re.MULTILINE)}
         self.assertGreater(len(runs), 5)

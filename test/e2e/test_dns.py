@@ -2,9 +2,9 @@
 
 import unittest
 
-import cluster as e2e
-from test_k8s import Pods
-from test_members import wait_for_obstacle
+from support import cluster as e2e
+from support.members import wait_for_obstacle
+from support.pods import Pods
 
 DENIES, FAILS, HANGS = range(3)  # what the resolver of each pod does with a name that isn't published
 

@@ -7,14 +7,14 @@ import pathlib
 import tarfile
 import unittest
 
-import cluster as e2e
-import test_cli
+from support import cluster as e2e
+from support.command_line import CommandLine
 
 # A stall of the host causes no election. If the leader is killed, the others notice it at once.
 STEADY = {"election-timeout": 5000}
 
 
-class DoctorTest(test_cli.CommandLine):
+class DoctorTest(CommandLine):
     def wait_for_level(self, level, node, *flags):
         """Waits until the worst diagnostic has this level, and returns the response. Writes through `node` meanwhile: a single slow fsync
         would otherwise dominate the mean of a new cluster, and cause a warning."""

@@ -14,10 +14,10 @@ import signal
 import subprocess
 import unittest
 
-import archiver
-import cluster as e2e
-from archiver import Archiver, call, encoded, put
-from terminal import run_until_bar
+from support import archiver
+from support import cluster as e2e
+from support.archiver import Archiver, call, encoded, put
+from support.terminal import run_until_bar
 
 
 def process_status(pid):

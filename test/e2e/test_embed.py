@@ -9,16 +9,13 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
 
+from support import cluster as e2e
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "test/e2e"))
-
-import cluster as e2e  # noqa: E402
-
 BUILD = pathlib.Path(os.environ.get("CORACLE_BINARY", ROOT / "build" / "release" / "coracle")).resolve().parent
 LIMIT = 2000
 KILLS = 12

@@ -22,11 +22,12 @@ import subprocess
 import threading
 import time
 
-import cluster as e2e
-from test_cli import CommandLine
-from test_members import Clients, Machines, Replacer, wait_for_members
-from test_snapshot import MIB
-from test_upgrade import NEXT_RELEASE
+from support import cluster as e2e
+from support.command_line import CommandLine
+from support.members import Machines, wait_for_members
+from support.memory_limits import MIB
+from support.stress import Clients, Replacer
+from support.upgrades import NEXT_RELEASE
 
 SECONDS = 20 if e2e.QUICK else float(os.environ.get("CORACLE_TEST_HOURS", 3)) * 3600
 UPGRADE_SHARE = 0.2  # share of the time; until then, other members sometimes go back to the older release

@@ -8,11 +8,8 @@ import subprocess
 import sys
 import unittest
 
-import cluster as e2e
-
-sys.path.insert(0, str(e2e.REPOSITORY / "tools"))
-
-import evidence  # noqa: E402
+from support import cluster as e2e
+from tools import evidence
 
 
 def read(path):

@@ -2,8 +2,8 @@
 
 import shutil
 
-import cluster as e2e
-from test_members import Machines, wait_for_members, wait_for_obstacle, wait_until_durable
+from support import cluster as e2e
+from support.members import Machines, wait_for_members, wait_for_obstacle, wait_until_durable
 
 IGNORED = "this node doesn't fork"
 ALONE = "removed all other members"

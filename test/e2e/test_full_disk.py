@@ -11,8 +11,8 @@ import subprocess
 import tempfile
 import unittest
 
-import cluster as e2e
-from test_members import wait_for_obstacle
+from support import cluster as e2e
+from support.members import wait_for_obstacle
 
 MIB = 1 << 20
 VALUE = base64.b64encode(os.urandom(500_000)).decode()

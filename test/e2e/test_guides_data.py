@@ -5,10 +5,10 @@
 import json
 import shutil
 
-import cluster as e2e
-from guide import Page
-from loopback_hosts import Hosts
-from test_members import members
+from support import cluster as e2e
+from support.guide import Page
+from support.loopback_hosts import Hosts
+from support.members import members
 
 NGINX = shutil.which("nginx") or str(e2e.REPOSITORY / "build/nginx/usr/sbin/nginx")
 NGINX_CONFIGURATION = """

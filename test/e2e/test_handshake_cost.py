@@ -6,8 +6,8 @@ import socket
 import ssl
 import subprocess
 
-import cluster as e2e
-import peer_tls
+from support import cluster as e2e
+from support import peer_tls
 
 
 def der(tag, *parts):

@@ -5,7 +5,7 @@ import re
 import subprocess
 import unittest
 
-import cluster as e2e
+from support import cluster as e2e
 
 
 def output_of(*command):

@@ -13,8 +13,8 @@ import threading
 import time
 import unittest
 
-import cluster as e2e
-from archiver import Archiver
+from support import cluster as e2e
+from support.archiver import Archiver
 
 
 def rfc_3339(second):

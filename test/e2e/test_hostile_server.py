@@ -10,7 +10,7 @@ import socket
 import subprocess
 import threading
 
-import cluster as e2e
+from support import cluster as e2e
 
 EVIL = "x\x1b[8m\x9b\n$ ;`touch RAN`;$(touch RAN)'\";touch RAN;#"
 INT64_MAX = 2**63 - 1

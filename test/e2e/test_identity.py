@@ -3,8 +3,8 @@
 
 import shutil
 
-import cluster as e2e
-from test_members import Machines, members, peer_address, wait_for_members, wait_for_obstacle
+from support import cluster as e2e
+from support.members import Machines, members, peer_address, wait_for_members, wait_for_obstacle
 
 KEPT_OUT = "code=wrong_address"
 

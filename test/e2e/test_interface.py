@@ -14,15 +14,11 @@ import re
 import subprocess
 import sys
 
-import cluster as e2e
-
-sys.path.insert(0, str(e2e.REPOSITORY / "tools"))
-
-import interface  # noqa: E402
-import manual  # noqa: E402
+from support import cluster as e2e
+from tools import interface, manual
 
 LISTS = pathlib.Path(__file__).with_name("data") / "interface"
-RECORD = "python3 -B test/e2e/test_interface.py --record"
+RECORD = "./dev python test/e2e/test_interface.py --record"
 
 # An election or a timeout could change what a command prints. So clusters have one voter until `member promote`, and long timeouts.
 PATIENT = {"election-timeout": 30000, "strict-reconfig-check": "false", "bcrypt-cost": 4}

@@ -18,10 +18,10 @@ import random
 import time
 import unittest
 
-import cluster as e2e
-import history
-from history import ABSENT, DELETE, GET, PUT, Operation
-from workload import Keys, Worker, read_everything
+from support import cluster as e2e
+from support import history
+from support.history import ABSENT, DELETE, GET, PUT, Operation, random_history
+from support.workload import Keys, Worker, read_everything
 
 ROUNDS = int(os.environ.get("CORACLE_TEST_ROUNDS", 20 if e2e.QUICK else 50))
 CLIENTS = 16
@@ -285,30 +285,6 @@ class CheckerTest(unittest.TestCase):
             self.assertEqual(history._explains(operations), expected, "\n".join(map(str, operations)))
             verdicts[expected] += 1
         self.assertGreater(min(verdicts[True], verdicts[False]), 200, verdicts)
-
-
-def random_history(rng):
-    """Returns a history of up to six operations on one key. Puts with a revision are numbered in the order of their revisions."""
-    operations, revision = [], 0
-    values = [f"v{i}" for i in range(3)]
-    for _ in range(rng.randint(2, 6)):
-        begin = rng.randrange(12)
-        end = begin + rng.randrange(1, 6) + 0.5
-        kind = rng.choice((PUT, PUT, GET, GET, DELETE))
-        if kind == PUT and not values:
-            kind = GET
-        if kind == GET:
-            operations.append(Operation(GET, "k", rng.choice((ABSENT, "v0", "v1")), begin, end))
-            continue
-        value = values.pop(0) if kind == PUT else None
-        if rng.random() < 0.35:
-            operations.append(Operation(kind, "k", value, begin, math.inf))
-        elif kind == DELETE and rng.random() < 0.4:
-            operations.append(Operation(kind, "k", None, begin, end, 0, False))
-        else:
-            revision += 1
-            operations.append(Operation(kind, "k", value, begin, end, revision, True if kind == DELETE else None))
-    return operations
 
 
 def explains_by_brute_force(operations):

@@ -14,7 +14,7 @@ import threading
 import time
 import unittest
 
-import cluster as e2e
+from support import cluster as e2e
 
 
 class Writer(threading.Thread):

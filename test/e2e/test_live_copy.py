@@ -6,7 +6,7 @@ import subprocess
 import threading
 import time
 
-import cluster as e2e
+from support import cluster as e2e
 
 ROUNDS = 10 if e2e.QUICK else 100
 WRITERS = 4

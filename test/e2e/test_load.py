@@ -6,8 +6,8 @@ import socket
 import ssl
 import urllib.request
 
-import cluster as e2e
-import test_cli
+from support import cluster as e2e
+from support.command_line import CommandLine
 
 STEADY = {"election-timeout": 5000, "rpc-timeout": 10000}  # a request that failed or was repeated would change the counts
 
@@ -20,7 +20,7 @@ def below(prefix):
     return {"key": encoded(prefix), "range_end": encoded(prefix[:-1] + "0")}
 
 
-class LoadTest(test_cli.CommandLine):
+class LoadTest(CommandLine):
     def load(self, query="since=900", user=None):
         node = self.nodes.nodes[0]
         with e2e.Client("127.0.0.1", node.api_port, tls=node.tls, user=user or node.user) as client:

@@ -8,7 +8,7 @@ import socket
 import subprocess
 import unittest
 
-import cluster as e2e
+from support import cluster as e2e
 
 PATIENT = f"--timeout={e2e.WAIT_S * 1000}"
 IMPATIENT = "--timeout=200"

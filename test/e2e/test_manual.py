@@ -10,9 +10,9 @@ import re
 import subprocess
 import threading
 
-import browser
-import cluster as e2e
-from guide import fenced_blocks
+from support import browser
+from support import cluster as e2e
+from support.guide import fenced_blocks
 
 ROOT = e2e.REPOSITORY
 FENCED_BLOCK = re.compile(r"^ *```.*?^ *```$", re.M | re.S)

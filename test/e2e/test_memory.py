@@ -8,9 +8,9 @@ import re
 import socket
 import unittest
 
-import cluster as e2e
-import memory_limits
-from memory_limits import MIB
+from support import cluster as e2e
+from support import memory_limits
+from support.memory_limits import MIB
 
 LIMIT = 128 * MIB
 VALUE_BYTES = 100_000  # of random data, which doesn't compress

@@ -3,14 +3,13 @@ Each directory test/e2e/data/RELEASE gets these cases. test/e2e/data/make.py des
 
 import ctypes
 import json
-import re
 import shutil
 import unittest
 
-import cluster as e2e
-from archiver import Archiver
-from test_members import Machines, peer_address
-from test_upgrade import THIS_RELEASE
+from support import cluster as e2e
+from support.archiver import Archiver
+from support.members import Machines, peer_address, use_listed_ports
+from support.upgrades import THIS_RELEASE
 
 CLONE_NEWNET = 0x40000000
 DATA = e2e.REPOSITORY / "test/e2e/data"
@@ -20,17 +19,6 @@ OLDEST_UPGRADE = json.loads(e2e.coracle("version", "--json").stdout)["oldest_upg
 
 def numbers(release):
     return tuple(map(int, release.split(".")))
-
-
-def use_listed_ports(members):
-    """Gives the nodes the peer ports that their files list."""
-    state = e2e.run(e2e.BINARY, "debug", "state", members.nodes[0].data / "state", "--json")
-    ports = dict(re.findall(r"(node-\d)@127.0.0.1:(\d+)", state))
-    rows = json.loads(members.config_file.read_text())
-    for node, row in zip(members.nodes, rows):
-        node.rpc_port = int(ports[node.name])
-        row["rpc_url"] = peer_address(node)
-    members.config_file.write_text(json.dumps(rows))
 
 
 def setUpModule():

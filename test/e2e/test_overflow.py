@@ -14,9 +14,9 @@ import subprocess
 import sys
 import time
 
-import cluster as e2e
-import memory_limits
-from memory_limits import MIB
+from support import cluster as e2e
+from support import memory_limits
+from support.memory_limits import MIB
 
 LIMIT = 128 * MIB
 SETTINGS = {"max-txn-ops": 2000}

@@ -7,8 +7,8 @@ import socket
 import ssl
 import threading
 
-import cluster as e2e
-import peer_tls
+from support import cluster as e2e
+from support import peer_tls
 
 # rpc-timeout also limits the handshakes of this process, which may stall.
 FAST = {"election-timeout": 500, "heartbeat": 50, "rpc-timeout": 10000}

@@ -9,9 +9,10 @@ import re
 import socket
 import struct
 
-import backup_reports
-import cluster as e2e
-import header_blocks
+from support import backup_reports, header_blocks
+from support import cluster as e2e
+from support.http2 import frame
+from support.routes import server_methods, server_routes, sources
 
 PAGE = e2e.REPOSITORY / "SECURITY.md"
 KEY, VALUE = "app/classified", "confidential"
@@ -46,34 +47,8 @@ NEEDS = {
 # ---- the server's methods and routes ----
 
 
-def sources(pattern):
-    return "".join(path.read_text() for path in sorted(e2e.REPOSITORY.glob(pattern)))
-
-
-def server_methods():
-    """Returns the gateway's path, or None, for each path of gRPC."""
-    text = sources("src/api/etcd/*.c")
-    found = dict(re.findall(r'\.path = "(/[^"]+)",(?:\s+\.json_path = "([^"]+)")?', text))
-    for package, method, path in re.findall(r'ETCD_METHOD\((\w+), "([^"]+)", "([^"]+)"', text):
-        found[f"/{package}.{method}"] = f"/v3/{path}"
-    for method, path in re.findall(r'MEMBER_METHOD\("(\w+)", "(\w+)"', text):
-        found[f"/etcdserverpb.Cluster/{method}"] = f"/v3/cluster/member/{path}"
-    for method, path in re.findall(r'(?:READ|CHANGE)\("(\w+)", "([^"]+)"', text):
-        found[f"/etcdserverpb.Auth/{method}"] = f"/v3/auth/{path}"
-    return found
-
-
 def server_aliases():
     return re.findall(r'\{"(/v3/[^"]+)", "(/v3/[^"]+)"\}', sources("src/api/etcd/etcd.c"))
-
-
-def server_routes():
-    """Returns (path, methods) in the order of the server's table."""
-    table = re.search(r"routes\[\] = \{(.*?)\n\};", sources("src/api/routes.c"), re.DOTALL)[1]
-    rows = re.findall(r'^    \{"([^"]+)",\s+([^,]+),', table, re.MULTILINE)
-    assert len(rows) == len(re.findall(r"^    \{", table, re.MULTILINE)), "a route has a form that this test can't read"
-    names = {"READS": ["GET"], "ANY_METHOD": ["GET", "PUT", "POST", "DELETE"]}
-    return [(path, names.get(methods) or re.findall(r"HTTP1_(\w+)", methods)) for path, methods in rows]
 
 
 def route_of(method, target):
@@ -119,10 +94,6 @@ def as_protobuf(message, fields):
                 data = as_protobuf(kind, item) if isinstance(item, dict) else item.encode()
                 out += varint(number << 3 | 2) + varint(len(data)) + data
     return out
-
-
-def frame(kind, flags, stream, payload):
-    return struct.pack(">I", len(payload))[1:] + struct.pack(">BBI", kind, flags, stream) + payload
 
 
 class PermissionsTest(e2e.TestCase):

@@ -2,10 +2,10 @@
 
 import signal
 
-import archiver
-import cluster as e2e
-from archiver import call, encoded
-from terminal import SlowRun, run_until_bar
+from support import archiver
+from support import cluster as e2e
+from support.archiver import call, encoded
+from support.terminal import SlowRun, run_until_bar
 
 FULL_BAR = r"^[a-z ]+ \[=*>? *\] +\d+%  [\d.]+.*/[\d.]+.*  [\d.]+.*/s  \d+:\d\d left$"
 

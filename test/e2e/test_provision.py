@@ -5,9 +5,10 @@ import json
 import re
 import threading
 
-import cluster as e2e
-import test_permissions as permissions
-from test_catching_up import KEY, LOCAL_READ, OPEN_METHODS, OPEN_ROUTES, VALUE, call, encoded, is_live, send
+from support import cluster as e2e
+from support.archiver import encoded
+from support.routes import server_methods, server_routes
+from support.unready_nodes import KEY, LOCAL_READ, OPEN_METHODS, OPEN_ROUTES, VALUE, call, is_live, send
 
 ROOT = "root:root secret"
 SETTINGS = {"election-timeout": 500, "heartbeat": 100, "bcrypt-cost": 4}
@@ -77,8 +78,8 @@ class RootPasswordTest(AccessTest):
         self.assertEqual(send(node, None, "GET", "/readyz").status, 503)
         self.assertEqual(send(node, None, "GET", "/health").json()["reason"], "WAITING FOR AUTHENTICATION")
 
-        methods = {path: gateway for path, gateway in permissions.server_methods().items() if path.rpartition(".")[2] not in OPEN_METHODS}
-        requests = [(method, path + KEY * path.endswith("/")) for path, verbs in permissions.server_routes() if path not in OPEN_ROUTES
+        methods = {path: gateway for path, gateway in server_methods().items() if path.rpartition(".")[2] not in OPEN_METHODS}
+        requests = [(method, path + KEY * path.endswith("/")) for path, verbs in server_routes() if path not in OPEN_ROUTES
                     for method in verbs]
         requests += [("GET", LOCAL_READ)] + [("POST", gateway) for gateway in methods.values() if gateway]
         with concurrent.futures.ThreadPoolExecutor(len(requests) + len(methods)) as pool:

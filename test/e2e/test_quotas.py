@@ -5,14 +5,14 @@ import json
 import subprocess
 import tarfile
 
-import archiver
-import cluster as e2e
-import test_cli
+from support import archiver
+from support import cluster as e2e
+from support.command_line import CommandLine
 
 FULL = 'prefix quota exceeded: "app/a/" is limited to 2 keys and has 2; '
 
 
-class QuotaTest(test_cli.CommandLine, archiver.TestCase):
+class QuotaTest(CommandLine, archiver.TestCase):
     def fill(self, size=1, **settings):
         """Starts a cluster in which app/a/ is at its limit."""
         self.begin(size, **settings)

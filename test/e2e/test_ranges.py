@@ -4,7 +4,7 @@ import base64
 import http.client
 import json
 
-import cluster as e2e
+from support import cluster as e2e
 
 KEYS = 6000
 VALUE = "v" * 2000

@@ -7,9 +7,9 @@ import re
 import shutil
 import socket
 
-import cluster as e2e
-from test_members import FAST, Machines, is_ready, members, peer_address, wait_for_members, wait_for_obstacle, wait_until_durable
-from test_obstacles import FORKED, ObstacleTest, follow, has, put
+from support import cluster as e2e
+from support.members import FAST, Machines, is_ready, members, peer_address, wait_for_members, wait_for_obstacle, wait_until_durable
+from support.obstacles import FORKED, ObstacleTest, follow, has, put
 
 
 def advised_command(text):

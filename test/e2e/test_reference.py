@@ -5,15 +5,9 @@
 
 import difflib
 import re
-import sys
 
-import cluster as e2e
-
-sys.path.insert(0, str(e2e.REPOSITORY / "tools"))
-
-import interface  # noqa: E402
-import manual  # noqa: E402
-import reference  # noqa: E402
+from support import cluster as e2e
+from tools import interface, manual, reference
 
 HELP_COLUMNS = 100
 

@@ -8,8 +8,8 @@ import struct
 import subprocess
 import time
 
-import cluster as e2e
-from test_members import FAST, Machines, member_command, wait_for_members, wait_until_durable
+from support import cluster as e2e
+from support.members import FAST, Machines, member_command, wait_for_members, wait_until_durable
 
 ROOT_ID = 2  # the auth revision that added root
 AS_ROOT = {"CORACLE_USER": "root:secret"}

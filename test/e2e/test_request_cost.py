@@ -8,21 +8,14 @@ import struct
 import subprocess
 import sys
 
-import archiver
-import cluster as e2e
-from archiver import call, encoded
-from test_budgets import DATA, END_HEADERS, END_STREAM, HEADERS, SETTINGS, WINDOW_UPDATE, field, frame
+from support import archiver
+from support import cluster as e2e
+from support.archiver import call, encoded
+from support.http2 import DATA, END_HEADERS, END_STREAM, HEADERS, SETTINGS, WINDOW_UPDATE, field, frame
+from support.protobuf import submessage
 
 MIB = 1 << 20
 SMALL = {"memory-limit-bytes": "128MiB", "bcrypt-cost": 4}
-
-
-def submessage(number, content):
-    size, length = len(content), b""
-    while size > 127:
-        length += bytes((size & 127 | 128,))
-        size >>= 7
-    return bytes((number << 3 | 2,)) + length + bytes((size,)) + content
 
 
 def nested_transactions(levels):

@@ -11,7 +11,7 @@ import subprocess
 import sys
 import unittest
 
-import cluster as e2e
+from support import cluster as e2e
 
 DENY_SYSCALLS = pathlib.Path(__file__).with_name("deny_syscalls.py")
 ANOTHER_USER = 54321  # has no other processes that would count toward the limit

@@ -13,7 +13,7 @@ import resource
 import socket
 import threading
 
-import cluster as e2e
+from support import cluster as e2e
 
 VALUE_BYTES_MAX = 1536 * 1024
 KEY_BYTES_MAX = 64 * 1024

@@ -5,8 +5,8 @@
 import glob
 import unittest
 
-import cluster as e2e
-from test_members import is_ready, wait_for_obstacle
+from support import cluster as e2e
+from support.members import is_ready, wait_for_obstacle
 
 
 def put(node, key="key", value="value"):

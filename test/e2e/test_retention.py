@@ -3,7 +3,7 @@ leader's snapshot of the new one."""
 
 import subprocess
 
-import cluster as e2e
+from support import cluster as e2e
 
 MIB = 1024 * 1024
 

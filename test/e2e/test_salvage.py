@@ -4,7 +4,7 @@ import base64
 import json
 import pathlib
 
-import cluster as e2e
+from support import cluster as e2e
 
 VALUE_BYTES = 4000
 NO_USERS = "snapshot: users and roles, if there were any; without them, authentication is off"

@@ -7,8 +7,9 @@ import json
 import subprocess
 import threading
 
-import cluster as e2e
-from test_members import Machines, is_ready, members
+from support import cluster as e2e
+from support.calls import command, open_stream
+from support.members import Machines, is_ready, members
 
 ROUND_TRIP_S = 0.1
 LEARNER_ERROR = "etcdserver: rpc not supported for learner"
@@ -19,21 +20,9 @@ def encoded(text):
     return base64.b64encode(text.encode()).decode()
 
 
-def command(node, *arguments, **named):
-    """Runs one of our commands, most of which speak gRPC, against this node alone."""
-    return e2e.coracle(arguments[0], f"--endpoints={node.endpoint()}", *arguments[1:], **named)
-
-
 def local_value(node, key):
     response = node.request("GET", f"/v1/data/{key}?serializable=true")
     return response.json()["v"] if response.status == 200 else None
-
-
-def open_stream(node, method, path, body=None):
-    """Returns a streaming response, as a file."""
-    connection = http.client.HTTPConnection(node.api_host, node.api_port)
-    connection.request(method, path, body, {"Connection": "close"})
-    return connection.getresponse()
 
 
 def first_line(node, path, body):

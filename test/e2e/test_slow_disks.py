@@ -8,9 +8,9 @@ import os
 import subprocess
 import threading
 
-import cluster as e2e
-from slow_disks import SlowDisks
-from test_members import Machines, wait_for_members
+from support import cluster as e2e
+from support.members import Machines, wait_for_members
+from support.slow_disks import SlowDisks
 
 SYNC_MS = int(os.environ.get("CORACLE_TEST_SYNC_MS", "200"))
 

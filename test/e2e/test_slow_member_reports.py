@@ -6,10 +6,10 @@ import re
 import socket
 import threading
 
-import cluster as e2e
-from backup_reports import frame
-from slow_disks import SlowDisks
-from test_members import Machines
+from support import cluster as e2e
+from support.backup_reports import frame
+from support.members import Machines
+from support.slow_disks import SlowDisks
 
 SERVING, NOT_SERVING = 1, 2
 

@@ -17,7 +17,7 @@ import subprocess
 import threading
 import time
 
-import cluster as e2e
+from support import cluster as e2e
 
 KEYS = int(os.environ.get("CORACLE_TEST_KEYS", 30_000 if e2e.QUICK or e2e.SANITIZED else 100_000))
 OVERWRITES = 10

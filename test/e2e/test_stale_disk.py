@@ -5,7 +5,7 @@ import re
 import shutil
 import unittest
 
-import cluster as e2e
+from support import cluster as e2e
 
 KEYS = 20
 

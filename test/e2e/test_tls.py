@@ -10,7 +10,7 @@ import ssl
 import threading
 import time
 
-import cluster as e2e
+from support import cluster as e2e
 
 FLOOD = 2000 if e2e.QUICK else 10000
 FAST = {"election-timeout": 500, "heartbeat": 50, "rpc-timeout": 500}

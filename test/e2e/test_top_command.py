@@ -4,31 +4,16 @@ import json
 import os
 import signal
 
-import cluster as e2e
-import test_cli
-import test_witness
-from terminal import FullScreen
+from support import cluster as e2e
+from support import witnesses
+from support.calls import cause_load
+from support.command_line import CommandLine
+from support.terminal import FullScreen
 
 DOWN, RIGHT, ESCAPE, CTRL_C, CTRL_Z = "\x1b[B", "\x1b[C", "\x1b", "\x03", "\x1a"
 
 
-def cause_load(node, light="cart/2"):
-    """The program reports/1 is the heaviest client, and `light` the second. Returns when the node reports all their requests."""
-    with node.client() as client:
-        client.request("PUT", "/v1/data/shop/orders/1", b"x" * 500_000, {"User-Agent": "reports/1"})
-        for _ in range(100):
-            client.request("GET", "/v1/data?prefix=shop/orders/", None, {"User-Agent": "reports/1"})
-    with node.client() as client:
-        for _ in range(5):
-            client.request("PUT", "/v1/data/shop/carts/1", b"x" * 500_000, {"User-Agent": light})
-
-    def is_reported():
-        return any(row["program"] == light and row["requests"] == 5 for row in node.request("GET", "/v1/load?since=900").json()["clients"])
-
-    e2e.wait_until(is_reported, "the report of the load", interval=0.25)
-
-
-class TopTest(test_cli.CommandLine):
+class TopTest(CommandLine):
     def open(self, *arguments):
         top = FullScreen(self, "top", f"--endpoints={self.nodes.endpoints()}", *arguments)
         top.wait_for("q quit")
@@ -59,9 +44,9 @@ class TopTest(test_cli.CommandLine):
     def test_only_root_sees_the_load(self):
         self.begin(1, **{"bcrypt-cost": 4})
         self.nodes.nodes[0].request("POST", "/v3/auth/user/add", {"name": "alice", "password": "secret"})
-        test_witness.enable_authentication(self.nodes.nodes[0])
+        witnesses.enable_authentication(self.nodes.nodes[0])
         self.run_failing(1, "root", "top", "--user=alice:secret")
-        self.assertIn("Busy: node-1", test_witness.command(self.nodes.nodes, "top", f"--user={test_witness.ROOT}").stdout)
+        self.assertIn("Busy: node-1", witnesses.command(self.nodes.nodes, "top", f"--user={witnesses.ROOT}").stdout)
 
     def test_keys_and_resizing(self):
         self.begin(1)
@@ -109,7 +94,7 @@ class TopTest(test_cli.CommandLine):
         self.assertNotIn("Not current", top.wait_for("SHARE"))
 
 
-class FailoverTest(test_witness.TwoAndOne):
+class FailoverTest(witnesses.TwoAndOne):
     def test_a_witness_and_a_hung_member_are_skipped(self):
         self.bootstrap()
         nodes = [self.witness, self.other, self.leader]
@@ -118,7 +103,7 @@ class FailoverTest(test_witness.TwoAndOne):
         self.other.pause()
         self.addCleanup(self.other.resume)
         missing = f"No response, so not counted: {self.other.name}\n"
-        self.assertIn(missing, test_witness.command(nodes, "top", "--timeout=60000").stdout)
+        self.assertIn(missing, witnesses.command(nodes, "top", "--timeout=60000").stdout)
         top.wait_for(missing)
 
 

@@ -2,9 +2,9 @@
 
 import json
 
-import cluster as e2e
-import test_audit
-import test_budgets
+from support import cluster as e2e
+from support.audit_log import Audited
+from support.calls import Streams
 
 GRANT = json.dumps({"TTL": 600}).encode()
 LEASES = 28  # what one host gets of the 32 leases that fit into this quota
@@ -20,10 +20,10 @@ def via(client):
     return {"x-forwarded-for": f"203.0.113.66, {client}", "forwarded": "for=203.0.113.77"}
 
 
-class TrustedProxiesTest(test_audit.Audited):
+class TrustedProxiesTest(Audited):
     def connect(self):
         """Returns an HTTP/1.1 connection and an HTTP/2 connection."""
-        http1, http2 = self.node.client(), test_budgets.Streams(self.node)
+        http1, http2 = self.node.client(), Streams(self.node)
         self.addCleanup(http1.close)
         self.addCleanup(http2.socket.close)
         return http1, http2

@@ -5,11 +5,10 @@ import http.client
 import json
 import socket
 
-import cluster as e2e
-from backup_reports import frame
+from support import cluster as e2e
+from support.backup_reports import frame
+from support.calls import APISIX, GO_CLIENT, JETCD, NODE, UNKNOWN, json_call
 
-GO_CLIENT, JETCD, NODE = {"client-api-version": "3.7"}, {"user-agent": "grpc-java-netty/1.70.0"}, {"user-agent": "grpc-node-js/1.14.7"}
-UNKNOWN, APISIX = {"user-agent": "grpc-c++/1.51.1"}, "lua-resty-http/0.16.1 (Lua)"
 KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 PUT, RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
 KEY, SERIALIZABLE = b"\x0a\x01k", b"\x38\x01"
@@ -37,13 +36,6 @@ def grpc_frames(node, path, message, metadata=None, pongs=0):
 def grpc_call(*arguments):
     """Returns whether the call got a message, rather than only a status."""
     return DATA in grpc_frames(*arguments)
-
-
-def json_call(node, path, body, user_agent, headers=None):
-    """Returns the connection, without waiting for the response."""
-    connection = http.client.HTTPConnection(node.api_host, node.api_port, e2e.WAIT_S)
-    connection.request("POST", f"/v3/{path}", json.dumps(body), {"User-Agent": user_agent, "Connection": "close", **(headers or {})})
-    return connection
 
 
 def json_watch(node, user_agent, headers=None, **options):

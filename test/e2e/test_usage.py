@@ -4,13 +4,13 @@ import base64
 import json
 import socket
 
-import cluster as e2e
-import test_cli
+from support import cluster as e2e
+from support.command_line import CommandLine
 
 KEYS = 100_000 if e2e.QUICK else 1_000_000
 
 
-class UsageTest(test_cli.CommandLine):
+class UsageTest(CommandLine):
     def begin(self, size, **settings):
         """Starts a node that has neither keys nor history."""
         self.nodes = self.cluster(size, settings).start()

@@ -18,9 +18,7 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
-
-import cluster as e2e  # noqa: E402
+from support import cluster as e2e
 
 IMAGE = e2e.REPOSITORY / "build/guest"
 HOST_ADDRESS = "10.0.0.100"

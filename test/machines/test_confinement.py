@@ -4,10 +4,10 @@
 # needs: debhelper e2fsprogs lintian mmdebstrap openssh-client qemu-system-x86 qemu-utils
 
 import guest
-from guest import e2e
+from support import cluster as e2e
 
 # isort: split
-import intruder
+from support import intruder
 
 THROUGH_IO_URING = {"file/ring", "file/truncate_ring"}
 

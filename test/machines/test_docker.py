@@ -11,17 +11,12 @@ import json
 import pathlib
 import re
 import shutil
-import sys
 import tempfile
 
 import guest
-from guest import e2e
-
-sys.path.insert(0, str(e2e.REPOSITORY / "test/packaging/install"))
-
-import images  # noqa: E402
-import intruder  # noqa: E402
-from guide import Page  # noqa: E402
+from support import cluster as e2e
+from support import images, intruder
+from support.guide import Page
 
 CLONE = ".dockerignore", "deploy/Dockerfile", "deploy/cluster.json", "deploy/compose.yaml", "tools/image_root.sh"
 

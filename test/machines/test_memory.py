@@ -17,10 +17,9 @@ import threading
 os.environ.setdefault("CORACLE_TEST_WAIT_S", "900")  # the crowds wait as long as guest.py does
 
 import guest
-from guest import e2e
-
-import crowds
-from crowds import LIMIT, MIB
+from support import cluster as e2e
+from support import crowds
+from support.crowds import LIMIT, MIB
 
 GUEST_MIB = 4096  # Linux gives all TCP buffers at most a tenth of this, which must not be what saves the node
 SERVICE, PARENT = "coracle.service", "store.slice"

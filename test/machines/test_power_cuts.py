@@ -21,7 +21,7 @@ import sys
 
 import guest
 import volatile_disk
-from guest import e2e
+from support import cluster as e2e
 
 CUTS_MAX = 12 if e2e.QUICK else 100  # for each operation, and each file system
 NEIGHBORING_CUTS = 3  # on each side of the requests that a case aims at

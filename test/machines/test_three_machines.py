@@ -11,16 +11,12 @@ import itertools
 import shlex
 import shutil
 import subprocess
-import sys
 import threading
 
 import guest
-from guest import e2e
-
-sys.path.insert(0, str(e2e.REPOSITORY / "test/packaging/install"))
-
-import machine_guides  # noqa: E402
-from guide import Page  # noqa: E402
+from support import cluster as e2e
+from support import machine_guides
+from support.guide import Page
 
 ARCHIVE = "/var/lib/coracle-archive"
 PREFIX = "app/load/"

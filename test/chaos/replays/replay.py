@@ -11,15 +11,12 @@ import json
 import os
 import pathlib
 import socket
-import sys
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
-sys.path[:0] = [str(ROOT / "test/e2e"), str(ROOT / "test/chaos")]
+from support import cluster as e2e
+from support import lossy, nemesis
 
-import cluster as e2e  # noqa: E402
-import lossy  # noqa: E402
-import nemesis  # noqa: E402
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 
 # Requests complete or fail within a second. Snapshots are frequent, and little log is retained.
 HASTY = nemesis.SETTINGS

@@ -1,7 +1,8 @@
 """Replays what Jepsen found in Consul and etcd in 2014. docs/design/replays.md has the story of each test."""
 
-from replay import Replay, e2e, fill, get, put, status, wait_for_log
-from test_members import Machines, wait_for_members
+from replay import Replay, fill, get, put, status, wait_for_log
+from support import cluster as e2e
+from support.members import Machines, wait_for_members
 
 
 class Consul(Replay):

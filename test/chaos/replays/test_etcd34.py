@@ -9,7 +9,8 @@ import unittest
 import urllib.error
 import urllib.request
 
-from replay import PATIENT, Replay, Watch, call, decoded, e2e, encoded, get, put, snapshot, succeed
+from replay import PATIENT, Replay, Watch, call, decoded, encoded, get, put, snapshot, succeed
+from support import cluster as e2e
 
 
 def lock(node, lease):

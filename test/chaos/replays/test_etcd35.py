@@ -9,10 +9,25 @@ import json
 import re
 
 from replay import (
-    PATIENT, Replay, Watch, call, drop_log, e2e, encoded, fill, get, lose_power, put, send, snapshot, status,
-    succeed, wait_for_log, wait_until_certain,
+    PATIENT,
+    Replay,
+    Watch,
+    call,
+    drop_log,
+    e2e,
+    encoded,
+    fill,
+    get,
+    lose_power,
+    put,
+    send,
+    snapshot,
+    status,
+    succeed,
+    wait_for_log,
+    wait_until_certain,
 )  # fmt: skip
-from test_members import Clients
+from support.stress import Clients
 
 
 def wait_until_given_up(node, others):

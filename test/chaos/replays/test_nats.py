@@ -2,8 +2,9 @@
 
 import os
 
-from replay import HASTY, Replay, drop_log, e2e, fill, find, flip, kill, lose_power, put, status, wait_until_certain
-from test_members import Clients
+from replay import HASTY, Replay, drop_log, fill, find, flip, kill, lose_power, put, status, wait_until_certain
+from support import cluster as e2e
+from support.stress import Clients
 
 
 class Nats(Replay):

@@ -5,7 +5,8 @@ import os
 import subprocess
 import sys
 
-from replay import ROOT, e2e
+from replay import ROOT
+from support import cluster as e2e
 
 PROGRAM = os.environ.get("CORACLE_BINARY_MUTANTS", str(ROOT / "build/sim/coracle"))
 ATTEMPTS = 8  # some bugs only do harm if the timing is right; each replay finds its bug in at least four of five runs

@@ -9,9 +9,24 @@ import os
 import random
 
 from replay import (
-    HASTY, PATIENT, Replay, call, configure, drop_log, e2e, encoded, fill, get, kill, lose_power, put, send, status,
+    HASTY,
+    PATIENT,
+    Replay,
+    call,
+    configure,
+    drop_log,
+    e2e,
+    encoded,
+    fill,
+    get,
+    kill,
+    lose_power,
+    put,
+    send,
+    status,
 )  # fmt: skip
-from test_members import Clients, Machines, stop_once_it_says, wait_for_members
+from support.members import Machines, stop_once_it_says, wait_for_members
+from support.stress import Clients
 
 LARGE_VALUES = (0, 2000, 20000)  # so that snapshots come often
 

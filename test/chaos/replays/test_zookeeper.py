@@ -5,8 +5,9 @@ import itertools
 import threading
 import time
 
-from replay import Replay, e2e, get, put
-from workload import DEFINITE_FAILURES, PAUSE_S
+from replay import Replay, get, put
+from support import cluster as e2e
+from support.workload import DEFINITE_FAILURES, PAUSE_S
 
 
 class Appender:

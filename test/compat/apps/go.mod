@@ -1,4 +1,4 @@
-// The packages whose tests go_suite.py runs. Upgrade one with `go get -t PACKAGE@VERSION`. `go mod tidy` would remove them all.
+// The packages whose tests test/support/go_suite.py runs. Upgrade one with `go get -t PACKAGE@VERSION`. `go mod tidy` would remove them all.
 module coracle/test/apps
 
 go 1.26.8

@@ -4,15 +4,13 @@
 # needs: javac:default-jdk-headless mvn:maven
 
 import pathlib
-import sys
 import unittest
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "clients"))
+from support import client_pages as manual
+from support import tour
+from support.client_pages import Page
 
-import manual  # noqa: E402
-import tour  # noqa: E402
-from manual import Page  # noqa: E402
+HERE = pathlib.Path(__file__).resolve().parent
 
 
 class Java(tour.TestCase):

@@ -4,13 +4,11 @@
 # needs: cargo:cargo-web protobuf-compiler libprotobuf-dev
 
 import pathlib
-import sys
 import unittest
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "clients"))
+from support import tour
 
-import tour  # noqa: E402
+HERE = pathlib.Path(__file__).resolve().parent
 
 
 class Rust(tour.TestCase):

@@ -18,19 +18,15 @@ import pathlib
 import re
 import statistics
 import subprocess
-import sys
 import threading
 import time
 import unittest
 
+from bench import faults
+from support import cluster as e2e
+from support import tour
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent / "clients"), str(HERE.parents[2] / "bench")]
-
-import faults
-import tour
-
-e2e = tour.coracle.e2e
-
 REASON = faults.why_not()
 FAULTS = {"slow": "delay=100ms", "cut off": "loss=100"}
 KINDS = ("put", "get", "watch", "lease")

@@ -6,7 +6,8 @@
 import pathlib
 import unittest
 
-import tour
+from support import cluster as e2e
+from support import tour
 
 
 class Etcdctl(tour.TestCase):
@@ -16,13 +17,13 @@ class Etcdctl(tour.TestCase):
         self.tour("python3", "-u", "-B", "etcdctl/tour.py", environment={"ETCDCTL": "/usr/bin/etcdctl"})
 
     def newest(self, **options):
-        etcdctl = tour.coracle.e2e.REPOSITORY / "build/etcd-programs/etcdctl"
-        self.program(["go", "build", "-o", etcdctl, "go.etcd.io/etcd/etcdctl/v3"], tour.coracle.HERE, {})
+        etcdctl = e2e.REPOSITORY / "build/etcd-programs/etcdctl"
+        self.program(["go", "build", "-o", etcdctl, "go.etcd.io/etcd/etcdctl/v3"], tour.coracle.GO_MODULE, {})
         self.tour("python3", "-u", "-B", "etcdctl/tour.py", environment={"ETCDCTL": str(etcdctl)}, **options)
 
     def ours(self, **options):
         link = self.directory() / "etcdctl"
-        link.symlink_to(pathlib.Path(tour.coracle.e2e.BINARY).resolve())
+        link.symlink_to(pathlib.Path(e2e.BINARY).resolve())
         self.tour("python3", "-u", "-B", "etcdctl/tour.py", environment={"ETCDCTL": str(link)}, **options)
 
     def test_ours(self):

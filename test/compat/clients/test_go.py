@@ -6,7 +6,8 @@ uses it."""
 
 import unittest
 
-import tour
+from support import cluster as e2e
+from support import tour
 
 
 class Go(tour.TestCase):
@@ -19,7 +20,7 @@ class Go(tour.TestCase):
         self.go_test("tour", "TestTourWithUsers", run="^TestTourWithUsers$", flags=tour.CHEAP_PASSWORDS, root=tour.ROOT)
 
     def test_kubernetes(self):
-        objects = "2000" if tour.coracle.e2e.QUICK else "5000"
+        objects = "2000" if e2e.QUICK else "5000"
         self.go_test("tour", "TestKubernetes", run="^TestKubernetes$", environment={"CORACLE_KUBERNETES_OBJECTS": objects})
 
 

@@ -6,8 +6,9 @@
 import subprocess
 import unittest
 
-import manual
-from manual import Page, e2e
+from support import client_pages as manual
+from support import cluster as e2e
+from support.client_pages import Page
 
 
 class Programs(manual.TestCase):

@@ -13,20 +13,17 @@ import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 import unittest
 import unittest.mock
 
+from support import backup_reports as reports
+from support import cluster as e2e
+from support.slow_disks import SlowDisks
+
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
-sys.path.insert(0, str(REPOSITORY / "test/e2e"))
-
-import backup_reports as reports  # noqa: E402
-import cluster as e2e  # noqa: E402
-from slow_disks import SlowDisks  # noqa: E402
-
 DEPLOY = REPOSITORY / "deploy/prometheus"
 ALERTS = (DEPLOY / "alerts.yaml").read_text()
 PROMTOOL = shutil.which("promtool") or str(REPOSITORY / "build/promtool/usr/bin/promtool")

@@ -5,7 +5,7 @@
 
 import unittest
 
-import tour
+from support import tour
 
 
 class Python(tour.TestCase):

@@ -4,19 +4,9 @@ them, which takes some minutes."""
 
 # needs: go openssl
 
-import pathlib
-import sys
-
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent / "etcd"), str(HERE.parent / "clients")]
-
-import test_archive  # noqa: E402
-import test_beside  # noqa: E402
-import test_migration  # noqa: E402
-import tour  # noqa: E402
-from coracle import e2e  # noqa: E402
-
-import test_mirror  # noqa: E402
+from support import cluster as e2e
+from support import etcd_archive_cases, etcd_beside_cases, etcd_migration_cases, mirrors, tour
+from support.real_etcd import Etcd, build_programs
 
 RELEASES = "3.5.37, 3.6.18, 3.7.5"
 
@@ -25,13 +15,13 @@ class Etcdctl(tour.TestCase):
     settings = tour.coracle.STEADY_SETTINGS
 
     def test_the_tour(self):
-        etcdctl = test_migration.build_programs(self.release) / "etcdctl"
+        etcdctl = build_programs(self.release) / "etcdctl"
         self.tour("python3", "-u", "-B", "etcdctl/tour.py", environment={"ETCDCTL": str(etcdctl)}, users=True)
 
 
-class MirrorIntoEtcd(test_mirror.RaceTest):
+class MirrorIntoEtcd(mirrors.RaceTest):
     def begin(self):
-        etcd = test_migration.Etcd(test_migration.build_programs(self.release), self.directory() / "etcd")
+        etcd = Etcd(build_programs(self.release), self.directory() / "etcd")
         self.addCleanup(etcd.end)
         etcd.start()
         self.source = self.node()
@@ -39,7 +29,7 @@ class MirrorIntoEtcd(test_mirror.RaceTest):
 
 
 def load_tests(loader, *_):
-    cases = test_migration.Migration, test_archive.ArchiveTest, test_beside.Beside, MirrorIntoEtcd, Etcdctl
+    cases = etcd_migration_cases.Migration, etcd_archive_cases.ArchiveTest, etcd_beside_cases.Beside, MirrorIntoEtcd, Etcdctl
     return loader.suiteClass(
         loader.loadTestsFromTestCase(type(f"{case.__name__}_{release.replace('.', '_')}", (case,), {"release": release}))
         for release in RELEASES.split(", ")
@@ -48,5 +38,5 @@ def load_tests(loader, *_):
 
 
 if __name__ == "__main__":
-    test_migration.build_programs()
+    build_programs()
     e2e.main()

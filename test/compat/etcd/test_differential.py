@@ -10,15 +10,13 @@ CORACLE_ETCD_SEED and CORACLE_ETCD_OPERATIONS choose the sequence; by default it
 import os
 import unittest
 
-import coracle
+from support import cluster as e2e
+from support import etcd_interface as coracle
+from support.etcd_interface import PATIENCE
 
 # Enough operations to exercise every rule, unless methods are left out.
-OPERATIONS = "5000" if coracle.e2e.QUICK else "100000"
+OPERATIONS = "5000" if e2e.QUICK else "100000"
 
-# After a write that timed out, nothing can be compared, because its outcome is unknown. So the timeouts are as long as etcd's,
-# for busy machines. In its first five seconds, a cluster rejects new members unless the strict check is off, and a fast machine
-# adds members that early.
-PATIENCE = {"api-timeout": 7000, "api-fwd-timeout": 7000, "strict-reconfig-check": "false"}
 
 SCENARIOS = [
     *["sequence", "sizes", "calls", "fragments", "half-closed", "lease-expires", "kept-alive"],

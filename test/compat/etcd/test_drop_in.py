@@ -7,12 +7,10 @@ import pathlib
 import re
 import shutil
 import subprocess
-import sys
+
+from support import cluster as e2e
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parents[1] / "e2e"))
-
-import cluster as e2e  # noqa: E402
 
 
 class Place(e2e.TestCase):

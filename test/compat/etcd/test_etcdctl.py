@@ -24,7 +24,8 @@ import time
 import unittest
 import urllib.request
 
-import coracle
+from support import cluster as e2e
+from support import etcd_interface as coracle
 
 FORMATS = ("simple", "fields", "json", "table", "protobuf")
 
@@ -464,9 +465,9 @@ class Etcdctl(coracle.TestCase):
         super().setUpClass()
         cls.programs = tempfile.TemporaryDirectory()
         cls.addClassCleanup(cls.programs.cleanup)
-        cls.theirs, cls.ours = coracle.e2e.REPOSITORY / "build/etcd-programs/etcdctl", pathlib.Path(cls.programs.name, "etcdctl")
-        cls.ours.symlink_to(pathlib.Path(coracle.e2e.BINARY).resolve())
-        subprocess.run(["go", "build", "-o", cls.theirs, "go.etcd.io/etcd/etcdctl/v3"], cwd=coracle.HERE, check=True)
+        cls.theirs, cls.ours = e2e.REPOSITORY / "build/etcd-programs/etcdctl", pathlib.Path(cls.programs.name, "etcdctl")
+        cls.ours.symlink_to(pathlib.Path(e2e.BINARY).resolve())
+        subprocess.run(["go", "build", "-o", cls.theirs, "go.etcd.io/etcd/etcdctl/v3"], cwd=coracle.GO_MODULE, check=True)
 
     def compare(self, start):
         differences = []
@@ -507,7 +508,7 @@ class Etcdctl(coracle.TestCase):
                     check(f"{line} -w {form}", printed[0][:2], printed[1][:2], printed[1][2])
         self.assertEqual(len(differences), 0, "\n".join(differences))
 
-    @unittest.skipUnless(coracle.e2e.mounts_work(), "nothing can be mounted")
+    @unittest.skipUnless(e2e.mounts_work(), "nothing can be mounted")
     def test_discovery(self):
         """Finds nodes by a domain's records."""
         node = self.cluster(1)
@@ -544,7 +545,7 @@ class Etcdctl(coracle.TestCase):
         @contextlib.contextmanager
         def start():
             serve = ["go", "run", "./reference/serve"]
-            with subprocess.Popen(serve, cwd=coracle.HERE, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as etcd:
+            with subprocess.Popen(serve, cwd=coracle.GO_MODULE, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as etcd:
                 yield etcd.stdout.readline().strip().split(",")
 
         self.compare(start)

@@ -3,14 +3,10 @@
 # needs: go openssl
 
 import os
-import pathlib
-import sys
 import unittest
 
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[3] / directory) for directory in ("test/e2e", "bench")]
-
-import cluster as e2e
-import fleet
+from bench import fleet
+from support import cluster as e2e
 
 
 class FleetTest(unittest.TestCase):

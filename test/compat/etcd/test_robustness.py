@@ -7,7 +7,7 @@ Each test runs with and without compaction. Only without it does a watcher have 
 
 import unittest
 
-import test_suite
+from suite import Suite
 
 THREE_MEMBERS = """
     TestCutOffPuts TestDelayKubernetes TestDropKubernetes TestKillDeletes TestKillKubernetes TestKillKubernetesDeletes TestKillPuts
@@ -20,7 +20,7 @@ WITNESS = """
 """
 
 
-class Robustness(test_suite.Suite):
+class Robustness(Suite):
     def run_once(self, names, *options):
         """Faults cause timeouts in every run. So repeating the runs that have timeouts could hide a rare violation."""
         self.run_package("robustness", names, *options, attempts=1)

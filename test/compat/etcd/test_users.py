@@ -13,10 +13,11 @@ import subprocess
 import tempfile
 import unittest
 
-import coracle
-from test_differential import PATIENCE
+from support import cluster as e2e
+from support import etcd_interface as coracle
+from support.etcd_interface import PATIENCE
 
-OPERATIONS = "1000" if coracle.e2e.QUICK else "2500"
+OPERATIONS = "1000" if e2e.QUICK else "2500"
 ROOT = "root:a secret of root's"  # the tests in Go create it with this password
 PARTS = ("enabling", "who-may-what", "unions", "tokens", "sequence", "in-flight")
 

@@ -8,18 +8,12 @@ import pathlib
 import platform
 import re
 import shutil
-import sys
-import tempfile
 
-from real_cluster import e2e, fetch_programs
-
-sys.path[:0] = [str(e2e.REPOSITORY / "test/packaging/install"), str(e2e.REPOSITORY / "test/compat/etcd")]
-
-import booted  # noqa: E402
-from machine_guides import Machine  # noqa: E402
-from test_migration import build_programs  # noqa: E402
-
-tempfile.tempdir = None  # the last import has chosen /dev/shm, which may be too small for machines
+from real_cluster import fetch_programs
+from support import booted
+from support import cluster as e2e
+from support.machine_guides import Machine
+from support.real_etcd import build_programs
 
 ETCD_RELEASE = "3.6.18"  # this Kubernetes comes with etcd 3.6
 ADDRESSES = {f"cp-{i}": f"10.0.0.{i}" for i in (1, 2, 3)}

@@ -1,5 +1,5 @@
-#!/usr/bin/env python3
 """A Kubernetes of one node with real pods, in namespaces and control groups of its own. Coracle is its etcd. Needs root and amd64.
+Run it with ./dev python:
 
   real_cluster.py up DIR                  starts it in the new directory DIR, which gets its data and its logs
   real_cluster.py exec DIR -- COMMAND...  runs a command in its network, with KUBECONFIG and with kubectl in PATH
@@ -25,9 +25,7 @@ import sys
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "e2e"))
-
-import cluster as e2e  # noqa: E402
+from support import cluster as e2e
 
 CONDA_PACKAGES = ("kubernetes-server ==1.34.3", "kubernetes-node ==1.34.3", "kubernetes-client ==1.34.3", "coredns ==1.8.4", "etcd ==3.4.16")
 CONDA_CLIENT = "py-rattler==0.28.0"  # Debian 12 has none
@@ -131,6 +129,7 @@ class RealCluster:
         environment = {
             "PATH": f"{self.directory}/bin:/usr/sbin:/sbin:{os.environ['PATH']}",
             "HOME": str(self.directory),
+            "PYTHONPATH": str(e2e.REPOSITORY / "test"),
             "CORACLE_BINARY": os.path.abspath(e2e.BINARY),
         }
         with open(log, "wb") as output:

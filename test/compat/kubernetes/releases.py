@@ -11,7 +11,8 @@ import subprocess
 import threading
 import time
 
-from real_cluster import WAIT_S, api, e2e, items
+from real_cluster import WAIT_S, api, items
+from support import cluster as e2e
 
 CHART = e2e.REPOSITORY / "deploy/helm/coracle"
 CLIENT_PORT = 2379

@@ -12,9 +12,10 @@ import re
 import shutil
 
 import kubeadm_machines
-from guide import Page
-from kubeadm_machines import ADDRESSES, KUBECTL, e2e
-from machine_guides import at_once
+from kubeadm_machines import ADDRESSES, KUBECTL
+from support import cluster as e2e
+from support.guide import Page
+from support.machine_guides import at_once
 
 HERE = pathlib.Path(__file__).resolve().parent
 PKI = "/etc/kubernetes/pki/etcd"

@@ -15,20 +15,16 @@ import shutil
 import signal
 import ssl
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
 from pathlib import Path
 
-from real_cluster import NODE_IP, TOOLS_IMAGE, RealCluster, api, e2e
+from real_cluster import NODE_IP, TOOLS_IMAGE, RealCluster, api
 from releases import CHART, CLIENT_PORT, PREFIX, ArgoCd, Namespace, Release, Terminal, Writer, anonymous_reads, attempt, eventually, is_ready, run
-
-sys.path.insert(0, str(e2e.REPOSITORY / "test/compat/s3"))
-
-import baseline  # noqa: E402
-import s3_servers  # noqa: E402
-from guide import Page  # noqa: E402
+from support import baseline, s3_servers
+from support import cluster as e2e
+from support.guide import Page
 
 S3_PORT = 7070
 APP = {"name": "app", "password": "the app's password", "permissions": [{"prefix": PREFIX, "access": "readwrite"}]}

@@ -9,7 +9,7 @@ To see whether a failure is Coracle's, repeat it on etcd: CORACLE_TEST_ON_ETCD=1
 import os
 
 import upstream
-from upstream import e2e
+from support import cluster as e2e
 
 
 class Integration(upstream.TestCase):

@@ -12,18 +12,16 @@ import json
 import pathlib
 import re
 import subprocess
-import sys
 import threading
 import unittest
 
+from real_cluster import fetch_programs
+from releases import eventually
+from support import cluster as e2e
+from support import tour
+from support.guide import Page
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent / "clients"), str(HERE.parents[1] / "e2e")]
-
-import tour  # noqa: E402
-from guide import Page  # noqa: E402
-from real_cluster import e2e, fetch_programs  # noqa: E402
-from releases import eventually  # noqa: E402
-
 PARTS = ("init", "join", "upgrade", "failed upgrade", "reset and join")
 
 
@@ -31,7 +29,7 @@ class Kubeadm(tour.TestCase):
     def test_machines(self):
         network = self.network(3)
         machines = [f"{name}={network.client_address(i)}" for i, name in enumerate(network.names)]
-        told = {"CORACLE_BINARY": str(pathlib.Path(tour.coracle.e2e.BINARY).resolve()), "CORACLE_MACHINES": " ".join(machines)}
+        told = {"CORACLE_BINARY": str(pathlib.Path(e2e.BINARY).resolve()), "CORACLE_MACHINES": " ".join(machines)}
         # Other flags than for the control plane would compile hundreds of packages once more.
         command = ["nice", "go", "test", "-count=1", "-v", "-timeout=0", "-vet=off", "-trimpath", "./kubeadm"]
         output = self.program(command, HERE, {**told, "CGO_ENABLED": "0"})

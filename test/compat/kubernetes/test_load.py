@@ -10,17 +10,18 @@ import os
 import unittest
 from pathlib import Path
 
-import test_control_plane as plane
-from test_control_plane import CORE, e2e, named
+from control_plane import CORE, Programs, named
+from support import cluster as e2e
+from support import tour
 
 PODS, LISTS = 1000, 100
 
 
-class Load(plane.Programs):
+class Load(Programs):
     def test_a_loop_of_lists_comes_first(self):
         given = os.environ.get("CORACLE_KUBERNETES_BIN")
         programs = Path(given) if given else self.build()
-        cluster = self.cluster(3, plane.tour.coracle.SETTINGS).start()
+        cluster = self.cluster(3, tour.coracle.SETTINGS).start()
         cluster.wait_until_writable()
         servers = ",".join(f"http://{node.endpoint()}" for node in cluster.nodes)
         # The store would never see a list that the API server's cache serves.

@@ -13,9 +13,10 @@ import subprocess
 import unittest
 from pathlib import Path
 
-import test_control_plane as plane
+from control_plane import CORE, Programs, named
 from real_cluster import fetch_programs
-from test_control_plane import CORE, e2e, named
+from support import cluster as e2e
+from support import tour
 
 LIMIT = 200_000
 OBJECTS = f"{CORE}/namespaces/runaway/configmaps"
@@ -23,7 +24,7 @@ LEASES = "/apis/coordination.k8s.io/v1/namespaces/runaway/leases"
 REJECTION = f'prefix quota exceeded: "/registry/configmaps/" is limited to {LIMIT} bytes and has '
 
 
-class Quota(plane.Programs):
+class Quota(Programs):
     def kubectl(self, *arguments):
         command = [self.kubectl_program, f"--kubeconfig={self.home}/access-1", f"--cache-dir={self.home}/cache", "-n", "runaway"]
         return subprocess.run([*command, *arguments], capture_output=True, text=True)
@@ -32,7 +33,7 @@ class Quota(plane.Programs):
         given = os.environ.get("CORACLE_KUBERNETES_BIN")
         programs, self.home = Path(given) if given else self.build(), self.directory()
         self.kubectl_program = (programs if given else fetch_programs()) / "kubectl"
-        cluster = self.cluster(1, plane.tour.coracle.SETTINGS).start()
+        cluster = self.cluster(1, tour.coracle.SETTINGS).start()
         cluster.wait_until_writable()
         (node,) = cluster.nodes
         for prefix, size in (("/registry/*/", "1GiB"), ("/registry/configmaps/", LIMIT)):

@@ -10,18 +10,14 @@ import collections
 import ctypes
 import os
 import statistics
-import sys
 import time
 import unittest
 from pathlib import Path
 
-import test_control_plane as plane
+from bench import faults
+from control_plane import CORE, Follower, Programs, named
 from real_cluster import CLONE_NEWNET, fetch_programs
-from test_control_plane import CORE, e2e, named
-
-sys.path.insert(0, str(e2e.REPOSITORY / "bench"))
-
-import faults
+from support import cluster as e2e
 
 REASON = faults.why_not()
 OBJECTS = f"{CORE}/namespaces/slow/configmaps"
@@ -36,7 +32,7 @@ def enter_network(namespace):
 
 
 @unittest.skipIf(REASON, REASON)
-class SlowMembers(plane.Programs):
+class SlowMembers(Programs):
     def start_with(self, victim, fault):
         """Starts the members and the API server. Returns the cluster, whose fault hasn't begun."""
         programs = Path(os.environ.get("CORACLE_KUBERNETES_BIN") or fetch_programs())
@@ -81,7 +77,7 @@ class SlowMembers(plane.Programs):
         return dict(failures)
 
     def assert_keeps_serving(self, cluster):
-        watcher = plane.Follower(self.api(), OBJECTS)
+        watcher = Follower(self.api(), OBJECTS)
         watcher.start()
         self.addCleanup(setattr, watcher, "stopped", True)
         self.assertEqual(self.work("before", 2), {})

@@ -8,7 +8,7 @@ These tests embed an etcd. testdata/test_server.go replaces the one file that st
 import shutil
 
 import upstream
-from upstream import e2e
+from support import cluster as e2e
 
 
 class Storage(upstream.TestCase):

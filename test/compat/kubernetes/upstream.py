@@ -6,15 +6,12 @@ import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 
+from support import cluster as e2e
+from support import go_suite
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "apps"))
-
-import go_suite  # noqa: E402
-from go_suite import e2e  # noqa: E402
-
 LOGS = e2e.REPOSITORY / "build/kubernetes-suites"
 STORE = "etcd" if os.environ.get("CORACLE_TEST_ON_ETCD") else "coracle"
 MINUTES_MAX = 45  # a package that takes longer is aborted, and reports where it hung

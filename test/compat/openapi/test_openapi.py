@@ -9,11 +9,9 @@ import subprocess
 import sys
 import unittest
 
+from support import cluster as e2e
+
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-sys.path.insert(0, str(ROOT / "test" / "e2e"))
-
-import cluster as e2e  # noqa: E402
-
 SCHEMATHESIS = "schemathesis==4.32.5"
 # Every run sends the same requests by default. CORACLE_OPENAPI_SEED selects others, and CORACLE_OPENAPI_EXAMPLES sets their
 # number.

@@ -1,19 +1,13 @@
 """The cases that every S3 server must pass. The tests in this directory download large servers, so `./dev test --all` omits
 them."""
 
-import pathlib
 import random
 import re
 import shutil
 import subprocess
-import sys
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "s3"))
-
-import s3_servers  # noqa: E402
-
-e2e = s3_servers.e2e
+from support import cluster as e2e
+from support import s3_servers
 
 
 def installed(name, *commands):

@@ -6,7 +6,8 @@ import sys
 import unittest
 
 import any_server
-from any_server import e2e, s3_servers
+from any_server import s3_servers
+from support import cluster as e2e
 
 VERSION = "5.2.7"
 

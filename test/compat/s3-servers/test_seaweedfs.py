@@ -5,7 +5,8 @@ import shutil
 import unittest
 
 import any_server
-from any_server import e2e, s3_servers
+from any_server import s3_servers
+from support import cluster as e2e
 
 VERSION = "4.18"
 

@@ -14,9 +14,7 @@ import time
 import unittest
 import urllib.parse
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "e2e"))
-
-import cluster as e2e  # noqa: E402
+from support import cluster as e2e
 
 TOOL = pathlib.Path(os.environ.get("CORACLE_BUILD_DIR", e2e.REPOSITORY / "build/debug")) / "test/compat/s3/target_tool"
 SECRET = "nobody-may-see-this"  # a part of each secret and token

@@ -7,16 +7,12 @@ The long version has the 96,000 change files of a busy day, and prints the measu
 # needs: go
 
 import collections
-import pathlib
 import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "e2e"))
-
-import archiver  # noqa: E402
-import cluster as e2e  # noqa: E402
-import s3_servers  # noqa: E402
-from archiver import Archiver, put  # noqa: E402
+from support import archiver, s3_servers
+from support import cluster as e2e
+from support.archiver import Archiver, put
 
 TARGET = "s3://backups/prod"
 FILES = 3000 if e2e.QUICK else 96000

@@ -7,8 +7,8 @@ import random
 import threading
 import unittest
 
-import s3_servers
-from s3_servers import e2e
+from support import cluster as e2e
+from support import s3_servers
 
 
 class Target(s3_servers.TargetTest):

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes the fixtures of a release for test/e2e/test_old_releases.py, with that release's binary. It needs libfaketime, and three minutes:
 
-    CORACLE_BINARY=PATH python3 -B test/e2e/data/make.py
+    CORACLE_BINARY=PATH ./dev python test/e2e/data/make.py
 
 Run it once for each release, and add to the story whatever the release stores in a new way. Never change the fixtures of a published release.
 Those of 0.4 come from commit 359bd893.
@@ -26,18 +26,15 @@ import os
 import pathlib
 import shutil
 import socket
-import sys
 import tarfile
 import tempfile
 import time
 
+from support import cluster as e2e
+from support.archiver import Archiver, next_second
+from support.upgrades import THIS_RELEASE
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent))
-
-import cluster as e2e
-from archiver import Archiver, next_second
-from test_upgrade import THIS_RELEASE
-
 IS_0_4 = THIS_RELEASE == "0.4"
 CLOCK_OFFSET_S = calendar.timegm((2020, 2, 2, 12, 0, 0)) - int(time.time())
 # The cluster records the archive's absolute path and, outside of containers, its host. Neither belongs in the repository.

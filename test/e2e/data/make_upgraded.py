@@ -2,7 +2,7 @@
 """Takes the data directories of 0.5 through one more release, for test/e2e/test_old_releases.py. So far, they went through 0.6 and 0.7. It needs
 libfaketime, and the binary of that release:
 
-    CORACLE_BINARY=PATH python3 -B test/e2e/data/make_upgraded.py
+    CORACLE_BINARY=PATH ./dev python test/e2e/data/make_upgraded.py
 
 upgraded/NAME.tar.xz continues 0.5/NAME.tar.xz, and changes none of its keys. The snapshots and most entries are still those of 0.5.
 
@@ -14,8 +14,9 @@ import os
 import shutil
 
 import make
-from make import HERE, e2e
-from test_old_releases import use_listed_ports
+from make import HERE
+from support import cluster as e2e
+from support.members import use_listed_ports
 
 
 class Upgrader(make.Maker):

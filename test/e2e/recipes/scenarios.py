@@ -10,7 +10,6 @@ import contextlib
 import fcntl
 import itertools
 import os
-import pathlib
 import selectors
 import signal
 import socket
@@ -20,11 +19,9 @@ import threading
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "compat/clients"))
+from support import cluster as e2e
+from support import tour
 
-import tour  # noqa: E402
-
-e2e = tour.coracle.e2e
 EXAMPLES = e2e.REPOSITORY / "examples"
 # The short TTL is for scenarios in which leases expire. The other one is so long that a missing release fails the test.
 SHORT_TTL, LONG_TTL = 12, 4 * e2e.WAIT_S
@@ -185,7 +182,7 @@ class Scenarios(tour.TestCase):
             fcntl.flock(lock, fcntl.LOCK_EX)
             if language == "python":
                 # The client's own dependencies get the versions with which its tour runs.
-                pins = tour.HERE / "python/requirements.txt"
+                pins = tour.CLIENTS / "python/requirements.txt"
                 install = ["bin/pip", "install", "--quiet", "--no-compile", "--requirement", "requirements.txt", "--constraint", pins]
                 folder = self.prepared("recipes-python", [EXAMPLES / "python/requirements.txt"], [sys.executable, "-m", "venv", "."], install)
                 return lambda name: [folder / "bin/python", "-X", f"pycache_prefix={folder}/cache", EXAMPLES / f"python/{name}.py"]

@@ -4,9 +4,9 @@
 # needs: procps python3-venv go jq
 
 import scenarios
-from guide import Page
-from loopback_hosts import Hosts
-from scenarios import e2e
+from support import cluster as e2e
+from support.guide import Page
+from support.loopback_hosts import Hosts
 
 
 class Mixed(scenarios.Together):
@@ -18,7 +18,7 @@ class Guide(e2e.TestCase):
         page = Page(self, "guides/recipes")
         host = Hosts(self).add("localhost")
         (host.home / "examples").symlink_to(scenarios.EXAMPLES)
-        pins = scenarios.tour.HERE / "python/requirements.txt"
+        pins = scenarios.tour.CLIENTS / "python/requirements.txt"
         host.environment |= {"PIP_CONSTRAINT": str(pins), "PIP_COMPILE": "false", "PYTHONDONTWRITEBYTECODE": "1"}
         host.serve("coracle serve --id=one")
         host.paste(page.block("export"))

@@ -5,7 +5,7 @@
 
 import unittest
 
-import bare
+from support import bare
 
 
 class Debian12Test(bare.Cases, unittest.TestCase):

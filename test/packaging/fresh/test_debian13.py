@@ -5,7 +5,7 @@
 
 import unittest
 
-import bare
+from support import bare
 
 
 class Debian13Test(bare.Cases, unittest.TestCase):

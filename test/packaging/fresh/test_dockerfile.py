@@ -8,13 +8,11 @@ A bare Debian from mmdebstrap stands in for debian:12, so no registry is needed.
 
 import pathlib
 import re
-import sys
+
+from support import cluster as e2e
+from support import images
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
-sys.path[:0] = [str(REPOSITORY / "test/e2e"), str(REPOSITORY / "test/packaging/install")]
-
-import cluster as e2e  # noqa: E402
-import images  # noqa: E402
 
 
 def without_contents(files):

@@ -6,8 +6,8 @@ import json
 import shlex
 import subprocess
 
-import cluster as e2e
-from test_deploy import read_yaml
+from support import cluster as e2e
+from support.yaml_files import read_yaml
 
 
 class Container:

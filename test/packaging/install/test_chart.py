@@ -18,14 +18,12 @@ import sys
 import threading
 import unittest.mock
 
+from support import cluster as e2e
+from support.archiver import encoded
+from support.guide import Page
+from tools import manifests
+
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
-sys.path[:0] = [str(REPOSITORY / "test/e2e"), str(REPOSITORY / "tools")]
-
-import cluster as e2e  # noqa: E402
-import manifests  # noqa: E402
-from guide import Page  # noqa: E402
-from test_catching_up import encoded  # noqa: E402
-
 CHART = manifests.CHART
 PROMTOOL = shutil.which("promtool") or REPOSITORY / "build/promtool/usr/bin/promtool"
 # Debian's python3-yaml is for Debian's interpreter, which may not be the one that runs this test.

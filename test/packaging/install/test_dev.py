@@ -10,10 +10,9 @@ import sys
 import tempfile
 import unittest
 
-REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
-sys.path.insert(0, str(REPOSITORY / "test/packaging/fresh"))
+from support import bare
 
-import bare  # noqa: E402
+REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
 
 # Like the real project, it has a test that runs the release binary.
 SMALL_PROJECT = """

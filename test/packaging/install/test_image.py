@@ -11,20 +11,15 @@ import os
 import pathlib
 import re
 import shutil
-import sys
 import tempfile
 import unittest
 
+from engine import Container, Engine
+from support import booted, images, s3_servers
+from support import cluster as e2e
+from support.guide import Page
+
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
-sys.path[:0] = [str(REPOSITORY / "test/e2e"), str(REPOSITORY / "test/compat/s3")]
-
-import booted  # noqa: E402
-import cluster as e2e  # noqa: E402
-import images  # noqa: E402
-import s3_servers  # noqa: E402
-from engine import Container, Engine  # noqa: E402
-from guide import Page  # noqa: E402
-
 CA_BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
 
 

@@ -9,16 +9,12 @@ import pathlib
 import re
 import shutil
 import subprocess
-import sys
 import unittest
 
-REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
-sys.path.insert(0, str(REPOSITORY / "test/e2e"))
+from support import booted, guide, machine_guides
+from support import cluster as e2e
 
-import booted  # noqa: E402
-import cluster as e2e  # noqa: E402
-import guide  # noqa: E402
-import machine_guides  # noqa: E402
+REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
 
 
 def field(package, name):

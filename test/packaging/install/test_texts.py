@@ -14,10 +14,9 @@ import sys
 import tempfile
 import time
 
-REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
-sys.path.insert(0, str(REPOSITORY / "test/e2e"))
+from support import cluster as e2e
 
-import cluster as e2e  # noqa: E402
+REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
 
 
 def commands_in(text):

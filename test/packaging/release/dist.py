@@ -3,15 +3,12 @@
 import pathlib
 import platform
 import subprocess
-import sys
 import tarfile
 
+from support import cluster as e2e
+from support import tour_page
+
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
-sys.path[:0] = [str(REPOSITORY / "test" / folder) for folder in ("e2e", "packaging/install", "compat/s3")]
-
-import cluster as e2e  # noqa: E402
-import test_readme  # noqa: E402
-
 DIRECTORY = REPOSITORY / "build/dist"
 CPUS = {"amd64": "x86_64", "arm64": "aarch64"}
 NATIVE = {cpu: architecture for architecture, cpu in CPUS.items()}[platform.machine()]
@@ -42,6 +39,6 @@ def take_tour(test, preparation, shell):
     """Pastes docs/start/tour.md into `shell`, in new namespaces in which `preparation` has run."""
     namespaces = ["unshare", "--map-root-user", "--mount", "--net", "--pid", "--mount-proc", "--kill-child"]
     command = [*namespaces, "sh", "-ec", f"ip link set lo up; {preparation}; exec {shell}"]
-    done = subprocess.run(command, input=BEFORE_TOUR + test_readme.tour(0), cwd=test.directory(), env=e2e.clean_environment(),
+    done = subprocess.run(command, input=BEFORE_TOUR + tour_page.tour(0), cwd=test.directory(), env=e2e.clean_environment(),
                           capture_output=True, text=True, timeout=e2e.WAIT_S)
-    test_readme.check_tour(test, 0, done.stdout, done.stderr)
+    tour_page.check_tour(test, 0, done.stdout, done.stderr)

@@ -9,10 +9,9 @@ import re
 import subprocess
 import unittest
 
-import dist  # first, because it sets sys.path
-
-import cluster as e2e
-import images
+import dist
+from support import cluster as e2e
+from support import images
 
 BUILD = dist.REPOSITORY / "build/static/arm64/out"
 os.environ["QEMU_CPU"] = "neoverse-n1"  # qemu's default has pointer authentication, which it emulates very slowly

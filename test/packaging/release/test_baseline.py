@@ -3,17 +3,11 @@
 
 # needs: git
 
-import pathlib
-import sys
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "e2e"))
-
-import baseline
-import cluster as e2e
-import test_upgrade
+from support import baseline, upgrades
+from support import cluster as e2e
 
 
-class BaselineTest(test_upgrade.TestCase):
+class BaselineTest(upgrades.TestCase):
     def test_upgrade_downgrade_and_final_upgrade(self):
         self.upgrade_downgrade_and_upgrade(baseline.binary(), e2e.BINARY)
 

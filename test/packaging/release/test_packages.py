@@ -8,10 +8,9 @@ import json
 import subprocess
 import unittest
 
-import dist  # first, because it sets sys.path
-
-import booted
-import cluster as e2e
+import dist
+from support import booted
+from support import cluster as e2e
 
 
 class FilesTest(e2e.TestCase):

@@ -12,10 +12,9 @@ import socket
 import subprocess
 import unittest.mock
 
-import dist  # first, because it sets sys.path
-
-import cluster as e2e
-import images
+import dist
+from support import cluster as e2e
+from support import images
 
 REGISTRY = shutil.which("docker-registry") or dist.REPOSITORY / "build/docker-registry/usr/bin/docker-registry"
 LOGIN, PASSWORD_HASH = "publisher:wicker", "$2b$04$CrHa4OH9PLlgNzWH7hbiB.ba2TCHFAPqLRr0msTDbBLn9ajtCjbWK"

@@ -6,9 +6,8 @@
 import os
 import shutil
 
-import dist  # first, because it sets sys.path
-
-import cluster as e2e
+import dist
+from support import cluster as e2e
 
 
 class ReproducibleTest(e2e.TestCase):

@@ -13,12 +13,9 @@ import signal
 import subprocess
 import unittest
 
-import dist  # first, because it sets sys.path
-
-import booted
-import cluster as e2e
-import s3_servers
-import test_as_etcd
+import dist
+from support import booted, name_server, s3_servers
+from support import cluster as e2e
 
 OPENSSL_SETTINGS = """openssl_conf = start
 [start]
@@ -31,7 +28,7 @@ activate = 1
 """
 
 
-class NameServer(test_as_etcd.NameServer):
+class NameServer(name_server.NameServer):
     ADDRESS = "127.53.0.2"
 
 

@@ -8,15 +8,12 @@ Whether it does depends on the scheduler. Give such a reader a file or a here-st
 import os
 import pathlib
 import re
-import sys
 import unittest
+
+from tools import tests
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BUILD_DIR = os.environ.get("CORACLE_BUILD_DIR", ROOT / "build" / "debug")
-sys.path.insert(0, str(ROOT / "tools"))
-
-import tests  # noqa: E402
-
 ARGUMENTS = r"""(?:'[^']*'|"[^"]*"|[^|;&\n'"])*?"""
 EARLY_READER = re.compile(
     r"(?<!\|)\|&?(?!\|)\s*(?:\w+=\S* +)*(?:"

@@ -6,16 +6,13 @@ import contextlib
 import http.client
 import itertools
 import json
-import pathlib
 import ssl
-import sys
 import threading
 import unittest
 import urllib.parse
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
-from store import Store, e2e, why_not
+from support import cluster as e2e
+from support.store import Store, why_not
 
 USER_AGENT = "lua-resty-http/0.16.1 (Lua)"  # a member treats some clients specially
 WATCH_TIMEOUT_S = 50

@@ -6,10 +6,9 @@
 import time
 
 import imitation
-from imitation import e2e
-
-import kubernetes
-from guide import Page
+from bench import kubernetes
+from support import cluster as e2e
+from support.guide import Page
 
 CHURN_S = 16 * 60  # a member keeps at least twelve minutes of history
 CHURN_BYTES_PER_S = 160_000

@@ -4,9 +4,8 @@
 # needs: python3-yaml
 
 import imitation
-from imitation import e2e
-
-from guide import Page
+from support import cluster as e2e
+from support.guide import Page
 
 
 class ImitatedApisix(imitation.TestCase):

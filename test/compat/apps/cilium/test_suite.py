@@ -2,13 +2,9 @@
 
 # needs: go util-linux
 
-import pathlib
-import sys
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
-import go_suite
-from go_suite import e2e, load_tests  # noqa: F401
+from support import cluster as e2e
+from support import go_suite
+from support.go_suite import load_tests  # noqa: F401
 
 PACKAGE = "github.com/cilium/cilium/pkg/kvstore"
 PORT = 4002

@@ -7,22 +7,20 @@ import os
 import pathlib
 import re
 import shutil
+import site
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from support import cluster as e2e
 
-from store import ROOT, e2e
-
-BUILD = ROOT / "build"
+BUILD = e2e.REPOSITORY / "build"
 (MODULES,) = BUILD.glob("patroni/lib/python*/site-packages")
 (POSTGRESQL,) = BUILD.glob("postgresql/usr/lib/postgresql/*/bin")
-sys.path.append(str(MODULES))
+site.addsitedir(MODULES)
 
-import psycopg2
+import psycopg2  # noqa: E402 (it comes from Patroni's virtual environment)
 
 POLL_S = 0.25
 WAIT_S = 3 * e2e.WAIT_S  # one wait may span a lease, a recovery, and several of Patroni's loops

@@ -15,12 +15,11 @@ import re
 import time
 import unittest
 
+from bench import faults, kubernetes
 from database import Database
-from store import Store, e2e
-
-import faults
-import kubernetes
-from guide import Page
+from support import cluster as e2e
+from support.guide import Page
+from support.store import Store
 
 REASON = faults.why_not()
 RUNS_AT_ONCE = 8

@@ -6,9 +6,9 @@
 import unittest
 
 from database import Database
-from store import Store, e2e, why_not
-
-from guide import Page
+from support import cluster as e2e
+from support.guide import Page
+from support.store import Store, why_not
 
 REASON = why_not()
 

@@ -1,13 +1,10 @@
 """SeaweedFS' filer keeps its directories and the metadata of its files in Coracle."""
 
 import json
-import pathlib
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
-import application
-from application import e2e, http, retry
+from support import application
+from support import cluster as e2e
+from support.application import http, retry
 
 VERSION = "4.18"
 FIRST, SECOND = 8888, 8889  # ports of filers

@@ -8,10 +8,8 @@ import pathlib
 import site
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
-import application
-from application import e2e
+from support import application
+from support import cluster as e2e
 
 REQUIREMENTS = pathlib.Path(__file__).resolve().with_name("requirements.txt")
 GROUP = b"workers"

@@ -1,12 +1,10 @@
 """Traefik watches its routes in Coracle, and proxies requests by them."""
 
-import pathlib
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
-import application
-from application import e2e, http, retry
+from support import application
+from support import cluster as e2e
+from support.application import http, retry
 
 VERSION = "3.7.1"
 PROXY_PORT, BACKEND_PORT = 8000, 8001

@@ -1,14 +1,11 @@
 """Two Vault servers keep their secrets in Coracle, and elect the active one there."""
 
 import json
-import pathlib
-import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
-import application
-from application import e2e, http, retry
+from support import application
+from support import cluster as e2e
+from support.application import http, retry
 
 VERSION = "2.0.1"
 FIRST, SECOND = 8200, 8300  # ports

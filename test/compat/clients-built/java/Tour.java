@@ -42,7 +42,7 @@ import java.util.stream.IntStream;
 import javax.net.ssl.SSLException;
 
 /** Tests Java's jetcd, unchanged, with all of its main functions. For the environment and the expected output, see
-   ../../clients/tour.py. */
+   test/support/tour.py. */
 public class Tour {
     static final long PATIENCE_S = 60; // only a hang takes this long
 

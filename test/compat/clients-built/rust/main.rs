@@ -1,4 +1,4 @@
-//! Tests Rust's etcd-client, unchanged. For the environment and the expected output, see ../../clients/tour.py.
+//! Tests Rust's etcd-client, unchanged. For the environment and the expected output, see test/support/tour.py.
 
 use std::fmt::Debug;
 use std::time::Duration;

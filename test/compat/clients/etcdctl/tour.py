@@ -1,4 +1,4 @@
-"""Tests etcdctl, unchanged, with all of its main commands. For the environment and the expected output, see ../tour.py.
+"""Tests etcdctl, unchanged, with all of its main commands. For the environment and the expected output, see test/support/tour.py.
 
 ETCDCTL  the program
 """

@@ -1,4 +1,4 @@
-// Tests Node's etcd3, unchanged, with all of its main functions. For the environment and the expected output, see ../tour.py.
+// Tests Node's etcd3, unchanged, with all of its main functions. For the environment and the expected output, see test/support/tour.py.
 'use strict';
 
 const { once } = require('node:events');

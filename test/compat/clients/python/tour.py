@@ -1,5 +1,5 @@
 """Tests Python's aetcd, unchanged, with all of its main functions. For the environment and the expected output, see
-../tour.py."""
+test/support/tour.py."""
 
 import asyncio
 import os

@@ -1,0 +1,51 @@
+"""A test case that runs our commands against a cluster."""
+
+import pathlib
+import signal
+import subprocess
+
+from support import cluster as e2e
+
+
+class CommandLine(e2e.TestCase):
+    SETTINGS = {"election-timeout": 500, "heartbeat": 100}
+
+    def begin(self, size, **settings):
+        self.nodes = self.cluster(size, {**self.SETTINGS, **settings}).start()
+        self.nodes.wait_until_writable()
+        self.environment = {"CORACLE_ENDPOINTS": self.nodes.endpoints()}
+
+    def run_ok(self, *arguments, **named):
+        result = e2e.coracle(*arguments, environment=self.environment, **named)
+        self.assertEqual((result.returncode, result.stderr), (0, ""), result)
+        return result.stdout
+
+    def run_failing(self, code, expected, *arguments, **named):
+        result = e2e.coracle(*arguments, environment=self.environment, **named)
+        self.assertEqual(result.returncode, code, result)
+        self.assertIn(expected, result.stdout + result.stderr)
+
+    def launch(self, *arguments):
+        """Starts a long-running command. Its output goes to a file, so that it can't block on a full pipe."""
+        output = self.directory() / "output"
+        with output.open("wb") as file:
+            process = subprocess.Popen(
+                [e2e.BINARY, *map(str, arguments)],
+                env={**e2e.clean_environment(), **self.environment},
+                stdin=subprocess.DEVNULL,
+                stdout=file,
+            )
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        process.output = output.read_text
+        return process
+
+    def has_exited(self, pid):
+        try:
+            return "State:\tZ" in pathlib.Path(f"/proc/{pid}/status").read_text()
+        except OSError:
+            return True
+
+    def end(self, process, number=signal.SIGINT):
+        process.send_signal(number)
+        return process.wait(e2e.WAIT_S)

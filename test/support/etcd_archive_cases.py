@@ -1,0 +1,163 @@
+"""A real etcd and Coracle get the same random requests while each is archived. Both archives must restore to the same
+contents, which are those that the etcd had. An archive also takes the etcd itself back to a point in time."""
+
+import random
+import shutil
+import subprocess
+
+from support import archiver
+from support.archiver import Archiver, call, contents, encoded, next_second, put
+from support.etcd_interface import e2e  # that module also puts temporary directories into memory
+from support.real_etcd import Etcd, build_programs
+
+REQUESTS = 200 if e2e.QUICK else 3000
+
+
+class ArchiveTest(archiver.TestCase):
+    release = None
+
+    @classmethod
+    def setUpClass(cls):
+        cls.programs = build_programs(cls.release)
+
+    def setUp(self):
+        self.etcd = Etcd(self.programs, self.directory() / "etcd")
+        self.addCleanup(self.etcd.end)
+        self.etcd.start()
+        self.node = self.cluster(1).start().nodes[0]
+        self.random = random.Random(1)
+        self.leases = []
+
+    def both(self, path, body):
+        """Returns the revision after the request."""
+        responses = [call(store, path, body)["header"]["revision"] for store in (self.etcd, self.node)]
+        self.assertEqual(*responses)
+        return int(responses[0])
+
+    def random_put(self, key):
+        lease = self.random.choice([0, 0, *self.leases[-2:]])
+        return {"key": encoded(f"key/{key:02}"), "value": encoded("x" * self.random.randrange(300)), "lease": lease}
+
+    def change(self):
+        kind, key = self.random.randrange(20), self.random.randrange(100)
+        if kind == 0:
+            self.leases.append(self.random.randrange(1, 1 << 62))
+            self.both("lease/grant", {"ID": self.leases[-1], "TTL": 1000 + key})
+        elif kind == 1 and len(self.leases) > 2:
+            # A lease that expires before the archiver can query it has no known TTL.
+            for writer in self.writers:
+                writer.wait_until_safe()
+            return self.both("lease/revoke", {"ID": self.leases.pop(0)})
+        elif kind == 2:
+            return self.both("kv/deleterange", {"key": encoded(f"key/{key:02}"), "range_end": encoded(f"key/{key + 5:02}")})
+        elif kind < 6:
+            return self.both("kv/txn", {"success": [{"request_put": self.random_put(k)} for k in self.random.sample(range(100), 7)]})
+        return self.both("kv/put", self.random_put(key))
+
+    def test_both_archives_restore_to_the_same_contents(self):
+        e2e.wait_until(lambda: self.node.cluster(), "the node serves")
+        self.writers = []
+        self.both("auth/role/add", {"name": "before"})
+        for _ in range(REQUESTS // 4):
+            self.change()
+        targets = [self.directory() / "archive" for _ in range(2)]
+        self.writers = [Archiver(self, *pair).wait_for_base_backups(1) for pair in zip(targets, (self.etcd.endpoint, self.node.endpoint()))]
+        revisions = [self.change() for _ in range(REQUESTS // 2)]
+        self.etcd.end()
+        self.etcd.start()
+        self.both("auth/role/add", {"name": "later"})
+        for writer in self.writers:
+            writer.wait_for_base_backups(2)
+        revisions += [self.change() for _ in range(REQUESTS // 4)]
+        for writer in self.writers:
+            writer.wait_until_safe().stop()
+
+        for revision in (revisions[0], revisions[len(revisions) // 2], revisions[-1]):
+            nodes = [self.restored(target, f"--revision={revision}") for target in targets]
+            expected = contents(self.etcd, revision)
+            for node in nodes:
+                self.assertEqual(contents(node), expected)
+            for lease in {kv["lease"] for kv in expected if "lease" in kv}:
+                ttls = {call(node, "lease/timetolive", {"ID": lease})["grantedTTL"] for node in nodes}
+                self.assertEqual([int(ttl) >= 1000 for ttl in ttls], [True])
+        for node in nodes:
+            self.assertEqual(call(node, "auth/role/list", {})["roles"], ["before", "later"])
+        for target in targets:
+            self.assertEqual(len(self.check(target)["spans"]), 1)
+        for target, endpoint in zip(targets, (self.etcd.endpoint, self.node.endpoint())):
+            self.assertIn("restore drill passed", self.succeeds("archive", "check", target, "--restore", f"--endpoints={endpoint}"))
+
+    def test_a_restore_with_a_small_bump_is_distinguished_from_a_compaction(self):
+        target, etcd = self.directory() / "archive", self.etcd
+        put(etcd, "before")
+        Archiver(self, target, etcd.endpoint).wait_until_safe().stop()
+        call(etcd, "kv/compaction", {"revision": max(put(etcd, "missed") for _ in range(20)), "physical": True})
+        Archiver(self, target, etcd.endpoint).wait_until_safe().stop()
+
+        etcd.process.terminate()
+        etcd.process.wait()
+        database = shutil.copy(etcd.directory / "member/snap/db", self.directory())
+        shutil.rmtree(etcd.directory)
+        same_id = [flag for flag in etcd.command[1:] if flag.startswith(("--data-dir", "--initial-"))]
+        bump = ("--skip-hash-check", "--bump-revision=100", "--mark-compacted")
+        subprocess.run([etcd.programs / "etcdutl", "snapshot", "restore", database, *same_id, *bump], capture_output=True, check=True)
+        etcd.start()
+        self.assertIn("restored or wiped since", Archiver(self, target, etcd.endpoint).wait_for_failure())
+
+        writer = Archiver(self, target, etcd.endpoint, "--new-timeline=2").wait_for_base_backups(1)
+        put(etcd, "after")
+        writer.wait_until_safe().stop()
+        self.assertEqual(contents(self.restored(target)), contents(etcd))
+
+    def take_etcd_back(self, target, *flags, etcdutl_flags=()):
+        """Returns the revision at which the etcd starts."""
+        etcd, file = self.etcd, self.directory() / "restore.db"
+        self.succeeds("backup", file, f"--archive={target}", "--format=etcd", *flags)
+        self.assertEqual({path: path.stat().st_mode & 0o777 for path in file.parent.iterdir()}, {file: 0o600})
+        etcd.end()
+        shutil.rmtree(etcd.directory)
+        identity = [flag for flag in etcd.command[1:] if flag.startswith(("--data-dir", "--initial-"))]
+        e2e.run(etcd.programs / "etcdutl", "snapshot", "restore", file, *identity, *etcdutl_flags)
+        return int(call(etcd.start(), "kv/range", {"key": encoded("any")})["header"]["revision"])
+
+    def assert_watch_is_canceled(self, last_seen):
+        watch = [self.programs / "etcdctl", f"--endpoints={self.etcd.endpoint}", "watch", "color", f"--rev={last_seen + 1}"]
+        self.assertIn("required revision has been compacted", subprocess.run(watch, capture_output=True, text=True, timeout=e2e.WAIT_S).stderr)
+
+    def test_an_etcd_goes_back_to_a_second_and_its_watchers_notice(self):
+        target, etcd = self.directory() / "archive", self.etcd
+        call(etcd, "auth/user/add", {"name": "ann", "options": {"no_password": True}})
+        put(etcd, "color", "red")
+        writer = Archiver(self, target, etcd.endpoint).wait_for_base_backups(1)
+        put(etcd, "color", "green" * 1000)
+        good = put(etcd, "session", lease=call(etcd, "lease/grant", {"ID": 7, "TTL": 1000})["ID"])
+        writer.wait_until_safe()
+        expected, at = contents(etcd), f"--at={next_second()}"
+        put(etcd, "color", "wrong")
+        writer.wait_until_safe().stop()
+
+        # The archive knows neither the last change, nor that there was a first restore.
+        for _ in range(2):
+            last_seen = put(etcd, "color", "never archived")
+            self.assertGreater(self.take_etcd_back(target, at), last_seen)
+            self.assertEqual(contents(etcd), expected)
+            self.assert_watch_is_canceled(last_seen)
+        self.assertEqual(call(etcd, "auth/user/list", {})["users"], ["ann"])
+        self.assertEqual(call(etcd, "lease/timetolive", {"ID": 7})["grantedTTL"], "1000")
+
+        revoked = call(etcd, "lease/revoke", {"ID": 7})["header"]["revision"]
+        call(etcd, "kv/compaction", {"revision": revoked, "physical": True})
+        etcd.end()
+        self.assertEqual(contents(etcd.start()), expected[:1])
+
+        self.succeeds("backup", target.with_name("point.snap"), f"--archive={target}", at)
+        self.assertEqual(contents(self.restored(target.with_name("point.snap"))), expected)
+
+        # An operator's own bump may take a timeline far ahead of the clock.
+        bump = 10**15
+        self.assertEqual(self.take_etcd_back(target, at, "--keep-revisions", etcdutl_flags=[f"--bump-revision={bump}", "--mark-compacted"]), good + bump)
+        Archiver(self, target, etcd.endpoint, "--new-timeline=2").wait_for_base_backups(1).stop()
+        last_seen = put(etcd, "color", "never archived")
+        self.take_etcd_back(target, f"--revision={good}")
+        self.assertEqual(contents(etcd), expected)
+        self.assert_watch_is_canceled(last_seen)

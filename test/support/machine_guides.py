@@ -1,0 +1,425 @@
+"""An operator who pastes the manual's guides for machines, in order, into one cluster with real packages and a real systemd.
+
+Only scp is a stand-in, and timeouts are longer. The commands are those of the pages, except for a time and a weekday. Between blocks,
+the operator waits for what the text says to wait for, causes the failures that a guide is about, and checks the outcome.
+"""
+
+import concurrent.futures
+import contextlib
+import json
+import re
+import shlex
+import shutil
+import time
+
+from support import booted, s3_servers
+from support import cluster as e2e
+from support.guide import Page
+
+# Each machine's files are in /mnt/ADDRESS. Like scp, cp keeps the owner and mode of a file that it overwrites.
+SCP = r"""#!/bin/bash
+for argument; do
+    [[ ! $argument =~ ^root@([0-9.]+):(/?)(.*) ]] || argument=/mnt/${BASH_REMATCH[1]}${BASH_REMATCH[2]:-/root/}${BASH_REMATCH[3]}
+    paths+=($argument)
+done
+exec cp "${paths[@]}"
+"""
+
+# A stall of a busy host must not cause an election or a timeout, since some blocks can't be pasted twice.
+STEADY = "CORACLE_ELECTION_TIMEOUT=3000 CORACLE_RPC_TIMEOUT=3000"
+PATIENT_CORACLE = r"""#!/bin/sh
+case "$1 $2" in
+alarm* | "archive check" | "archive forget" | auth* | backup* | del* | doctor* | member* | put* | role* | upgrade* | usage* | user*)
+    set -- "$@" --timeout=60000 ;;
+esac
+exec /usr/bin/coracle "$@"
+"""
+
+READY = "curl -fsS http://localhost:8888/readyz"
+
+
+class Terminal:
+    """What an operator does in a root shell. A subclass has a `name`, and `try_paste`, which returns a CompletedProcess."""
+
+    wait_s, interval_s = e2e.WAIT_S, 0.25
+
+    def paste(self, commands):
+        """Returns what the terminal shows. The first command that fails ends the paste."""
+        done = self.try_paste(commands)
+        assert done.returncode == 0, self.describe(commands, done)
+        return done.stdout
+
+    def paste_until(self, commands, pattern=""):
+        """Repeats commands that only look, or that the guide says to repeat, until they succeed and print the pattern."""
+        attempts = []
+
+        def succeeds():
+            attempts.append(self.try_paste(commands))
+            return attempts[-1].returncode == 0 and re.search(pattern, attempts[-1].stdout)
+
+        try:
+            e2e.wait_until(succeeds, pattern, self.wait_s, self.interval_s)
+        except e2e.TimedOut as error:
+            raise AssertionError(self.describe(commands, attempts[-1])) from error
+        return attempts[-1].stdout
+
+    def describe(self, commands, done):
+        return f"on {self.name}:\n{commands}\nexit code {done.returncode}:\n{done.stdout}\n{self.try_paste('journalctl -n 30').stdout}"
+
+    def wait_for_log(self, text, unit="coracle"):
+        self.paste_until(f"journalctl --unit={unit} --output=cat", re.escape(text))
+
+
+class Machine(booted.Booted, Terminal):
+    """A host with a name and an address, and a root shell whose exported variables last from one paste to the next."""
+
+    def __init__(self, test, system, directory, namespace, name, address):
+        super().__init__(test, system, [], directory / address, namespace)
+        self.namespace, self.name = namespace, name
+        self.address = address
+        e2e.run_ip("-n", namespace, "addr", "add", f"{address}/24", "dev", "ethp")
+        for program, script in ("scp", SCP), ("coracle", PATIENT_CORACLE):
+            (self.root / "usr/local/bin" / program).write_text(script)
+            (self.root / "usr/local/bin" / program).chmod(0o755)
+        self.run(f"hostname {name}; systemctl set-environment {STEADY}; echo 'export PATH=/usr/local/bin:$PATH' >/run/shell")
+
+    @contextlib.contextmanager
+    def short_timeouts(self):
+        """Without a leader, a start takes five timeouts. Afterward, the node restarts with the long ones."""
+        self.run("systemctl set-environment CORACLE_ELECTION_TIMEOUT=300 CORACLE_RPC_TIMEOUT=300")
+        yield
+        self.run(f"systemctl set-environment {STEADY}; systemctl stop coracle; systemctl start --no-block coracle")
+
+    def move_to(self, address):
+        e2e.run_ip("-n", self.namespace, "addr", "del", f"{self.address}/24", "dev", "ethp")
+        e2e.run_ip("-n", self.namespace, "addr", "add", f"{address}/24", "dev", "ethp")
+        self.address = address
+        (self.root.parent / address).symlink_to(self.root.name)
+
+    def try_paste(self, commands):
+        return self.attempt(f". /run/shell; trap 'export -p >/run/shell' EXIT; exec 2>&1\n{commands}", shell="bash")
+
+
+def at_once(machines, commands):
+    """Pastes the commands into a terminal on each machine. Returns what each one shows."""
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        return list(pool.map(lambda machine: machine.paste(commands), machines))
+
+
+def follow_all_guides(test, system, package, next_binary):
+    network, directory = test.network(5), test.directory()
+    hosts = [*((f"node-{i}", f"10.0.0.{i}") for i in (1, 2, 3, 4)), ("computer", "10.0.0.100")]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        machines = pool.map(lambda namespace, host: Machine(test, system, directory, namespace, *host), network.names, hosts)
+    *nodes, spare, computer = machines
+    shutil.copy(package, computer.root / "root")
+    Operator(test, computer, nodes, spare).follow_all_guides(f"198.19.{network.octet}.254", next_binary)
+
+
+class Operator:
+    """The computer has the package in its working directory. Only the guides on members need a spare machine."""
+
+    def __init__(self, test, computer, nodes, spare=None):
+        self.test, self.computer, self.nodes, self.spare = test, computer, nodes, spare
+
+    def follow_all_guides(self, s3_host, next_binary):
+        restore = Page(self.test, "guides/restore")
+        archive = Page(self.test, "guides/archive")
+        self.set_up_three_machines()
+        self.back_up()
+        self.restore_backup(restore)
+        self.start_archive(archive)
+        self.drill()
+        self.observe()
+        self.restore_point_in_time(restore)
+        self.retire_archive(archive)
+        self.archive_to_s3(restore, s3_host)
+        self.replace_secrets()
+        self.restart_and_upgrade(next_binary)
+        self.troubleshoot()
+        self.recover_lost_quorum()
+        self.add_and_remove_member()
+        self.replace_machine()
+
+    def wait_until_ready(self):
+        for node in self.nodes:
+            node.paste_until(READY)
+
+    def put_color(self, color):
+        return json.loads(self.computer.paste_until(f"coracle put app/color {color} --json"))["revision"]
+
+    def put_and_await_archive(self, color):
+        self.nodes[0].paste_until("coracle archive check /var/lib/coracle-archive", f" to {self.put_color(color)}")
+
+    def assert_color(self, color):
+        """The application can read its key from each node, and nothing outside its prefix."""
+        alice = "--cert=certs/alice.crt --key=certs/alice.key"
+        for node in self.nodes:
+            shown = self.computer.paste_until(f"coracle get app/color {alice} --endpoints=https://{node.address}:7777")
+            self.test.assertEqual(shown, f"{color}\n")
+        self.computer.paste_until(f"! coracle get other {alice}", "permission_denied")
+
+    def set_up_three_machines(self):
+        page = Page(self.test, "guides/three-machines")
+        self.computer.paste(page.block("cat >cluster.json"))
+        self.computer.paste(page.block("cert init"))
+        secrets = self.computer.paste("cat cluster.secret certs/*.key")
+        self.computer.paste(page.block("cert init"))
+        self.test.assertEqual(self.computer.paste("cat cluster.secret certs/*.key"), secrets)
+        with self.nodes[0].short_timeouts():
+            self.nodes[0].paste(page.block("systemctl start"))  # returns without the others, so one terminal is enough
+        self.nodes[0].paste_until(page.block("journalctl"), "waiting for the other initial members to bootstrap the cluster")
+        at_once(self.nodes[1:], page.block("systemctl start"))
+        self.computer.paste_until(page.block("admin.env"), r"(?s)node-1.*node-2.*node-3")
+        self.wait_until_ready()
+        self.test.assertNotIn("warning", self.computer.paste(page.block("auth enable")))
+        self.assert_color("blue")
+        self.computer.paste_until("! CORACLE_CERT= CORACLE_KEY= coracle get app/color", "certificate")
+
+    def back_up(self):
+        page = Page(self.test, "guides/backup")
+        self.computer.paste(page.block("backup first.snap"))
+        self.put_color("changed-after-the-backup")
+        self.test.assertRegex(self.computer.paste(page.block("coracle serve")), r"(?ms)^restored test: 1 key .*^blue$")
+        self.assert_color("changed-after-the-backup")
+        self.put_color("blue")
+        self.computer.paste(page.block("user add backup"))
+        for shown in at_once(self.nodes, page.block("coracle-backup.timer")):
+            self.test.assertRegex(shown, r"day\.snap")
+        self.nodes[0].paste("systemctl is-active coracle-backup.timer")
+        self.test.assertRegex(self.computer.paste(page.block("mkdir -p backups")), "keys 1 ")
+        self.test.assertRegex(self.nodes[2].paste(page.block("saved.snap")), "keys 1 ")
+
+    def restore(self, page, color):
+        """Restores the computer's restore.snap, which has this color, after the color has changed."""
+        self.computer.paste(page.block("scp restore.snap"))
+        shown = at_once(self.nodes, page.block("chown"))
+        self.test.assertEqual(len({re.search(r"the new cluster is \w+", text)[0] for text in shown}), 1)
+        at_once(self.nodes, page.block("systemctl start coracle\n"))
+        self.wait_until_ready()
+        self.computer.paste_until(page.block("coracle get"), f"^{color}\n")
+        self.assert_color(color)
+
+    def restore_backup(self, page):
+        self.put_color("red")
+        nightly = min((self.computer.root / "root/backups").iterdir())
+        self.computer.paste(page.block("cp backups/").replace("Monday.snap", nightly.name))
+        self.restore(page, "blue")
+
+    def start_archive(self, page):
+        node = self.nodes[0]
+        node.paste(page.block("ARCHIVE_TARGET"))
+        node.paste_until(page.block("archive check"))
+        self.computer.paste_until(page.block("archive list"), "node-1:/var/lib/coracle-archive")
+        self.put_and_await_archive("green")
+        self.test.assertIn("app/color", node.paste(page.block("coracle history")))
+        node.paste_until(page.block("journalctl"), "base backup completed")
+
+    def drill(self):
+        page = Page(self.test, "guides/restore-drill")
+        self.nodes[0].paste_until(page.block("systemctl start"), "restore drill passed")
+        self.nodes[0].paste(page.block("systemctl enable"))
+        self.computer.paste_until(page.block("archive list"), "passed")
+
+    def observe(self):
+        page = Page(self.test, "guides/monitoring")
+        self.computer.paste_until(page.block("readyz"), r"etcd_server_has_leader 1")
+        targets = json.loads(re.search(r"targets: (.*)", page.block("targets", "yaml"))[1])
+        self.test.assertEqual(len(targets), 3)
+        for target in targets:
+            metrics = self.computer.paste_until(f"curl -fsS http://{target}/metrics", r"coracle_archive_drill_passed\S* 1")
+            for name in re.findall(r"`(coracle_\w+)`", page.text):
+                self.test.assertIn(f"\n{name}", metrics)
+        self.test.assertIn("last backup: none", self.computer.paste(page.block("--last-backup")))
+
+        page = Page(self.test, "guides/doctor")
+        doctor = page.block("doctor\n").strip()
+        self.computer.paste_until(f"{doctor} || [ $? = 1 ]", "All 3 members serve")  # it warns if the host's disk is slow
+        self.computer.paste(page.block("pkcs12"))
+        console = re.search(r"https://[^`]*", page.text)[0]
+        self.computer.paste_until(f"curl -fsS --compressed --cacert certs/ca.crt --cert-type P12 --cert root.p12: {console}", "<html")
+        self.test.assertIn("findings.json", self.nodes[1].paste(page.block("--bundle")))
+
+        page = Page(self.test, "guides/sizing")
+        shown = self.computer.paste_until(page.block("coracle usage"), "app/")
+        self.test.assertEqual(len(re.findall(r"^coracle_\w+_bytes \d", shown, re.M)), 4, shown)
+
+    def restore_point_in_time(self, page):
+        node = self.nodes[0]
+        point = int(time.time()) + 1  # the archive already has green
+        e2e.wait_until(lambda: time.time() > point, "the next second")
+        self.put_and_await_archive("wrong")
+        node.paste(page.block("--at=").replace("14:02:17", time.strftime("%FT%T+00:00", time.gmtime(point))))
+        self.computer.paste(page.block(":point.snap"))
+        self.restore(page, "green")
+        node.wait_for_log("--new-timeline=2", "coracle-archive")
+        node.paste(page.block("--new-timeline"))
+        self.put_and_await_archive("yellow")
+        self.computer.paste_until("coracle archive list", "node-1:")
+
+    def retire_archive(self, page):
+        self.nodes[0].paste(page.block("systemctl disable"))
+        self.computer.paste(page.block("archive forget"))
+        self.test.assertNotIn("node-1:", self.computer.paste_until("coracle archive list"))
+
+    def archive_to_s3(self, restore, host):
+        page = Page(self.test, "guides/archive-s3")
+        server = s3_servers.Server(self.test, host=host)
+        names = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REGION"
+        variables = {"AWS_ENDPOINT_URL": server.environment["AWS_ENDPOINT_URL_S3"], **{name: server.environment[name] for name in names}}
+        self.computer.paste(shlex.join(["export", *(f"{name}={value}" for name, value in variables.items())]))
+        self.computer.paste(page.block("openssl rand"))
+        at_once(self.nodes[:2], page.block("systemctl enable"))
+        self.computer.paste_until(page.block("archive check"), "restore drill passed")
+        self.computer.paste_until("! coracle archive check s3://backups/coracle", "encrypted")
+        self.computer.paste_until(page.block("coracle backup"))
+        at_once(self.nodes[:2], "systemctl stop coracle-archive")
+        self.put_color("wrong")
+        self.restore(restore, "yellow")
+
+    def replace_secrets(self):
+        page = Page(self.test, "guides/certificates")
+        self.test.assertIn("node-3", self.computer.paste(page.block("cert show")))
+        self.computer.paste(page.block("--renew"))
+        for node in self.nodes:
+            serial = self.computer.run(f"openssl x509 -noout -serial -in certs/{node.name}.crt")
+            self.computer.paste_until(f"openssl s_client -connect {node.address}:7777 2>/dev/null | openssl x509 -noout -serial", serial)
+            node.wait_for_log("certificates were reloaded")
+
+        def get(node, ca, directory):
+            return f"coracle get app/color --endpoints=https://{node.address}:7777 --cacert={ca} --cert={directory}/root.crt --key={directory}/root.key"
+
+        self.computer.paste(page.block("cat certs/ca.crt"))
+        for node in self.nodes:
+            self.computer.paste_until(get(node, "both.crt", "certs-new"))
+        self.computer.paste(page.block("mv certs"))
+        for node in self.nodes:
+            self.computer.paste_until(get(node, "certs/ca.crt", "certs-old"))
+        self.computer.paste(page.block("scp certs/ca.crt"))
+        for node in self.nodes:
+            self.computer.paste_until(f"! {get(node, 'certs/ca.crt', 'certs-old')}", "doesn't trust the CA")
+        self.computer.paste(page.block("cluster.secret"))  # the node that joins later has only the new one
+        self.nodes[0].paste("systemctl start coracle-backup")
+
+    def restart_and_upgrade(self, next_binary):
+        page = Page(self.test, "guides/upgrade")
+        for node in self.nodes:
+            node.run("""sed -i 's/^{/{"quota_bytes": 1048576, /' /etc/coracle/coracle.json""")  # for troubleshoot()
+            node.paste(page.block("--check"))
+
+        # The next release is the same package with another binary. It lacks the manual, which takes long to unpack.
+        shutil.copy(next_binary, self.computer.root / "tmp/next")
+        self.computer.run("""dpkg-deb -R coracle_*.deb tree; mv /tmp/next tree/usr/bin/coracle; rm -r tree/usr/share; mkdir new
+            sed -i 's/^Version: .*/&+1/' tree/DEBIAN/control; dpkg-deb -Znone -b tree new""")
+        old, new = (e2e.run(binary, "--version").split()[1] for binary in (e2e.BINARY, next_binary))
+        self.test.assertNotEqual(old, new)
+        self.computer.paste_until(page.block("before-upgrade.snap"))
+        upgrade, roll_back = (page.block("./upgrade.deb"), new), (page.block("--allow-downgrades"), old)
+        one, two, three = self.nodes
+        for node, (commands, version) in (one, upgrade), (two, upgrade), (three, upgrade), (one, roll_back), (one, upgrade):
+            node.paste(commands)
+            self.test.assertIn(f'"{version}"', node.paste("curl -fsS http://localhost:8888/metrics"))
+        self.computer.paste(page.block("mv new/"))
+        self.computer.paste_until(page.block("upgrade finish"), f"the cluster is at release {new.rpartition('.')[0]}")
+        self.assert_color("yellow")
+
+    def troubleshoot(self):
+        page = Page(self.test, "guides/troubleshooting")
+        one, two, three = self.nodes
+
+        self.computer.paste_until("! for i in $(seq 12); do coracle put old/$i $(printf %0100000d 0); done", "quota_exceeded")
+        self.computer.paste_until("coracle alarm list", "NOSPACE")
+        self.test.assertIn("old/", self.computer.paste(page.block("coracle del")))
+        self.computer.paste(page.block("alarm disarm"))
+        self.put_color("purple")
+        one.paste_until(page.block("debug log") + "cat entries.txt", "purple")
+
+        # As if node-3 had diverged: its data is saved, and it is wiped.
+        three.paste(page.block("diverged.snap"))
+        three.paste("coracle backup diverged.snap --check")
+        three.paste(page.block("member.old-"))
+        for line in page.block("was wiped", "text").splitlines():
+            three.wait_for_log(line)
+        self.test.assertIn("disk was wiped", three.paste(page.block("WARN|ERROR")))
+
+        # A snapshot is corrupt. The node could repair it, so the rescue has nothing to lose.
+        three.paste("systemctl stop coracle")
+        snapshot = max((three.root / "var/lib/coracle/member/snapshot").glob("*.snap"))
+        snapshot.write_bytes(snapshot.read_bytes()[:-8] + b"corrupt!")
+        self.test.assertIn("missing:\nsnapshot: ", three.paste(page.block("--damaged")))
+        self.test.assertIn("keys 1 ", three.paste("coracle backup rescued.snap --check"))
+        three.paste("systemctl start coracle")
+        self.wait_until_ready()
+        self.test.assertIn(".damaged-", three.paste(page.block("df -h")))
+        self.assert_color("purple")
+
+        # Two disks are rolled back.
+        at_once((two, three), "systemctl stop coracle; cp -a /var/lib/coracle/member copy; systemctl start coracle")
+        self.wait_until_ready()
+        self.put_color("orange")
+        self.assert_color("orange")
+        self.computer.paste_until(f"coracle status --endpoints=https://{one.address}:7777", r"(?s)( yes .*){3}")
+        at_once((two, three), "systemctl stop coracle")
+        one.paste_until("curl -s http://localhost:8888/readyz", "reason: no_quorum")  # a leader would send them its log
+        at_once((two, three), "rm -r /var/lib/coracle/member; mv copy /var/lib/coracle/member; systemctl start --no-block coracle")
+        for node in two, three:
+            node.wait_for_log("stale disk")
+        one.paste_until("curl -s http://localhost:8888/readyz", "reason: data_lost")
+        one.paste("coracle recover --run")
+        self.join_fork(Page(None, "guides/lost-quorum"))
+        self.assert_color("orange")  # node-1 has kept it
+
+    def join_fork(self, page):
+        self.nodes[0].paste_until(READY)
+        for node in self.nodes[1:]:
+            node.paste(page.block("member.old-"))
+            node.paste_until(READY)
+
+    def recover_lost_quorum(self):
+        page = Page(self.test, "guides/lost-quorum")
+        at_once(self.nodes[1:], "systemctl stop coracle; rm -r /var/lib/coracle/member")
+        self.computer.paste_until("! coracle status")
+        command = page.block("--gone")
+        self.nodes[0].paste_until(page.block("readyz"), f"command: {command.strip()}")
+        self.nodes[0].paste(page.block("cp -a"))
+        self.test.assertIn("node-1 has forked", self.nodes[0].paste(command))
+        self.computer.paste_until(page.block("recovered.snap"))
+        self.join_fork(page)
+        self.assert_color("orange")
+
+    def wait_for_voters(self, commands, addresses):
+        def voters():
+            shown = self.computer.paste_until(commands)
+            return sorted(re.findall(r" (?:leader|voter) .*? (10\.0\.0\.\d+):6666", shown)) == sorted(addresses)
+
+        e2e.wait_until(voters, f"the voters {addresses}", interval=0.5)
+
+    def add_and_remove_member(self):
+        page = Page(self.test, "guides/members")
+        first = [node.address for node in self.nodes]
+        self.computer.paste(page.block("join.json"))
+        self.spare.paste(page.block("apt install"))
+        self.wait_for_voters(page.block("member list"), [*first, "10.0.0.4"])
+
+        self.computer.paste_until(page.block("member update"))
+        self.spare.move_to("10.0.0.14")
+        self.spare.paste(page.block("systemctl restart"))
+        self.computer.paste_until("coracle get app/color --endpoints=https://10.0.0.14:7777", "orange")
+        self.wait_for_voters(page.block("member list"), [*first, "10.0.0.14"])
+
+        self.computer.paste_until(page.block("member remove"))
+        self.spare.wait_for_log("this member was removed from the cluster")
+        self.spare.paste(page.block("systemctl disable"))
+        self.wait_for_voters(page.block("member list"), first)
+
+    def replace_machine(self):
+        page = Page(self.test, "guides/replace-machine")
+        self.spare.move_to("10.0.0.5")
+        self.computer.paste(page.block("join.json"))
+        self.computer.paste_until(page.block("member replace"), "--join-token")
+        self.spare.paste(page.block("apt install"))
+        self.wait_for_voters(page.block("member list"), ["10.0.0.1", "10.0.0.2", "10.0.0.5"])
+        self.nodes[2].wait_for_log("this member was removed from the cluster")
+        self.nodes[2] = self.spare
+        self.assert_color("orange")
+        self.test.assertIn("10.0.0.5:", self.computer.paste("echo $CORACLE_ENDPOINTS"))

@@ -7,12 +7,12 @@ import random
 import re
 import socket
 import ssl
-import struct
 import subprocess
 import threading
 import time
 
 from bench.clusters import connect
+from support import http2
 
 KEYS = 1_000_000
 VALUE_BYTES = 256
@@ -59,36 +59,18 @@ def fill_over_grpc(binary, port, keys):
                     f"--keys={keys}", f"--value-size={VALUE_BYTES}", f"--endpoints=127.0.0.1:{port}"], check=True, capture_output=True)
 
 
-def protobuf_field(number, value):
-    """Encodes a field of a short message: bytes, or a number below 128."""
-    return bytes([number << 3 | 2, len(value)]) + value if isinstance(value, bytes) else bytes([number << 3, value])
-
-
 def grpc_call(s, path, message):
     """Sends the first call on a new connection, and returns the size of the response. The response is discarded as fast as
     possible, so the client costs little compared with the server."""
-    def frame(kind, flags, stream, payload):
-        return struct.pack(">I", len(payload))[1:] + bytes([kind, flags]) + struct.pack(">I", stream) + payload
-
-    def header(name, value):
-        return b"\0" + bytes([len(name)]) + name + bytes([len(value)]) + value
-
-    window = struct.pack(">HI", 4, 2**31 - 1)
-    headers = b"".join(header(*field) for field in [
-        (b":method", b"POST"), (b":scheme", b"http"), (b":path", path), (b":authority", b"bench"),
-        (b"content-type", b"application/grpc"), (b"te", b"trailers")])
-    s.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, window) + frame(8, 0, 0, struct.pack(">I", 2**31 - 65536)) +
-              frame(1, 4, 1, headers) + frame(0, 1, 1, b"\0" + struct.pack(">I", len(message)) + message))
-    reader, total = s.makefile("rb", buffering=1 << 20), 0
+    connection, total = http2.Connection(s, http2.WINDOW_BYTES_MAX), 0
+    connection.send_call(path, message, {"te": "trailers"})
     while True:
-        head = reader.read(9)
-        size, kind, flags = int.from_bytes(head[:3], "big"), head[3], head[4]
-        reader.read(size)
-        total += size if kind == 0 else 0
-        if kind in (0, 1) and flags & 1:
+        frame = connection.next_frame()
+        total += len(frame.payload) if frame.kind == http2.DATA else 0
+        if frame.ends_stream():
             return total
-        if kind in (3, 7):
-            raise SystemExit(f"bench/run.py: {path.decode()} was reset by the server")
+        if frame.kind in (http2.RST_STREAM, http2.GOAWAY):
+            raise SystemExit(f"bench/run.py: {path} was reset by the server")
 
 
 def make_text():

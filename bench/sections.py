@@ -40,11 +40,11 @@ from bench.load import (
     fill,
     fill_over_grpc,
     grpc_call,
-    protobuf_field,
     value_is_right,
     verify,
     wrk,
 )
+from support import protobuf
 
 
 class Bench:
@@ -425,9 +425,9 @@ class Bench:
         cluster.stop()
 
     def measure_ranges(self, port, pid, keys):
-        everything = protobuf_field(1, b"\0") + protobuf_field(2, b"\0")
-        variants = {"their count": protobuf_field(9, 1), "100 of them": protobuf_field(3, 100), "all without values": protobuf_field(8, 1),
-                "all with values": b"", "all, the newest first": protobuf_field(5, 2) + protobuf_field(6, 3)}
+        everything = protobuf.field(1, b"\0") + protobuf.field(2, b"\0")
+        variants = {"their count": protobuf.field(9, 1), "100 of them": protobuf.field(3, 100), "all without values": protobuf.field(8, 1),
+                "all with values": b"", "all, the newest first": protobuf.field(5, 2) + protobuf.field(6, 3)}
         self.say(f"\n| of {keys:,} keys | MB | ms | the server's CPU, ms | resident MB more | puts beside it: median, longest, ms |")
         self.say("| --- | --- | --- | --- | --- | --- |")
         rows = []
@@ -441,7 +441,7 @@ class Bench:
             while puts.poll() is None or len(times) < 3 and more is not None:
                 began, used = time.monotonic(), cpu_nanoseconds(pid)
                 with socket.create_connection(("127.0.0.1", port)) as s:
-                    size = grpc_call(s, b"/etcdserverpb.KV/Range", everything + more)
+                    size = grpc_call(s, "/etcdserverpb.KV/Range", everything + more)
                 times.append(time.monotonic() - began)
                 cpu.append(cpu_nanoseconds(pid) - used)
             put = {name: microseconds / 1000 for name, microseconds in json.loads(puts.stdout.read())["latency_us"].items()}
@@ -789,7 +789,7 @@ class Bench:
             s = socket.create_connection(("127.0.0.1", cluster.api[0]))
             s = tls.wrap_socket(s, server_hostname="127.0.0.1") if tls else s
             connections.append(s)
-            grpc_call(s, b"/etcdserverpb.KV/Range", protobuf_field(1, b"ready"))
+            grpc_call(s, "/etcdserverpb.KV/Range", protobuf.field(1, b"ready"))
         costs = {"new connection: CPU µs": (cpu_nanoseconds(pid) - cpu) / 1000 / count,
                  "idle connection: KiB": (resident_bytes(pid) - memory) / 1024 / count}
         for s in connections:

@@ -9,7 +9,7 @@ import struct
 import threading
 
 from support import cluster as e2e
-from support import peer
+from support import peer, protobuf
 from support.members import FAST, Machines, members, peer_address, stop_once_it_says, wait_for_members, wait_for_obstacle
 
 ROOT = "root:a long password"
@@ -38,15 +38,15 @@ def forged_members(rows, release=0):
         encoded += struct.pack("<QBQB", member, 0, 0, len(node.name)) + node.name.encode()
         encoded += struct.pack("<BBH", 1, 0, len(node.rpc_host)) + node.rpc_host.encode() + struct.pack("<HB", node.rpc_port, 0)
     encoded += bytes([128 | 64]) + b"".join(key + bytes(8) for _, _, key in rows) + bytes([1]) + bytes(32)
-    return peer.handshake("members", peer.field(1, encoded))
+    return peer.handshake("members", protobuf.field(1, encoded))
 
 
 def removal_notice(member):
-    return peer.handshake("reject", peer.field(1, error_number("ERR_REMOVED")) + peer.fixed(2, member) + peer.field(4, 2**40))
+    return peer.handshake("reject", protobuf.field(1, error_number("ERR_REMOVED")) + protobuf.fixed(2, member) + protobuf.field(4, 2**40))
 
 
 def sender_key(link):
-    return peer.fields(peer.fields(link.received[0][1])[3])[1]
+    return protobuf.fields(protobuf.fields(link.received[0][1])[3])[1]
 
 
 class AdmissionCase(e2e.TestCase):
@@ -148,8 +148,8 @@ class AttackTest(AdmissionCase):
         with self.attacker.dial(node) as link:
             link.send(link.authenticate(self.attacker.key))
             self.assertEqual(link.receive_until(), ["authenticate", "reject"])
-        self.assertEqual(set(peer.fields(link.received[0][1])), {1, 2, 3}, "the versions and the member key")
-        self.assertEqual(peer.fields(link.received[1][1]), {1: error_number("ERR_PEER_UNAUTHENTICATED")})
+        self.assertEqual(set(protobuf.fields(link.received[0][1])), {1, 2, 3}, "the versions and the member key")
+        self.assertEqual(protobuf.fields(link.received[1][1]), {1: error_number("ERR_PEER_UNAUTHENTICATED")})
         self.wait_for_log(node, "unknown key, and no join token or cluster secret")
 
         with self.attacker.dial(node) as link:
@@ -191,9 +191,9 @@ class AttackTest(AdmissionCase):
         signers = set()
         while len(signers) < 2:
             with self.attacker.accept(listener) as dialed:
-                proofs = peer.fields(dialed.received[0][1])
+                proofs = protobuf.fields(dialed.received[0][1])
                 self.assertIn(4, proofs, "the member proves the secret")
-                signers.add(peer.fields(proofs[3])[1])
+                signers.add(protobuf.fields(proofs[3])[1])
                 stolen = peer.handshake("authenticate", dialed.received[0][1])
                 for node in (first, second):
                     with self.attacker.dial(node) as relayed:
@@ -201,12 +201,12 @@ class AttackTest(AdmissionCase):
                         self.assertEqual(relayed.receive_until(), [])
                     # The attacker's own key with the member's proof of the secret.
                     with self.attacker.dial(node) as mixed:
-                        own = peer.fields(mixed.authenticate(self.attacker.key)[16:])[1]
-                        mixed.send(peer.handshake("authenticate", own + peer.field(4, proofs[4])), claim)
+                        own = protobuf.fields(mixed.authenticate(self.attacker.key)[16:])[1]
+                        mixed.send(peer.handshake("authenticate", own + protobuf.field(4, proofs[4])), claim)
                         self.assertEqual(mixed.receive_until(), [])
                 # A reflection attack. It uses the attacker's member key, since a node rejects a peer that presents the node's own key.
-                own = peer.fields(dialed.authenticate(self.attacker.key)[16:])[1]
-                dialed.send(peer.handshake("authenticate", own + peer.field(4, proofs[4])), claim)
+                own = protobuf.fields(dialed.authenticate(self.attacker.key)[16:])[1]
+                dialed.send(peer.handshake("authenticate", own + protobuf.field(4, proofs[4])), claim)
                 self.assertEqual(dialed.receive_until(), ["authenticate"])
         e2e.wait_until_writable(first)
 
@@ -409,7 +409,7 @@ class AttackTest(AdmissionCase):
                 link.send(link.authenticate(key), claim)
                 if "hello" not in link.receive_until("hello"):
                     return False
-                link.send(peer.handshake("last_seen", peer.field(2, peer.fields(link.received[-1][1])[3])))
+                link.send(peer.handshake("last_seen", protobuf.field(2, protobuf.fields(link.received[-1][1])[3])))
                 return "raft" in link.receive_until("raft")
 
         e2e.wait_until(lambda: gets_entries(self.attacker.key), "the first key gets entries")

@@ -9,6 +9,7 @@ import socket
 import stat
 import struct
 
+from support import calls, http2
 from support import cluster as e2e
 from support.audit_log import Audited, parse
 from support.command_line import CommandLine
@@ -20,16 +21,6 @@ def b64(data):
 
 def basic(user):
     return {"Authorization": "Basic " + b64(user.encode())}
-
-
-def frame(kind, flags, stream, payload):
-    return len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload
-
-
-def http2_request(fields):
-    """Returns the connection preface, and the headers of a request whose body is still to come."""
-    block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items()).encode()
-    return b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"") + frame(1, 4, 1, block)
 
 
 class ChangesTest(Audited):
@@ -226,11 +217,9 @@ class RejectionsTest(Audited):
                 client.sendall(head + b"\r\n\r\n")
                 self.assertRegex(client.recv(100), b"^HTTP/1.1 4")
 
-        fields = {":method": "POST", ":scheme": "http", ":path": "/etcdserverpb.KV/Put", ":authority": "localhost"}
-        fields["content-type"] = "application/grpc"
-        with socket.create_connection((self.node.api_host, self.node.api_port)) as client:
-            client.sendall(http2_request(fields))
-            client.sendall(frame(0, 1, 1, b"\0\x7f\0\0\0"))  # announces a message of 2 GB
+        with calls.connect_http2(self.node) as client:
+            client.send(client.request("/etcdserverpb.KV/Put", headers=http2.GRPC))
+            client.send(http2.frame(http2.DATA, http2.END_STREAM, 1, b"\0\x7f\0\0\0"))  # announces a message of 2 GB
             self.line(method="/etcdserverpb.KV/Put", outcome="refused", reason="request_too_large")
         self.assertRegex(self.line(method=None, reason="request_too_large")["address"], r"^127\.0\.0\.1:")
         self.line(method=None, outcome="refused", reason="bad_request")
@@ -331,10 +320,9 @@ class CompletenessTest(Audited):
         cases = [({"content-length": "999999999"}, "request_too_large"), ({**grpc, "grpc-timeout": "x"}, "bad_request")]
         cases += [({"Upper": "case"}, "bad_request"), (grpc, "no_route")]
         for fields, reason in cases:
-            fields = {":method": "POST", ":scheme": "http", ":path": "/v1/data", ":authority": "localhost", **fields}
-            with socket.create_connection((self.node.api_host, self.node.api_port)) as client:
-                client.sendall(http2_request(fields))
-                self.line(address=f"127.0.0.1:{client.getsockname()[1]}", outcome="refused", reason=reason)
+            with calls.connect_http2(self.node) as client:
+                client.send(client.request("/v1/data", headers=fields))
+                self.line(address=f"127.0.0.1:{client.socket.getsockname()[1]}", outcome="refused", reason=reason)
 
     def test_a_member_that_logs_less_is_reported(self):
         self.begin(3, **{"audit-reads": "true"})

@@ -6,7 +6,8 @@ import subprocess
 
 from support import cluster as e2e
 from support.archiver import Archiver, call
-from support.backup_reports import DRILL_FAILED, DRILL_PASSED, SAFE, UNRESTORABLE, auth_status, field, report
+from support.backup_reports import DRILL_FAILED, DRILL_PASSED, SAFE, UNRESTORABLE, auth_status, report
+from support.protobuf import field
 
 
 def warnings(node):

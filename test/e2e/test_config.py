@@ -15,7 +15,7 @@ import time
 import unittest
 
 from support import cluster as e2e
-from support import peer, peer_tls
+from support import peer, peer_tls, protobuf
 
 # The command line of the original specification. D is a directory, and three such nodes share one host.
 LAUNCH_LINE = (
@@ -690,9 +690,9 @@ class WrongPeersTest(e2e.TestCase):
         return peer.hello(**own | changes)
 
     def bootstrap_hello(self, cluster_token, port=1):
-        url = peer.field(1, b"127.0.0.1") + peer.field(2, port)
-        identity = peer.fixed(1, 12345) + peer.field(2, b"node-7") + peer.field(3, 1) + peer.field(4, peer.VERSION) + peer.field(5, url)
-        return peer.handshake("hello", identity + peer.field(7, peer.fixed(1, 1) + peer.fixed(2, cluster_token)))
+        url = protobuf.field(1, b"127.0.0.1") + protobuf.field(2, port)
+        identity = protobuf.fixed(1, 12345) + protobuf.field(2, b"node-7") + protobuf.field(3, 1) + protobuf.field(4, peer.VERSION) + protobuf.field(5, url)
+        return peer.handshake("hello", identity + protobuf.field(7, protobuf.fixed(1, 1) + protobuf.fixed(2, cluster_token)))
 
     def first_frame(self):
         """Returns a well-formed Authenticate. Its proofs are for another connection."""
@@ -707,10 +707,10 @@ class WrongPeersTest(e2e.TestCase):
             with self.attacker.accept(listener) as dialed_back:
                 dialed_back.send(dialed_back.authenticate(self.attacker.key, self.secret), hello)
                 self.assertEqual(link.receive_until("members")[-1], "members")
-        members = bytearray(peer.fields(link.received[-1][1])[1])
+        members = bytearray(protobuf.fields(link.received[-1][1])[1])
         struct.pack_into("<Q", members, 0, 1000)  # src/replog/configuration/configuration.h
         struct.pack_into("<Q", members, 13, 0x77)
-        forged = peer.handshake("members", peer.field(1, bytes(members)))
+        forged = peer.handshake("members", protobuf.field(1, bytes(members)))
 
         for frames in [forged], [self.hello(), forged], [self.hello(member=0x77, name="mallory"), forged]:
             self.send(b"".join(frames))
@@ -745,8 +745,8 @@ class WrongPeersTest(e2e.TestCase):
         for oldest, newest in (99, 100), (1, 1):
 
             def frames_of(link):
-                good = peer.fields(link.authenticate(self.attacker.key, self.secret)[16:])[1]
-                return [peer.handshake("authenticate", good + peer.field(1, oldest) + peer.field(2, newest))]
+                good = protobuf.fields(link.authenticate(self.attacker.key, self.secret)[16:])[1]
+                return [peer.handshake("authenticate", good + protobuf.field(1, oldest) + protobuf.field(2, newest))]
 
             for kinds in self.dial_often(frames_of):
                 self.assertNotIn("hello", kinds)

@@ -11,10 +11,10 @@ import subprocess
 import threading
 
 from support import cluster as e2e
+from support import http2
 
 EVIL = "x\x1b[8m\x9b\n$ ;`touch RAN`;$(touch RAN)'\";touch RAN;#"
 INT64_MAX = 2**63 - 1
-DATA, HEADERS = 0, 1  # frame types
 CONTENT_LENGTH_LITERAL, AGE_LITERAL = b"\x1f\x0d", b"\x1f\x06"  # never-indexed fields with these names (RFC 7541 §6.2.3)
 # Commands that follow a stream never exit. This is how long they are observed for crashes.
 FOLLOW_S = 1
@@ -91,14 +91,12 @@ class Proxy:
     def serve(self, client):
         with contextlib.suppress(OSError), client, socket.create_connection((self.node.api_host, self.node.api_port)) as server:
             threading.Thread(target=self.forward, args=(client, server), daemon=True).start()
-            with server.makefile("rb") as frames:
-                while len(head := frames.read(9)) == 9:
-                    payload = frames.read(int.from_bytes(head[:3], "big"))
-                    if head[3] == DATA:
-                        payload = self.rewrite(payload)
-                    elif head[3] == HEADERS:  # the client would reject a body whose length has changed
-                        payload = payload.replace(CONTENT_LENGTH_LITERAL, AGE_LITERAL)
-                    client.sendall(len(payload).to_bytes(3, "big") + head[3:] + payload)
+            for kind, flags, stream, payload in http2.Connection(server).frames():
+                if kind == http2.DATA:
+                    payload = self.rewrite(payload)
+                elif kind == http2.HEADERS:  # the client would reject a body whose length has changed
+                    payload = payload.replace(CONTENT_LENGTH_LITERAL, AGE_LITERAL)
+                client.sendall(http2.frame(kind, flags, stream, payload))
 
     def forward(self, client, server):
         with contextlib.suppress(OSError):
@@ -116,7 +114,7 @@ class Proxy:
             if rest[0] != 0 or end > len(rest) or fields_of(rest[5:end]) is None:
                 return payload
             message = rewrite_protobuf(rest[5:end], self.protobuf)
-            out, rest = out + b"\0" + len(message).to_bytes(4, "big") + message, rest[end:]
+            out, rest = out + http2.grpc_message(message), rest[end:]
         return out
 
 

@@ -7,11 +7,10 @@ import json
 import os
 import re
 import socket
-import struct
 
-from support import backup_reports, header_blocks
+from support import backup_reports, calls
 from support import cluster as e2e
-from support.http2 import frame
+from support.protobuf import varint
 from support.routes import server_methods, server_routes, sources
 
 PAGE = e2e.REPOSITORY / "SECURITY.md"
@@ -79,10 +78,6 @@ def as_json(kind, value):
     return base64.b64encode(value.encode()).decode() if kind == "bytes" else value
 
 
-def varint(number):
-    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
-
-
 def as_protobuf(message, fields):
     out = b""
     for name, value in fields.items():
@@ -123,19 +118,9 @@ class PermissionsTest(e2e.TestCase):
         return "ok" if status < 400 and not text.startswith(b'{"error"') else f"HTTP {status}", text
 
     def send_grpc(self, caller, path, message):
-        fields = {":method": "POST", ":scheme": "http", ":authority": "localhost", ":path": path, "content-type": "application/grpc"}
-        fields |= {"token": self.tokens[caller]} if caller in self.tokens else {}
-        block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items()).encode("ascii")
-        request = frame(1, 4, 1, block) + frame(0, 1, 1, struct.pack(">BI", 0, len(message)) + message)
-        with self.connect() as connection, connection.makefile("rb") as reader:
-            connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"") + request)
-            while True:
-                size, kind, flags, stream = struct.unpack(">IBBI", b"\0" + reader.read(9))
-                text = reader.read(size)
-                if stream == 1 and kind == 1:
-                    text = header_blocks.decoded(text)
-                if stream == 1 and (kind == 0 or flags & 1):  # the first message, or an error
-                    return "denied" if self.is_denial(text) else "ok" if kind == 0 else "gRPC error", text
+        response, trailers = calls.first_grpc_response(self.node, path, message, {"token": self.tokens[caller]} if caller in self.tokens else {})
+        outcome, text = ("gRPC error", trailers) if response is None else ("ok", response)
+        return "denied" if self.is_denial(text) else outcome, text
 
     @staticmethod
     def is_denial(text):

@@ -3,18 +3,16 @@
 import contextlib
 import http.client
 import json
-import socket
-import struct
 import subprocess
 import sys
 
-from support import archiver
+from support import archiver, calls, http2
 from support import cluster as e2e
 from support.archiver import call, encoded
-from support.http2 import DATA, END_HEADERS, END_STREAM, HEADERS, SETTINGS, WINDOW_UPDATE, field, frame
-from support.protobuf import submessage
+from support.protobuf import field
 
 MIB = 1 << 20
+STREAM_WINDOW_BYTES = 16384  # what the node grants to a new stream
 SMALL = {"memory-limit-bytes": "128MiB", "bcrypt-cost": 4}
 
 
@@ -22,7 +20,7 @@ def nested_transactions(levels):
     """Returns a TxnRequest in which each level has 25 empty transactions."""
     txn = b""
     for _ in range(levels):
-        txn = submessage(2, submessage(4, txn)) * 25
+        txn = field(2, field(4, txn)) * 25
     return txn
 
 
@@ -54,24 +52,20 @@ class ParsingTest(TestCase):
 
     def grpc(self, method, message):
         """Returns the size of the response, which is 0 if the call fails."""
-        fields = {":method": "POST", ":scheme": "http", ":path": f"/etcdserverpb.{method}", ":authority": "localhost", "content-type": "application/grpc"}
-        windows = frame(SETTINGS, 0, 0, struct.pack(">HI", 4, 1 << 30)) + frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30))
-        head = frame(HEADERS, END_HEADERS, 1, b"".join(field(*pair) for pair in fields.items()))
-        body, credits, received = struct.pack(">BI", 0, len(message)) + message, [65535, 16384], 0
-        with socket.create_connection((self.node.api_host, self.node.api_port), e2e.WAIT_S) as connection, connection.makefile("rb") as reader:
-            connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + windows + head)
+        body, credits, received = http2.grpc_message(message), [http2.DEFAULT_WINDOW_BYTES, STREAM_WINDOW_BYTES], 0
+        with calls.connect_http2(self.node, http2.WINDOW_BYTES_MAX) as connection:
+            connection.send(connection.request(f"/etcdserverpb.{method}", headers=http2.GRPC))
             while True:
-                while (size := min(len(body), 16384, *credits)) > 0:
-                    connection.sendall(frame(DATA, END_STREAM if size == len(body) else 0, 1, body[:size]))
+                while (size := min(len(body), http2.PAYLOAD_BYTES_MAX, *credits)) > 0:
+                    connection.send(http2.frame(http2.DATA, http2.END_STREAM if size == len(body) else 0, 1, body[:size]))
                     body, credits = body[size:], [credit - size for credit in credits]
-                size, kind, flags, stream = struct.unpack(">IBBI", b"\0" + reader.read(9))
-                payload = reader.read(size)
-                if kind == SETTINGS and not flags:
-                    connection.sendall(frame(SETTINGS, 1, 0, b""))
-                if kind == WINDOW_UPDATE:
-                    credits[stream] += int.from_bytes(payload, "big")
-                received += size if kind == DATA else 0
-                if kind == HEADERS and flags & END_STREAM:
+                frame = connection.next_frame()
+                if frame.kind == http2.SETTINGS:
+                    connection.acknowledge(frame)
+                if frame.kind == http2.WINDOW_UPDATE:
+                    credits[frame.stream] += int.from_bytes(frame.payload, "big")
+                received += len(frame.payload) if frame.kind == http2.DATA else 0
+                if frame.kind == http2.HEADERS and frame.ends_stream():
                     return received
 
     def test_nothing_large_is_parsed_for_an_anonymous_client(self):

@@ -3,11 +3,10 @@
 import contextlib
 import json
 import re
-import socket
 import threading
 
+from support import calls
 from support import cluster as e2e
-from support.backup_reports import frame
 from support.members import Machines
 from support.slow_disks import SlowDisks
 
@@ -15,15 +14,8 @@ SERVING, NOT_SERVING = 1, 2
 
 
 def grpc_health(node):
-    headers = {":method": "POST", ":scheme": "http", ":authority": "localhost", ":path": "/grpc.health.v1.Health/Check", "content-type": "application/grpc"}
-    block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in headers.items()).encode("ascii")
-    with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as connection, connection.makefile("rb") as frames:
-        connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"") + frame(1, 4, 1, block) + frame(0, 1, 1, bytes(5)))
-        while True:
-            head = frames.read(9)
-            payload = frames.read(int.from_bytes(head[:3], "big"))
-            if head[3] == 0:  # DATA
-                return payload[-1]
+    response, _ = calls.first_grpc_response(node, "/grpc.health.v1.Health/Check")
+    return response[-1]
 
 
 def slowness(asked, node):

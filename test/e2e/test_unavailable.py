@@ -6,31 +6,26 @@ import json
 import socket
 
 from support import cluster as e2e
-from support.backup_reports import frame
-from support.calls import APISIX, GO_CLIENT, JETCD, NODE, UNKNOWN, json_call
+from support.calls import APISIX, GO_CLIENT, JETCD, NODE, UNKNOWN, connect_http2, json_call
+from support.http2 import DATA, HEADERS, PING
 
 KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 PUT, RANGE = "/etcdserverpb.KV/Put", "/etcdserverpb.KV/Range"
 KEY, SERIALIZABLE = b"\x0a\x01k", b"\x38\x01"
 WATCH, CREATE = "/etcdserverpb.Watch/Watch", b"\x0a\x03" + KEY
-DATA, PING = 0, 6
 
 
 def grpc_frames(node, path, message, metadata=None, pongs=0):
     """Sends a call with a deadline of an hour. Yields the types of its DATA frames and of pings, until it or the connection ends."""
-    headers = {":method": "POST", ":scheme": "http", ":authority": "localhost", ":path": path, "content-type": "application/grpc", "grpc-timeout": "1H"}
-    block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in {**headers, **(metadata or {})}.items()).encode("ascii")
-    body = b"\0" + len(message).to_bytes(4, "big") + message
-    with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as connection, connection.makefile("rb") as frames:
-        connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"") + frame(1, 4, 1, block) + frame(0, 1, 1, body))
-        while head := frames.read(9):
-            payload = frames.read(int.from_bytes(head[:3], "big"))
-            if head[3] == 1 and head[4] & 1:  # the HEADERS that end the stream
+    with connect_http2(node) as connection:
+        connection.send_call(path, message, {"grpc-timeout": "1H", **(metadata or {})})
+        for frame in connection.frames():
+            if frame.kind == HEADERS and frame.ends_stream():
                 return
-            if head[3] == PING and (pongs := pongs - 1) >= 0:
-                connection.sendall(frame(PING, 1, 0, payload))
-            if head[3] in (DATA, PING):
-                yield head[3]
+            if frame.kind == PING and (pongs := pongs - 1) >= 0:
+                connection.acknowledge(frame)
+            if frame.kind in (DATA, PING):
+                yield frame.kind
 
 
 def grpc_call(*arguments):

@@ -1,12 +1,12 @@
 """Calls a node as different clients do: over gRPC, through the JSON gateway, or with one of our commands."""
 
+import contextlib
 import http.client
 import json
 import socket
-import struct
 
 from support import cluster as e2e
-from support.http2 import DATA, END_HEADERS, END_STREAM, HEADERS, SETTINGS, WINDOW_UPDATE, field, frame
+from support import header_blocks, http2
 
 GO_CLIENT, JETCD, NODE = {"client-api-version": "3.7"}, {"user-agent": "grpc-java-netty/1.70.0"}, {"user-agent": "grpc-node-js/1.14.7"}
 UNKNOWN, APISIX = {"user-agent": "grpc-c++/1.51.1"}, "lua-resty-http/0.16.1 (Lua)"
@@ -47,47 +47,45 @@ def cause_load(node, light="cart/2"):
     e2e.wait_until(is_reported, "the report of the load", interval=0.25)
 
 
+def connect_http2(node, window_bytes=None):
+    return http2.Connection(socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S), window_bytes)
+
+
+def first_grpc_response(node, path, message=b"", metadata=None):
+    """Returns the first message of the response, with its length prefix, and b"". If the call ends without one, returns None and the trailers."""
+    with connect_http2(node) as connection:
+        connection.send_call(path, message, metadata)
+        while True:
+            frame = connection.next_frame()
+            if frame.kind == http2.DATA:
+                return frame.payload, b""
+            if frame.ends_stream():
+                return None, header_blocks.decoded(frame.payload)
+
+
 class Streams:
     """An HTTP/2 connection with any number of requests in flight. Only the bodies of responses are kept."""
 
     def __init__(self, node, token=None):
-        self.socket = socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S)
-        windows = frame(SETTINGS, 0, 0, struct.pack(">HI", 4, 1 << 30)) + frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30))
-        self.begin = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + windows
+        self.connection = connect_http2(node, http2.WINDOW_BYTES_MAX)
+        self.socket = self.connection.socket
         self.token = token
-        self.next = 1
-        self.received = b""
 
     def send(self, path, body=None, kind="application/json", count=1, headers=None):
         """Sends the same request `count` times. Without a body, the streams stay open."""
-        fields = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "localhost", "content-type": kind, **(headers or {})}
+        fields = {"content-type": kind, **(headers or {})}
         if self.token is not None:
             fields["authorization"] = self.token
-        head = b"".join(field(name, value) for name, value in fields.items())
-        frames, self.begin = [self.begin], b""
-        for _ in range(count):
-            frames.append(frame(HEADERS, END_HEADERS, self.next, head))
-            if body is not None:
-                frames.append(frame(DATA, END_STREAM, self.next, body))
-            self.next += 2
-        try:
-            self.socket.sendall(b"".join(frames))
-        except OSError:
-            pass  # the node has closed the connection to admit other clients
+        with contextlib.suppress(OSError):  # the node has closed the connection to admit other clients
+            self.connection.send(b"".join(self.connection.request(path, body, fields) for _ in range(count)))
 
     def read_responses(self, count):
         """Returns the bodies of the next `count` responses."""
         bodies = []
         while len(bodies) < count:
-            while len(self.received) < 9 or len(self.received) < 9 + int.from_bytes(self.received[:3], "big"):
-                more = self.socket.recv(1 << 20)
-                if not more:
-                    raise ConnectionError("the node closed the connection")
-                self.received += more
-            size, kind, flags = int.from_bytes(self.received[:3], "big"), self.received[3], self.received[4]
-            payload, self.received = self.received[9 : 9 + size], self.received[9 + size :]
-            if kind == SETTINGS and not flags:
-                self.socket.sendall(frame(SETTINGS, 1, 0, b""))
-            if kind == DATA and payload:
-                bodies.append(payload)
+            frame = self.connection.next_frame()
+            if frame.kind == http2.SETTINGS:
+                self.connection.acknowledge(frame)
+            if frame.kind == http2.DATA and frame.payload:
+                bodies.append(frame.payload)
         return bodies

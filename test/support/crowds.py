@@ -6,25 +6,20 @@ import json
 import os
 import resource
 import select
-import struct
 import threading
 
 from support import cluster as e2e
 from support.archiver import call, encoded
 from support.calls import Streams
-from support.http2 import DATA, frame
+from support.http2 import DATA, frame, grpc_message
 from support.memory_limits import MIB
-from support.protobuf import submessage
+from support.protobuf import field
 
 LIMIT = 128 * MIB
 CROWD = 500
 LIST_KEYS, LIST_VALUE_BYTES = 100, 200_000
 LEAKING_STREAMS = 8
 LEAK_STEP_BYTES = 6000  # for each stream; its flow-control window always has that much left
-
-
-def grpc_message(content):
-    return struct.pack(">BI", 0, len(content)) + content
 
 
 def is_reset(stream):
@@ -62,7 +57,7 @@ class TestCase(e2e.TestCase):
         count = LEAK_STEP_BYTES // key_bytes
 
         def create_requests():
-            return b"".join(grpc_message(submessage(1, submessage(1, os.urandom(key_bytes)))) for _ in range(count))
+            return b"".join(grpc_message(field(1, field(1, os.urandom(key_bytes)))) for _ in range(count))
 
         with contextlib.suppress(OSError):
             while True:

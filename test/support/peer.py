@@ -11,6 +11,7 @@ import socket
 import struct
 
 from support import cluster as e2e
+from support.protobuf import field, fields, fixed
 
 PROTOCOL_VERSION = 4
 ALPN = b"coracle-peer"
@@ -59,45 +60,7 @@ class Key:
         return signature.raw
 
 
-# ---- protobuf and frames ----
-
-
-def _varint(number):
-    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + _varint(number >> 7)
-
-
-def field(number, value):
-    if isinstance(value, int):
-        return _varint(number << 3) + _varint(value)
-    return _varint(number << 3 | 2) + _varint(len(value)) + value
-
-
-def fixed(number, value):
-    return _varint(number << 3 | 1) + struct.pack("<Q", value)
-
-
-def fields(message):
-    """Returns the last value of each field, by number."""
-    found, at = {}, 0
-
-    def varint():
-        nonlocal at
-        value = shift = 0
-        while True:
-            byte, at = message[at], at + 1
-            value, shift = value | (byte & 127) << shift, shift + 7
-            if byte < 128:
-                return value
-
-    while at < len(message):
-        tag = varint()
-        if tag & 7 == 0:
-            found[tag >> 3] = varint()
-            continue
-        size = 8 if tag & 7 == 1 else varint()
-        value, at = message[at : at + size], at + size
-        found[tag >> 3] = int.from_bytes(value, "little") if tag & 7 == 1 else value
-    return found
+# ---- frames ----
 
 
 def crc32c(data):

@@ -32,7 +32,7 @@ if unit_tests
     subdir('compat/grpc')
     subdir('compat/s3')
 
-    # test/DIRECTORY/test_NAME.py. ./dev test selects the binaries to run.
+    # test/DIRECTORY/test_NAME.py. They run the binaries of this build, unless ./dev test selects others.
     python_tests = {
         'unit/layers': ['cycles', 'dependencies', 'imports', 'includes', 'link_maps', 'scripts', 'symbols'],
         'compat/porcupine': ['porcupine'],

@@ -16,7 +16,7 @@ import unittest
 from support import cluster as e2e
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-BUILD = pathlib.Path(os.environ.get("CORACLE_BINARY", ROOT / "build" / "release" / "coracle")).resolve().parent
+BUILD = pathlib.Path(e2e.BINARY).resolve().parent
 LIMIT = 2000
 KILLS = 12
 WAIT_S = 120

@@ -5,11 +5,13 @@ import os
 import pathlib
 import subprocess
 
+from support import builds
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # SIMULATOR has probes and mutants, and CHECKED has sanitizers; RELEASE has neither.
-SIMULATOR = os.environ.get("CORACLE_SIMULATOR", str(ROOT / "build" / "sim" / "coracle-sim"))
-CHECKED = os.environ.get("CORACLE_BINARY_CHECKED", str(ROOT / "build" / "debug" / "coracle")) + "-sim"
-RELEASE = os.environ.get("CORACLE_BINARY", str(ROOT / "build" / "release" / "coracle")) + "-sim"
+SIMULATOR = builds.binary("CORACLE_SIMULATOR", "coracle-sim", "sim")
+CHECKED = builds.binary("CORACLE_BINARY_CHECKED", "coracle", "debug") + "-sim"
+RELEASE = builds.BINARY + "-sim"
 QUICK = os.environ.get("CORACLE_TEST_QUICK") is not None
 
 CLEAN, MISSED, USAGE, VIOLATED, STUCK, CRASHED = range(6)

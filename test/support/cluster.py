@@ -1,6 +1,6 @@
 """Real nodes for the end-to-end tests. Tests start, kill, pause and disconnect the nodes, which are always cleaned up.
 
-CORACLE_BINARY          the binary under test (build/release/coracle)
+CORACLE_BINARY          the binary under test; builds.py has the default
 CORACLE_BINARY_CHECKED  the same binary with sanitizers, for tests that ask for it; the default is CORACLE_BINARY
 CORACLE_TEST_QUICK=1    shorter rounds
 CORACLE_TEST_KEEP=1     keeps the directories with data and logs, and prints their names
@@ -33,10 +33,9 @@ import threading
 import time
 import unittest
 
-from support import header_blocks
+from support import builds, header_blocks
 
-REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
-BINARY = os.environ.get("CORACLE_BINARY", str(REPOSITORY / "build/release/coracle"))
+REPOSITORY, BINARY = builds.REPOSITORY, builds.BINARY
 BINARY_NEXT = f"{BINARY}-next"  # the same objects, linked with the next release number
 BINARY_CHECKED = os.environ.get("CORACLE_BINARY_CHECKED", BINARY)
 QUICK = os.environ.get("CORACLE_TEST_QUICK", "") not in ("", "0")

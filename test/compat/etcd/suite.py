@@ -11,8 +11,9 @@ import tempfile
 import time
 import unittest
 
+from support.builds import BINARY
+
 HERE = pathlib.Path(__file__).resolve().parent
-BINARY = os.environ.get("CORACLE_BINARY", str(HERE.parents[2] / "build" / "release" / "coracle"))
 MODULE = "go.etcd.io/etcd/tests/v3"
 
 

@@ -40,7 +40,8 @@ import re
 import tempfile
 import unittest
 
-from suite import BINARY, Suite, go
+from suite import Suite, go
+from support.builds import BINARY
 
 COMMON = """
     TestAlarmlistOnMemberRestart TestCompact TestDefragOnline TestEndpointHashKV TestEndpointHealth TestEndpointStatus

@@ -51,7 +51,7 @@ def settings(program):
     """Returns the settings of a node. The node itself names the field, the variable and the allowed values, when it rejects a bad value."""
     flags = [flag for flag in flags_of(manual.Help(program, ["coracle", "serve"])) if flag.name not in NOT_SETTINGS]
     rejected = subprocess.run([program, "serve", "--check", *(f"--{flag.name}=" for flag in flags)], capture_output=True, text=True, env={}).stderr
-    older_variables = dict(re.findall(r'"([\w-]+)", NULL, "([A-Z_]+)", SETTING_IS_', source("src/node/config.c")))
+    older_variables = dict(re.findall(r'\.flag = "([\w-]+)",[^}]*?\.environment = "(\w+)"', source("src/node/config.c")))
     found = []
     for flag in flags:
         field, values = re.search(rf'^coracle: (\w+): .*\("", from --{flag.name}\); give (.*)$', rejected, re.MULTILINE).groups()

@@ -451,7 +451,7 @@ static void audit_writer_on_signal(void *user, int signal_number)
 
 const char *audit_writer_file(const struct config *config)
 {
-    const char *target = config_text(config, SETTING_AUDIT_LOG);
+    const char *target = config->audit_log;
     if (target == NULL || strcmp(target, SYSLOG) == 0) return NULL;
     return strncmp(target, SYSLOG ":", sizeof SYSLOG) == 0 ? NULL : target;
 }
@@ -463,9 +463,9 @@ static struct audit_writer *audit_writer_new(const struct config *config, const 
     bool names_socket = strncmp(target, SYSLOG ":", sizeof SYSLOG) == 0;
     writer->is_syslog = audit_writer_file(config) == NULL;
     writer->path = mem_copy_string(names_socket ? target + sizeof SYSLOG : writer->is_syslog ? SYSLOG_SOCKET : target);
-    writer->node_id = mem_copy_string(config_text(config, SETTING_NODE_ID));
-    writer->file_bytes_max = config_number(config, SETTING_AUDIT_LOG_BYTES);
-    writer->old_files_max = (unsigned)config_number(config, SETTING_AUDIT_LOG_KEEP);
+    writer->node_id = mem_copy_string(config->node_id);
+    writer->file_bytes_max = config->audit_log_bytes;
+    writer->old_files_max = config->audit_log_keep;
     writer->fd = -1;
     /* Reserve both buffers now, so that the core thread never reallocates the queue. Untouched pages use no memory. */
     buffer_reserve(&writer->queue, QUEUE_BYTES_MAX);
@@ -494,7 +494,7 @@ static void audit_writer_free(struct audit_writer *writer)
 enum error audit_writer_open(const struct config *config, struct os_loop *loop, struct audit_sink **out,
                              char text[static ERROR_TEXT_BYTES])
 {
-    const char *target = config_text(config, SETTING_AUDIT_LOG);
+    const char *target = config->audit_log;
     *out = NULL;
     /* Ignore SIGUSR1, so that a leftover logrotate rule can't kill a node that has no audit log. */
     signal(SIGUSR1, SIG_IGN);

@@ -1,8 +1,12 @@
 /*
  * config.h - a node's settings: their definitions and values, and how they are loaded and validated.
  *
- * Each setting is a row of settings_table in config.c, with its JSON field, flag, allowed values, default and help
- * text. In order of precedence, a value comes from a flag, an environment variable, the --config-file, or the default.
+ * A setting is one row of settings_table. Its flag, environment variable, JSON field, help and validation all come from
+ * that row. The row fills one member of struct config, its destination, and code reads that member directly.
+ * The functions here name a setting by the member's address, as in config_is_default(config, &config->api_port).
+ * An address that no row fills fails an assertion.
+ *
+ * In order of precedence, a value comes from a flag, an environment variable, the --config-file, or the default.
  * The environment variable for --some-flag is CORACLE_SOME_FLAG. NODE_ID, CLUSTER_CONFIG_PATH and RUNNING_IN_K8S_ENV
  * are also read. systemd's STATE_DIRECTORY only overrides the default of data_dir.
  *
@@ -21,117 +25,17 @@
 
 #include "base/bytes.h"
 #include "codec/json.h"
+#include "os/log_output.h"
+#include "server/server_config.h"
 
 /* ---- the table of settings ---- */
-
-enum setting_id {
-    SETTING_NODE_ID,
-    SETTING_SINGLE_NODE,
-    SETTING_API_PORT,
-    SETTING_RPC_PORT,
-    SETTING_LISTEN_HOST,
-    SETTING_LISTEN_METRICS_URLS,
-    SETTING_HOST_WHITELIST,
-    SETTING_TRUSTED_PROXIES,
-    SETTING_TRUSTED_PROXY_HEADER,
-    SETTING_CLUSTER_MODE,
-    SETTING_CLUSTER_CONFIG_PATH,
-    SETTING_JOIN,
-    SETTING_JOIN_TOKEN,
-    SETTING_CLUSTER_SECRET_FILE,
-    SETTING_DATA_DIR,
-    SETTING_LOG_ENTRY_PATH,
-    SETTING_LOG_METADATA_PATH,
-    SETTING_RAFT_STATE_PATH,
-    SETTING_SNAPSHOT_PATH,
-    SETTING_ELECTION_TIMEOUT,
-    SETTING_HEARTBEAT,
-    SETTING_RPC_TIMEOUT,
-    SETTING_API_TIMEOUT,
-    SETTING_API_FWD_TIMEOUT,
-    SETTING_CONN_RETRY_ATTEMPTS,
-    SETTING_MAX_REQUEST_BYTES,
-    SETTING_MAX_TXN_OPS,
-    SETTING_MAX_STREAMS,
-    SETTING_SEGMENT_BYTES,
-    SETTING_SNAPSHOT_LOG_BYTES,
-    SETTING_SNAPSHOT_STATE_PERCENT,
-    SETTING_CACHE_BYTES,
-    SETTING_LOG_TAIL_BYTES,
-    SETTING_SCRUB_INTERVAL,
-    SETTING_SCRUB_RATE,
-    SETTING_MAX_CONNECTIONS,
-    SETTING_MEMORY_LIMIT,
-    SETTING_QUOTA,
-    SETTING_HISTORY,
-    SETTING_COMPRESSION,
-    SETTING_COMPACTION_MODE,
-    SETTING_COMPACTION_RETENTION,
-    SETTING_CONNECTION_MEMORY,
-    SETTING_IDLE_TIMEOUT,
-    SETTING_WATCH_PROGRESS,
-    SETTING_SLOW_CALL,
-    SETTING_KEEPALIVE_INTERVAL,
-    SETTING_KEEPALIVE_TIMEOUT,
-    SETTING_CONSOLE,
-    SETTING_CORE_DUMPS,
-    SETTING_CONFINE,
-    SETTING_CERT_FILE,
-    SETTING_KEY_FILE,
-    SETTING_CLIENT_CERT_AUTH,
-    SETTING_TRUSTED_CA_FILE,
-    SETTING_CLIENT_CRL_FILE,
-    SETTING_CLIENT_CERT_ALLOWED_HOSTNAME,
-    SETTING_PEER_CERT_FILE,
-    SETTING_PEER_KEY_FILE,
-    SETTING_PEER_CLIENT_CERT_FILE,
-    SETTING_PEER_CLIENT_KEY_FILE,
-    SETTING_PEER_CLIENT_CERT_AUTH,
-    SETTING_PEER_TRUSTED_CA_FILE,
-    SETTING_PEER_CRL_FILE,
-    SETTING_PEER_CERT_ALLOWED_CN,
-    SETTING_PEER_CERT_ALLOWED_HOSTNAME,
-    SETTING_PEER_SKIP_SAN,
-    SETTING_PEER_TLS_OPTIONAL,
-    SETTING_AUTO_TLS,
-    SETTING_PEER_AUTO_TLS,
-    SETTING_SELF_SIGNED_CERT_VALIDITY,
-    SETTING_TLS_MIN_VERSION,
-    SETTING_TLS_MAX_VERSION,
-    SETTING_CIPHER_SUITES,
-    SETTING_CLUSTER_TOKEN,
-    SETTING_FORCE_NEW_CLUSTER,
-    SETTING_LEARNER,
-    SETTING_SERVE_CLIENTS,
-    SETTING_PRIORITY,
-    SETTING_AVOID_SLOW_MEMBERS,
-    SETTING_WITNESS,
-    SETTING_MAX_LEARNERS,
-    SETTING_STRICT_CHANGES,
-    SETTING_UPGRADE_WAIT,
-    SETTING_ROOT_PASSWORD_FILE,
-    SETTING_AUTH_TOKEN,
-    SETTING_AUTH_TOKEN_TTL,
-    SETTING_BCRYPT_COST,
-    SETTING_AUDIT_LOG,
-    SETTING_AUDIT_READS,
-    SETTING_AUDIT_LOG_BYTES,
-    SETTING_AUDIT_LOG_KEEP,
-    SETTING_LOG_LEVEL,
-    SETTING_LOG_FORMAT,
-    SETTING_COUNT,
-};
-
-/* The values of the SETTING_IS_CHOICE settings, in the order of their `choices` strings. */
-enum cluster_mode { CLUSTER_MODE_STATIC, CLUSTER_MODE_CLUSTER_FILE, CLUSTER_MODE_K8S };
-enum compression { COMPRESSION_LZ4, COMPRESSION_OFF };
-enum compaction_mode { COMPACTION_MODE_PERIODIC, COMPACTION_MODE_REVISION };
 
 enum setting_kind {
     SETTING_IS_TEXT,
     SETTING_IS_PATH,
     SETTING_IS_PORT,
     SETTING_IS_MILLIS,
+    SETTING_IS_SECONDS,
     SETTING_IS_BYTES,
     SETTING_IS_NUMBER,
     SETTING_IS_PERCENT,
@@ -145,16 +49,25 @@ struct setting {
     const char *second_flag; /* an alias, or NULL */
     const char *environment; /* a variable that is read in addition to CORACLE_<FLAG>, or NULL */
     enum setting_kind kind;
-    const char *default_text; /* NULL if there is no default, or if it is derived from other settings */
-    uint64_t low, high;       /* the inclusive range of a number */
-    const char *choices;      /* for a choice: "a|b"; for a text: its placeholder in --help, or NULL for "NAME" */
-    const char *help;         /* NULL for a hidden setting */
+    size_t offset; /* of the destination in struct config, whose type depends on `kind` */
+
+    /* The default, as an operator would write it. If it is NULL, a text or path is unset, and a number or switch keeps
+       what server_config_defaults gives it. That is for defaults that the simulator and libreplog need, too. */
+    const char *default_text;
+    bool has_derived_default; /* a number whose default config_load computes from other settings */
+
+    uint64_t min, max;       /* the inclusive range of a number */
+    const char *choices;     /* "a|b", in the order of the destination's enum */
+    const char *placeholder; /* stands for the value in --help; NULL for the usual word of the kind */
+    bool is_secret;          /* the value is kept out of the log and of support bundles */
+    const char *help;
 };
 
-extern const struct setting settings_table[SETTING_COUNT];
+extern const struct setting settings_table[];
+extern const size_t settings_count;
 
-/* Returns the setting with this JSON field name, or SETTING_COUNT if there is none. */
-enum setting_id settings_find_field(const char *name);
+/* Returns the setting with this JSON field name, or NULL. */
+const struct setting *settings_find_field(const char *name);
 
 /* Returns the closest field name to a misspelled one, or NULL. The string is static. */
 const char *settings_nearest_field(const char *name);
@@ -170,7 +83,7 @@ char *settings_unquote(const char *text);
 
 /* Parses a setting's value. If it is valid, returns NULL and, for settings other than strings and paths, sets *number.
    Otherwise returns a static description of the problem. */
-const char *settings_parse(enum setting_id id, const char *text, uint64_t *number);
+const char *settings_parse(const struct setting *setting, const char *text, uint64_t *number);
 
 /* Parses a nonnegative integer of at most `high`. */
 bool settings_parse_count(const char *text, uint64_t high, uint64_t *out);
@@ -179,25 +92,82 @@ bool settings_parse_count(const char *text, uint64_t high, uint64_t *out);
 bool settings_parse_duration(const char *text, uint64_t high_ms, uint64_t *out_ms);
 
 /* Appends a description of the setting's valid values, for use in an error message. */
-void settings_remedy(enum setting_id id, struct buffer *out);
+void settings_remedy(const struct setting *setting, struct buffer *out);
+
+/* Returns true for the kinds whose values are strings, rather than numbers or switches. */
+static inline bool setting_kind_is_string(enum setting_kind kind)
+{
+    return kind == SETTING_IS_TEXT || kind == SETTING_IS_PATH || kind == SETTING_IS_CHOICE;
+}
 
 /* ---- one node's values ---- */
 
+/* The values of the SETTING_IS_CHOICE settings, in the order of their `choices` strings. */
+enum cluster_mode { CLUSTER_MODE_STATIC, CLUSTER_MODE_CLUSTER_FILE, CLUSTER_MODE_K8S };
+enum compression { COMPRESSION_LZ4, COMPRESSION_OFF };
+enum compaction_mode { COMPACTION_MODE_PERIODIC, COMPACTION_MODE_REVISION };
+enum tls_version { TLS_VERSION_1_2, TLS_VERSION_1_3 };
+
 enum config_source { CONFIG_DEFAULT, CONFIG_FILE, CONFIG_ENVIRONMENT, CONFIG_FLAG, CONFIG_DERIVED };
 
+/* A setting as it was given, for messages and for --print-config. */
 struct setting_value {
-    char *text; /* the unparsed value, owned; NULL if it isn't set */
-    /* The parsed value; unused for strings and paths. For a choice, it is the index in the list of choices. For
-       auto_compaction_retention, it is in milliseconds or revisions, depending on auto_compaction_mode. */
-    uint64_t number;
-    bool valid; /* the value is valid on its own; conflicts with other settings are checked separately */
+    char *text;      /* the unparsed value, owned; NULL if it isn't set */
+    uint64_t number; /* the parsed text, in its own unit; unused for strings and paths */
+    bool valid;      /* the value is valid on its own; conflicts with other settings are checked separately */
     enum config_source source;
     /* Where the value came from, for display: "--api-port", "CORACLE_API_PORT", "config.json", "default". */
     char origin[72];
 };
 
+/* The TLS settings of one port. */
+struct tls_port_config {
+    const char *cert_file, *key_file, *ca_file, *crl_file;
+    const char *allowed_hosts;
+    bool client_cert_auth, is_automatic;
+
+    /* Only the peer port has settings for these. */
+    const char *client_cert_file, *client_key_file;
+    const char *allowed_names;
+    bool is_optional, skips_client_san;
+};
+
+/* The rows of settings_table describe the destinations. A string belongs to `values`, and is NULL if it isn't set. An
+   invalid number is 0. */
 struct config {
-    struct setting_value values[SETTING_COUNT];
+    /* The settings that the server reads. context_server_config adds what follows from the others. */
+    struct server_config server;
+
+    const char *node_id;
+    uint16_t api_port, rpc_port;
+    const char *listen_host, *listen_metrics_urls, *trusted_proxies;
+
+    bool single_node, witness, strict_reconfig_check;
+    enum cluster_mode cluster_mode;
+    const char *cluster_config_path, *join, *join_token, *cluster_secret_file;
+
+    const char *data_dir, *log_entry_path, *log_metadata_path, *raft_state_path, *snapshot_path;
+    enum compression compression;
+    enum compaction_mode compaction_mode;
+    const char *compaction_retention;
+
+    struct tls_port_config client_tls, peer_tls;
+    uint32_t self_signed_cert_years;
+    enum tls_version tls_min_version, tls_max_version;
+    const char *cipher_suites;
+
+    const char *root_password_file, *auth_token;
+    uint32_t bcrypt_cost;
+    bool core_dumps, confine;
+
+    const char *audit_log;
+    uint64_t audit_log_bytes;
+    uint32_t audit_log_keep;
+    enum logger_level log_level;
+    enum os_log_format log_format;
+
+    /* The members from here on aren't destinations. */
+    struct setting_value *values; /* one for each row of settings_table; owned */
     /* The resolved paths, owned. config_load fills them in. */
     char *log_directory;
     char *log_metadata_file;
@@ -210,32 +180,32 @@ struct config {
     bool print_config, check, help, version; /* flags that select an action other than serving */
 };
 
-/* Frees everything that config_load has allocated. */
+/* Sets the defaults that don't depend on other settings. config_load begins with this. */
+void config_init(struct config *config);
+/* Frees everything that config_init and config_load have allocated. Also accepts a zeroed struct. */
 void config_free(struct config *config);
 
-static inline const char *config_text(const struct config *config, enum setting_id id)
-{
-    return config->values[id].text;
-}
-static inline uint64_t config_number(const struct config *config, enum setting_id id)
-{
-    return config->values[id].number;
-}
+/* Convert between a setting's row and its destination. */
+void *config_destination(struct config *config, const struct setting *setting);
+const struct setting *config_setting(const struct config *config, const void *destination);
 
-/* Replaces a value with a copy of `text`. `origin` names its source, for display. */
-void config_set(struct config *config, enum setting_id id, const char *text, enum config_source source,
+struct setting_value *config_value(const struct config *config, const void *destination);
+/* Returns true if the setting has a value, and no problem with it is known. */
+bool config_is_valid(const struct config *config, const void *destination);
+/* Returns true if the setting was neither given nor derived. */
+bool config_is_default(const struct config *config, const void *destination);
+
+/* Replaces a value with a copy of `text`, and parses it into the destination. `origin` names its source, for display. */
+void config_set(struct config *config, void *destination, const char *text, enum config_source source,
                 const char *origin);
 /* Replaces a setting's default with a derived value. `origin` names what it was derived from. */
-void config_derive_number(struct config *config, enum setting_id id, uint64_t number, const char *origin);
-
-/* Returns the setting's JSON field name. */
-const char *config_field(enum setting_id id);
+void config_derive_number(struct config *config, void *destination, uint64_t number, const char *origin);
 
 /* Appends one line to `problems`. */
 void config_add_problem(struct buffer *problems, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Appends a line to the problems: "field: what (value, from origin); remedy". A missing value is shown as "(not
    set)". */
-void config_problem(const struct config *config, struct buffer *problems, enum setting_id id, const char *what,
+void config_problem(const struct config *config, struct buffer *problems, const void *destination, const char *what,
                     const char *remedy);
 
 /* Adds a name=value pair to config->given, the non-default settings that are logged at startup. config_load does this
@@ -269,12 +239,6 @@ json_t *settings_file_parse(enum settings_file file, const char *path, struct by
                             struct buffer *problems);
 
 /* ---- loading, validating and printing (config_load.c) ---- */
-
-/* Returns true for the kinds whose values are strings, rather than numbers or switches. */
-static inline bool setting_kind_is_string(enum setting_kind kind)
-{
-    return kind == SETTING_IS_TEXT || kind == SETTING_IS_PATH || kind == SETTING_IS_CHOICE;
-}
 
 /*
  * Loads and validates the settings from `arguments` (without the binary and the subcommand), from `environment`

@@ -90,20 +90,14 @@ struct context {
 void context_server_config(const struct config *config, const struct configuration *cluster,
                            const struct join_listen *listen, const char *version, struct server_config *out)
 {
-    *out = (struct server_config){0};
-    server_config_defaults(out);
-    snprintf(out->member.node_id, sizeof out->member.node_id, "%s", config_text(config, SETTING_NODE_ID));
+    *out = config->server;
+    snprintf(out->member.node_id, sizeof out->member.node_id, "%s", config->node_id);
     out->member.members = *cluster;
     out->listen = listen->clients;
     out->listen_checks = listen->metrics;
-    out->host_whitelist = config_text(config, SETTING_HOST_WHITELIST);
-    const char *proxies = config_text(config, SETTING_TRUSTED_PROXIES);
-    if (proxies != NULL) CHECK(trusted_proxies_parse(proxies, &out->trusted_proxies) == NULL);
-    /* The cast is valid because enum proxy_header has the same order as the setting's choices. */
-    out->trusted_proxies.header = (enum proxy_header)config_number(config, SETTING_TRUSTED_PROXY_HEADER);
     out->encrypts_members = tls_config_is_enabled(config, TLS_PEER_PORT);
     out->has_peer_ca = tls_config_requires_certificates(config, TLS_PEER_PORT);
-    out->certificates_name_users = config_number(config, SETTING_CLIENT_CERT_AUTH) != 0;
+    out->certificates_name_users = config->client_tls.client_cert_auth;
     out->member.only_nodes_connect = tls_config_identifies_nodes(config);
     out->member.listen = listen->peers;
     out->member.log_directory = config->log_directory;
@@ -111,59 +105,15 @@ void context_server_config(const struct config *config, const struct configurati
     out->member.raft_state_file = config->raft_state_file;
     out->member.snapshot_directory = config->snapshot_directory;
     out->member.lock_file = config->lock_file;
-    out->member.election_timeout = (time_ns)config_number(config, SETTING_ELECTION_TIMEOUT) * TIME_NS_PER_MS;
-    out->member.heartbeat_interval = (time_ns)config_number(config, SETTING_HEARTBEAT) * TIME_NS_PER_MS;
-    out->member.rpc_timeout = (time_ns)config_number(config, SETTING_RPC_TIMEOUT) * TIME_NS_PER_MS;
-    out->api_timeout = (time_ns)config_number(config, SETTING_API_TIMEOUT) * TIME_NS_PER_MS;
-    out->api_timeout_is_limit = config->values[SETTING_API_TIMEOUT].source != CONFIG_DERIVED;
-    if (config->values[SETTING_API_FWD_TIMEOUT].source != CONFIG_DERIVED) {
-        out->member.forward_timeout = (time_ns)config_number(config, SETTING_API_FWD_TIMEOUT) * TIME_NS_PER_MS;
-    }
-    out->member.connect_attempts_max = (uint32_t)config_number(config, SETTING_CONN_RETRY_ATTEMPTS);
-    out->value_bytes_max = config_number(config, SETTING_MAX_REQUEST_BYTES);
-    out->txn_ops_max = (uint32_t)config_number(config, SETTING_MAX_TXN_OPS);
-    out->streams_max = (uint32_t)config_number(config, SETTING_MAX_STREAMS);
-    out->member.segment_bytes = config_number(config, SETTING_SEGMENT_BYTES);
-    out->member.snapshot_log_bytes_min = config_number(config, SETTING_SNAPSHOT_LOG_BYTES);
-    out->member.snapshot_state_percent = (uint32_t)config_number(config, SETTING_SNAPSHOT_STATE_PERCENT);
-    out->member.cache_bytes_max = config_number(config, SETTING_CACHE_BYTES);
-    out->member.log_tail_bytes = config_number(config, SETTING_LOG_TAIL_BYTES);
-    out->member.scrub_interval = (time_ns)config_number(config, SETTING_SCRUB_INTERVAL) * TIME_NS_PER_MS;
-    out->member.scrub_bytes_per_second = config_number(config, SETTING_SCRUB_RATE);
-    out->connections_max = (uint32_t)config_number(config, SETTING_MAX_CONNECTIONS);
-    out->memory_limit_bytes = config_number(config, SETTING_MEMORY_LIMIT);
-    out->quota_bytes = config_number(config, SETTING_QUOTA);
-    out->member.memory_budget = config_number(config, SETTING_HISTORY);
-    out->member.compresses = config_number(config, SETTING_COMPRESSION) != COMPRESSION_OFF;
-    uint64_t retention = config_number(config, SETTING_COMPACTION_RETENTION);
-    if (config_number(config, SETTING_COMPACTION_MODE) == COMPACTION_MODE_REVISION) {
-        out->history_revisions = (store_revision)retention;
-    } else {
-        out->history_age = (time_ns)retention * TIME_NS_PER_MS;
-    }
-    out->connection_memory_max = config_number(config, SETTING_CONNECTION_MEMORY);
-    out->idle_timeout = (time_ns)config_number(config, SETTING_IDLE_TIMEOUT) * TIME_NS_PER_MS;
-    out->watch_progress_interval = (time_ns)config_number(config, SETTING_WATCH_PROGRESS) * TIME_NS_PER_MS;
-    out->audits_reads = config_number(config, SETTING_AUDIT_READS) != 0;
-    out->has_console = config_number(config, SETTING_CONSOLE) != 0;
-    out->slow_call = (time_ns)config_number(config, SETTING_SLOW_CALL) * TIME_NS_PER_MS;
-    out->keepalive_interval = (time_ns)config_number(config, SETTING_KEEPALIVE_INTERVAL) * TIME_NS_PER_MS;
-    out->keepalive_timeout = (time_ns)config_number(config, SETTING_KEEPALIVE_TIMEOUT) * TIME_NS_PER_MS;
-    out->member.cluster_token = config_text(config, SETTING_CLUSTER_TOKEN);
-    out->member.force_new_cluster = config_number(config, SETTING_FORCE_NEW_CLUSTER) != 0;
-    out->member.may_join = config_number(config, SETTING_CLUSTER_MODE) == CLUSTER_MODE_K8S;
-    out->member.names_initial_members =
-        !out->member.may_join && config_text(config, SETTING_CLUSTER_CONFIG_PATH) != NULL;
-    out->member.learns = config_number(config, SETTING_LEARNER) != 0;
-    out->serves_as_learner = config_number(config, SETTING_SERVE_CLIENTS) != 0;
-    out->member.avoids_slow_members = config_number(config, SETTING_AVOID_SLOW_MEMBERS) != 0;
-    out->member.priority = (uint32_t)config_number(config, SETTING_PRIORITY);
-    out->member.learners_max = (uint32_t)config_number(config, SETTING_MAX_LEARNERS);
-    out->member.lenient = config_number(config, SETTING_STRICT_CHANGES) == 0;
-    out->token_ttl = (time_ns)config_number(config, SETTING_AUTH_TOKEN_TTL) * TIME_NS_PER_S;
+    out->api_timeout_is_limit = config_value(config, &config->server.api_timeout)->source != CONFIG_DERIVED;
+    if (config_value(config, &config->server.member.forward_timeout)->source == CONFIG_DERIVED)
+        out->member.forward_timeout = 0;
+    out->member.compresses = config->compression != COMPRESSION_OFF;
+    out->member.may_join = config->cluster_mode == CLUSTER_MODE_K8S;
+    out->member.names_initial_members = !out->member.may_join && config->cluster_config_path != NULL;
+    out->member.lenient = !config->strict_reconfig_check;
     out->member.version = version;
     out->member.oldest_release = version_oldest_release();
-    out->member.upgrade_wait = (time_ns)config_number(config, SETTING_UPGRADE_WAIT) * TIME_NS_PER_MS;
     out->member.witness_log_bytes_max = out->member.snapshot_log_bytes_min;
 }
 
@@ -186,14 +136,7 @@ static void context_log_lines(struct context *context, enum logger_level level, 
 static void start_logging(struct context *context)
 {
     const struct config *config = context->config;
-    static const enum logger_level levels[] = {LOGGER_LEVEL_DEBUG, LOGGER_LEVEL_INFO, LOGGER_LEVEL_WARN,
-                                               LOGGER_LEVEL_ERROR};
-    struct os_logger_options options = {
-        .level = levels[config_number(config, SETTING_LOG_LEVEL)],
-        /* The cast is valid because enum os_log_format has the same order as the setting's choices. */
-        .format = (enum os_log_format)config_number(config, SETTING_LOG_FORMAT),
-        .fd = STDERR_FILENO,
-    };
+    struct os_logger_options options = {.level = config->log_level, .format = config->log_format, .fd = STDERR_FILENO};
     context->logger = os_logger_new(&options);
     logger_info(context->logger, "starting", "version=%s", context->server_config.member.version);
     context_log_lines(context, LOGGER_LEVEL_INFO, "non-default settings", "", &context->config->given, "");
@@ -205,7 +148,7 @@ static void start_logging(struct context *context)
 static enum error apply_open_files_limit(struct context *context, char text[static ERROR_TEXT_BYTES])
 {
     struct server_config *server = &context->server_config;
-    bool chosen = context->config->values[SETTING_MAX_CONNECTIONS].source != CONFIG_DEFAULT;
+    bool chosen = !config_is_default(context->config, &context->config->server.connections_max);
     /* Connections must hit max_connections before the process hits its open files limit, because only at
        max_connections can the server close idle connections to accept new ones. So reserve descriptors for the node's
        other files: to be safe, twice as many as they need. */
@@ -295,7 +238,7 @@ static bool is_exposed(const struct member_urls *listen)
 /* Returns true if other hosts can connect without a certificate from a trusted CA. */
 static bool accepts_unverified_hosts(const struct config *config, enum tls_port port, const struct member_urls *listen)
 {
-    bool is_optional = port == TLS_PEER_PORT && config_number(config, SETTING_PEER_TLS_OPTIONAL) != 0;
+    bool is_optional = port == TLS_PEER_PORT && config->peer_tls.is_optional;
     if (tls_config_requires_certificates(config, port) && !is_optional) {
         return port == TLS_CLIENT_PORT && is_exposed(listen);
     }
@@ -322,7 +265,7 @@ static void warn_about_missing_tls(struct context *context)
         logger_warn(context->logger, "remote clients can connect without TLS",
                     "port=api_port remedy=\"give --cert-file and --key-file, or --auto-tls\"");
     }
-    if (config_number(config, SETTING_PEER_TLS_OPTIONAL) != 0) {
+    if (config->peer_tls.is_optional) {
         logger_warn(context->logger, "peer certificates are optional",
                     "remedy=\"remove --peer-tls-optional once all members have their certificates\"");
     } else if (tls_config_is_enabled(config, TLS_PEER_PORT) &&
@@ -338,14 +281,12 @@ static struct platform detect_platform(const struct config *config)
     char host_name[NODE_ID_BYTES_MAX + 1] = "";
     gethostname(host_name, sizeof host_name - 1);
 
-    if (config_number(config, SETTING_CLUSTER_MODE) == CLUSTER_MODE_K8S) {
+    if (config->cluster_mode == CLUSTER_MODE_K8S) {
         platform.kind = PLATFORM_KUBERNETES;
-        join_k8s_read_namespace(config_text(config, SETTING_CLUSTER_CONFIG_PATH), platform.k8s_namespace,
-                                sizeof platform.k8s_namespace);
+        join_k8s_read_namespace(config->cluster_config_path, platform.k8s_namespace, sizeof platform.k8s_namespace);
     } else if (getenv(PARTITION_FILE_VARIABLE) != NULL) {
         platform.kind = PLATFORM_LOCAL_CLUSTER;
-    } else if (getenv("KUBERNETES_SERVICE_HOST") != NULL &&
-               strcmp(host_name, config_text(config, SETTING_NODE_ID)) == 0) {
+    } else if (getenv("KUBERNETES_SERVICE_HOST") != NULL && strcmp(host_name, config->node_id) == 0) {
         platform.kind = PLATFORM_KUBERNETES; /* a pod's host name is the pod's name */
     } else if (os_is_systemd_service()) {
         platform.kind = PLATFORM_SYSTEMD;
@@ -356,8 +297,8 @@ static struct platform detect_platform(const struct config *config)
 /* Returns the flag with which `coracle recover` finds this node's files, for a shell in any directory. */
 static char *recover_data_flag(const struct config *config)
 {
-    bool has_own_path = config->values[SETTING_RAFT_STATE_PATH].source != CONFIG_DEFAULT;
-    const char *path = has_own_path ? config->raft_state_file : config_text(config, SETTING_DATA_DIR);
+    bool has_own_path = !config_is_default(config, &config->raft_state_path);
+    const char *path = has_own_path ? config->raft_state_file : config->data_dir;
     if (strchr(path, '\'') != NULL) return mem_copy_string("");
 
     char *here = path[0] == '/' ? NULL : getcwd(NULL, 0);
@@ -456,8 +397,8 @@ static void context_list_writable_paths(struct context *context, struct os_writa
     const struct config *config = context->config;
     struct os_disk disk;
     os_disk_init(&disk);
-    bool needs_data_dir = context->pod != NULL || config_number(config, SETTING_AUTO_TLS) != 0;
-    list_path(&out->files, config_text(config, SETTING_DATA_DIR), needs_data_dir ? &disk.port : NULL);
+    bool needs_data_dir = context->pod != NULL || config->client_tls.is_automatic;
+    list_path(&out->files, config->data_dir, needs_data_dir ? &disk.port : NULL);
     list_path(&out->files, config->log_directory, &disk.port);
     list_path(&out->files, config->snapshot_directory, &disk.port);
     list_parent(&out->files, config->log_metadata_file, &disk.port);
@@ -484,12 +425,12 @@ static void context_list_writable_paths(struct context *context, struct os_writa
 
 void context_confine(struct context *context)
 {
-    if (config_number(context->config, SETTING_CONFINE) == 0) return;
+    if (!context->config->confine) return;
     struct os_writable_paths paths = {0};
     context_list_writable_paths(context, &paths);
 
     /* The kernel writes a core file with the permissions of the process, wherever core_pattern says. */
-    bool dumps_core = config_number(context->config, SETTING_CORE_DUMPS) != 0;
+    bool dumps_core = context->config->core_dumps;
     const char *cause = dumps_core ? "core_dumps is on" : os_confine_writes(&paths);
     if (cause != NULL) logger_info(context->logger, "running without Landlock", "cause=\"%s\"", cause);
     cause = os_confine_system_calls(cause == NULL);
@@ -642,7 +583,7 @@ static bool context_start_tls(struct context *context, char text[static ERROR_TE
 
     context->member_tls = tls_config_load(config, TLS_PEER_PORT, false, context->logger, text);
     if (context->member_tls == NULL) return false;
-    if (config_text(config, SETTING_PEER_CERT_FILE) != NULL) os_tls_watch(context->member_tls, context->loop);
+    if (config->peer_tls.cert_file != NULL) os_tls_watch(context->member_tls, context->loop);
     return true;
 }
 
@@ -701,7 +642,7 @@ static void context_on_server_exit(void *user, int exit_code, const char *text)
    restarted without its original --join or --cluster-config-path. */
 static void warn_if_unreachable(const struct context *context)
 {
-    bool is_configured = config_text(context->config, SETTING_LISTEN_HOST) != NULL;
+    bool is_configured = context->config->listen_host != NULL;
     if (is_configured || !join_host_is_loopback(context->server_config.member.listen.items[0].host)) return;
     const struct configuration *members = replog_members(server_replog(context->server));
     for (uint32_t i = 0; i < members->count; i++) {
@@ -752,7 +693,7 @@ static void context_free_server(struct context *context)
     context->passwords = NULL;
     if (!audit_writer_close(context->audit)) {
         logger_warn(context->logger, "timed out flushing the audit log; its last lines are missing", "file=%s",
-                    config_text(context->config, SETTING_AUDIT_LOG));
+                    context->config->audit_log);
     }
     context->audit = NULL;
 }
@@ -760,8 +701,7 @@ static void context_free_server(struct context *context)
 static enum error context_start_server(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
-    enum error error =
-        credentials_open_jwt_signer(config_text(context->config, SETTING_AUTH_TOKEN), &context->signer, text);
+    enum error error = credentials_open_jwt_signer(context->config->auth_token, &context->signer, text);
     if (error == ERR_OK) error = credentials_load(context->config, &context->credentials, text);
     if (error == ERR_OK) error = audit_writer_open(context->config, context->loop, &context->audit, text);
     if (error != ERR_OK) {
@@ -773,11 +713,11 @@ static enum error context_start_server(void *user, char text[static ERROR_TEXT_B
     if (context->credentials.root_password[0] != '\0')
         context->server_config.root_password = context->credentials.root_password;
     if (context->credentials.has_join_token) member->token = &context->credentials.token;
-    if (config_number(context->config, SETTING_CLUSTER_MODE) == CLUSTER_MODE_K8S) {
+    if (context->config->cluster_mode == CLUSTER_MODE_K8S) {
         join_k8s_list_pods(&member->members.items[0], &context->pods);
         member->expected_nodes = &context->pods;
     }
-    unsigned cost = (unsigned)config_number(context->config, SETTING_BCRYPT_COST);
+    unsigned cost = context->config->bcrypt_cost;
     if (!context_is_witness(context)) context->passwords = os_passwords_new(context->loop, cost);
     if (!context_is_witness(context) && context->passwords == NULL) {
         context_free_server(context);

@@ -46,7 +46,7 @@ static struct bytes first_line_of(struct bytes text)
 static enum error load_root_password(const struct config *config, struct node_credentials *out,
                                      char text[static ERROR_TEXT_BYTES])
 {
-    const char *path = config_text(config, SETTING_ROOT_PASSWORD_FILE);
+    const char *path = config->root_password_file;
     if (path == NULL) return ERR_OK;
 
     uint8_t content[SECRET_FILE_BYTES_MAX];
@@ -68,7 +68,7 @@ static enum error load_root_password(const struct config *config, struct node_cr
 static enum error load_cluster_secret(const struct config *config, struct node_credentials *out,
                                       char text[static ERROR_TEXT_BYTES])
 {
-    const char *path = config_text(config, SETTING_CLUSTER_SECRET_FILE);
+    const char *path = config->cluster_secret_file;
     if (path == NULL) return ERR_OK;
 
     uint8_t content[SECRET_FILE_BYTES_MAX];
@@ -94,7 +94,7 @@ static enum error load_cluster_secret(const struct config *config, struct node_c
 static enum error load_join_token(const struct config *config, struct node_credentials *out,
                                   char text[static ERROR_TEXT_BYTES])
 {
-    const char *given = config_text(config, SETTING_JOIN_TOKEN);
+    const char *given = config->join_token;
     if (given == NULL) return ERR_OK;
 
     struct bytes token = trim_credential(bytes_of_string(given));

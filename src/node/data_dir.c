@@ -21,8 +21,8 @@ static enum error create_parent_directory(struct disk *disk, const char *file)
    DATA/member/wal. The caller owns the path. */
 static char *etcd_wal_directory(const struct config *config)
 {
-    if (config->values[SETTING_LOG_ENTRY_PATH].source != CONFIG_DEFAULT) return mem_copy_string(config->log_directory);
-    char *data = config_data_directory(config_text(config, SETTING_DATA_DIR)), *directory = path_join(data, "wal");
+    if (!config_is_default(config, &config->log_entry_path)) return mem_copy_string(config->log_directory);
+    char *data = config_data_directory(config->data_dir), *directory = path_join(data, "wal");
     mem_free(data);
     return directory;
 }
@@ -108,7 +108,7 @@ bool data_dir_belongs_to_etcd(const struct config *config)
     /* If Coracle's data exists, ignore any etcd files. An etcd that is started here by mistake leaves an empty database
        behind, before it finds coracle.wal and exits. */
     if (access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0) return false;
-    char *data = config_data_directory(config_text(config, SETTING_DATA_DIR)), *database = path_join(data, "snap/db"),
+    char *data = config_data_directory(config->data_dir), *database = path_join(data, "snap/db"),
          *wal = etcd_wal_directory(config);
     bool found = access(database, F_OK) == 0 || has_etcd_wal(wal);
     mem_free(wal);

@@ -34,14 +34,14 @@ static bool is_numeric_address(const char *host)
 /* Parses listen_metrics_urls. If it is invalid, appends a message to `problems` and returns false. */
 static bool join_parse_metrics_urls(const struct config *config, struct member_urls *out, struct buffer *problems)
 {
-    const char *text = config_text(config, SETTING_LISTEN_METRICS_URLS);
+    const char *text = config->listen_metrics_urls;
     *out = (struct member_urls){0};
     while (text != NULL) {
         const char *end = strchrnul(text, ',');
         struct member_url url = {0};
         bool good = out->count < MEMBER_URLS_MAX && member_url_parse(bytes_of(text, (size_t)(end - text)), &url);
         if (!good || (url.https && !tls_config_is_enabled(config, TLS_CLIENT_PORT))) {
-            config_problem(config, problems, SETTING_LISTEN_METRICS_URLS,
+            config_problem(config, problems, &config->listen_metrics_urls,
                            good ? "uses https://, but cert_file isn't set" : "isn't a list of one to four URLs",
                            "write http://HOST:PORT");
             return false;
@@ -54,9 +54,8 @@ static bool join_parse_metrics_urls(const struct config *config, struct member_u
 
 struct join_listen join_listen_on(const struct config *config, const char *listen_host)
 {
-    struct join_listen listen = {
-        .peers = member_urls_of(listen_host, (uint16_t)config_number(config, SETTING_RPC_PORT)),
-        .clients = member_urls_of(listen_host, (uint16_t)config_number(config, SETTING_API_PORT))};
+    struct join_listen listen = {.peers = member_urls_of(listen_host, config->rpc_port),
+                                 .clients = member_urls_of(listen_host, config->api_port)};
     listen.clients.items[0].https = tls_config_is_enabled(config, TLS_CLIENT_PORT);
     listen.peers.items[0].https = tls_config_is_enabled(config, TLS_PEER_PORT);
     struct buffer reported = {0}; /* discarded; join_resolve has already reported these problems */
@@ -118,21 +117,21 @@ static bool choose_own_address(const struct configuration *members, char out[sta
 /* Returns the setting listen_host, or NULL if it is unset or a wildcard address. */
 static const char *specific_listen_host(const struct config *config)
 {
-    const char *host = config_text(config, SETTING_LISTEN_HOST);
+    const char *host = config->listen_host;
     return host != NULL && strcmp(host, "0.0.0.0") != 0 && strcmp(host, "::") != 0 ? host : NULL;
 }
 
 static void describe_own_member(const struct config *config, const char *host, struct configured_member *self)
 {
-    configured_member_set_name(self, config_text(config, SETTING_NODE_ID));
-    self->peer_urls = member_urls_of(host, (uint16_t)config_number(config, SETTING_RPC_PORT));
-    self->client_urls = member_urls_of(host, (uint16_t)config_number(config, SETTING_API_PORT));
+    configured_member_set_name(self, config->node_id);
+    self->peer_urls = member_urls_of(host, config->rpc_port);
+    self->client_urls = member_urls_of(host, config->api_port);
 }
 
 /* For --join: lists this node, followed by the members to contact. */
 static bool list_join_contacts(const struct config *config, struct configuration *out, struct buffer *problems)
 {
-    const char *text = config_text(config, SETTING_JOIN), *listen_host = specific_listen_host(config);
+    const char *text = config->join, *listen_host = specific_listen_host(config);
     out->count = 1;
     out->joins = true;
     while (text != NULL) {
@@ -141,7 +140,7 @@ static bool list_join_contacts(const struct config *config, struct configuration
         bool good = out->count < MEMBERS_MAX &&
                     member_url_parse(bytes_of(text, (size_t)(end - text)), &other->peer_urls.items[0]);
         if (!good) {
-            config_problem(config, problems, SETTING_JOIN, "is not a comma-separated list of HOST:PORT",
+            config_problem(config, problems, &config->join, "is not a comma-separated list of HOST:PORT",
                            "give the peer address (host and rpc_port) of an existing member");
             return false;
         }
@@ -160,10 +159,9 @@ static bool list_join_contacts(const struct config *config, struct configuration
    An example is "db-3" if the initial members are "db-0" to "db-2". Otherwise returns NULL. */
 static const struct configured_member *add_scaled_up_pod(const struct config *config, struct configuration *out)
 {
-    const char *name = config_text(config, SETTING_NODE_ID), *first = out->items[0].node_id;
+    const char *name = config->node_id, *first = out->items[0].node_id;
     size_t prefix = strlen(first) - 1; /* the length of the name without its ordinal, such as "db-" */
-    if (config_number(config, SETTING_CLUSTER_MODE) != CLUSTER_MODE_K8S || strncmp(name, first, prefix) != 0)
-        return NULL;
+    if (config->cluster_mode != CLUSTER_MODE_K8S || strncmp(name, first, prefix) != 0) return NULL;
     if (name[prefix] == 0 || name[prefix + strspn(name + prefix, "0123456789")] != 0) return NULL;
     struct configured_member *self = &out->items[out->count++];
     join_k8s_describe_pod(&out->items[0], name, self);
@@ -183,28 +181,28 @@ static void list_single_member(const struct config *config, struct configuration
 /* If the port setting has its default, replaces it with the port listed for this node in the cluster configuration. If
    it was set explicitly to another port, warns: that might be intended (a proxy or a mapped port), but is usually a
    mistake. */
-static void adopt_listed_port(struct config *config, enum setting_id id, uint16_t listed)
+static void adopt_listed_port(struct config *config, uint16_t *port, uint16_t listed)
 {
-    if (!config->values[id].valid) return;
-    if (config->values[id].source == CONFIG_DEFAULT) {
-        if (config_number(config, id) != listed) config_derive_number(config, id, listed, "cluster_config_path");
-    } else if (config_number(config, id) != listed) {
+    if (!config_is_valid(config, port)) return;
+    if (config_is_default(config, port)) {
+        if (*port != listed) config_derive_number(config, port, listed, "cluster_config_path");
+    } else if (*port != listed) {
         config_add_problem(&config->warnings,
-                           "%s: differs from the cluster configuration, which the other members use (%" PRIu64
+                           "%s: differs from the cluster configuration, which the other members use (%" PRIu16
                            ", from %s; the cluster configuration has %u)",
-                           config_field(id), config_number(config, id), config->values[id].origin, listed);
+                           config_setting(config, port)->field, *port, config_value(config, port)->origin, listed);
     }
 }
 
-static void warn_about_extra_ports(struct config *config, enum setting_id id, const struct member_urls *urls)
+static void warn_about_extra_ports(struct config *config, const uint16_t *port, const struct member_urls *urls)
 {
     for (uint32_t i = 1; i < urls->count; i++) {
-        if (urls->items[i].port == config_number(config, id)) continue;
+        if (urls->items[i].port == *port) continue;
         config_add_problem(
             &config->warnings,
             "%s: the cluster configuration also lists port %u, on which this node doesn't listen; forward that "
             "port, or remove it",
-            config_field(id), urls->items[i].port);
+            config_setting(config, port)->field, urls->items[i].port);
     }
 }
 
@@ -228,12 +226,13 @@ static const char *listen_failure_reason(const char *host)
 
 void join_check_listen_host(const struct config *config, struct buffer *problems)
 {
-    const char *host = config_text(config, SETTING_LISTEN_HOST);
-    const char *why = host != NULL && config->values[SETTING_LISTEN_HOST].valid ? listen_failure_reason(host) : NULL;
+    const char *host = config->listen_host;
+    const char *why =
+        host != NULL && config_is_valid(config, &config->listen_host) ? listen_failure_reason(host) : NULL;
     if (why == NULL) return;
     char what[128];
     snprintf(what, sizeof what, "can't be listened on: %s", why);
-    config_problem(config, problems, SETTING_LISTEN_HOST, what, "give an address or name of this host");
+    config_problem(config, problems, &config->listen_host, what, "give an address or name of this host");
 }
 
 /* Returns true if all URLs have loopback addresses. Clears *same if the host of any URL differs from `host`. */
@@ -250,7 +249,7 @@ static bool all_loopback(const struct member_urls *urls, const char *host, bool 
 static void choose_listen_host(const struct config *config, const struct configured_member *self, char *listen_host)
 {
     const size_t capacity = ADDRESS_BYTES_MAX + 1;
-    const char *configured = config_text(config, SETTING_LISTEN_HOST);
+    const char *configured = config->listen_host;
     const char *host = self->peer_urls.items[0].host;
     bool same = true;
     bool peers_loopback = all_loopback(&self->peer_urls, host, &same);
@@ -271,14 +270,14 @@ static void choose_listen_host(const struct config *config, const struct configu
 /* Checks the settings that the rules of pod.h rely on. */
 static void check_pod_settings(const struct config *config, struct buffer *problems)
 {
-    static const enum setting_id paths[] = {SETTING_LOG_ENTRY_PATH, SETTING_LOG_METADATA_PATH, SETTING_RAFT_STATE_PATH,
-                                            SETTING_SNAPSHOT_PATH};
+    const void *paths[] = {&config->log_entry_path, &config->log_metadata_path, &config->raft_state_path,
+                           &config->snapshot_path};
     for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
-        if (config->values[paths[i]].source == CONFIG_DEFAULT) continue;
+        if (config_is_default(config, paths[i])) continue;
         config_problem(config, problems, paths[i], "can't be set in mode k8s with the file size", "give only data_dir");
     }
-    if (config_text(config, SETTING_CLUSTER_SECRET_FILE) == NULL) {
-        config_problem(config, problems, SETTING_CLUSTER_SECRET_FILE, "is required in mode k8s with the file size",
+    if (config->cluster_secret_file == NULL) {
+        config_problem(config, problems, &config->cluster_secret_file, "is required in mode k8s with the file size",
                        "give all pods the same secret");
     }
 }
@@ -290,16 +289,15 @@ static void check_pod_settings(const struct config *config, struct buffer *probl
  */
 static bool read_initial_members(const struct config *config, struct configuration *out, struct buffer *problems)
 {
-    const char *path = config_text(config, SETTING_CLUSTER_CONFIG_PATH);
-    if (path == NULL || !config->values[SETTING_CLUSTER_CONFIG_PATH].valid) return false;
-    if (!config->values[SETTING_CLUSTER_MODE].valid) {
+    const char *path = config->cluster_config_path;
+    if (path == NULL || !config_is_valid(config, &config->cluster_config_path)) return false;
+    if (!config_is_valid(config, &config->cluster_mode)) {
         if (access(path, R_OK) != 0) settings_file_unreadable(SETTINGS_FILE_CLUSTER, path, errno, problems);
         return false;
     }
-    if (config_number(config, SETTING_CLUSTER_MODE) != CLUSTER_MODE_K8S) return join_static_read(path, out, problems);
+    if (config->cluster_mode != CLUSTER_MODE_K8S) return join_static_read(path, out, problems);
     if (join_k8s_has_size(path)) check_pod_settings(config, problems);
-    return join_k8s_read(path, (uint16_t)config_number(config, SETTING_RPC_PORT),
-                         (uint16_t)config_number(config, SETTING_API_PORT), out, problems);
+    return join_k8s_read(path, config->rpc_port, config->api_port, out, problems);
 }
 
 static void report_unlisted_node(const struct config *config, const struct configuration *cluster,
@@ -313,17 +311,16 @@ static void report_unlisted_node(const struct config *config, const struct confi
         buffer_append_format(&remedy, "%s%s", before, name);
         before = ", ";
     }
-    buffer_append_format(&remedy, "%sadd it to %s", remedy.size > 0 ? ", or " : "",
-                         config_text(config, SETTING_CLUSTER_CONFIG_PATH));
-    config_problem(config, problems, SETTING_NODE_ID, "is not in the cluster configuration", buffer_string(&remedy));
+    buffer_append_format(&remedy, "%sadd it to %s", remedy.size > 0 ? ", or " : "", config->cluster_config_path);
+    config_problem(config, problems, &config->node_id, "is not in the cluster configuration", buffer_string(&remedy));
     buffer_free(&remedy);
 }
 
 static void check_ports_differ(const struct config *config, struct buffer *problems)
 {
-    bool valid = config->values[SETTING_RPC_PORT].valid && config->values[SETTING_API_PORT].valid;
-    if (!valid || config_number(config, SETTING_RPC_PORT) != config_number(config, SETTING_API_PORT)) return;
-    config_problem(config, problems, SETTING_RPC_PORT, "is the same as api_port", "give two different ports");
+    bool valid = config_is_valid(config, &config->rpc_port) && config_is_valid(config, &config->api_port);
+    if (!valid || config->rpc_port != config->api_port) return;
+    config_problem(config, problems, &config->rpc_port, "is the same as api_port", "give two different ports");
 }
 
 /* Reports an error if members have https:// peer URLs, but this node has no peer certificate configured. */
@@ -334,7 +331,7 @@ static void check_https_peer_urls(const struct config *config, const struct conf
     for (uint32_t i = 0; i < members->count; i++) {
         for (uint32_t j = 0; j < members->items[i].peer_urls.count; j++) {
             if (!members->items[i].peer_urls.items[j].https) continue;
-            config_problem(config, problems, SETTING_PEER_CERT_FILE,
+            config_problem(config, problems, &config->peer_tls.cert_file,
                            "is required, because members have https:// peer URLs",
                            "give a certificate and peer_key_file, or use http://");
             return;
@@ -357,56 +354,56 @@ static void assume_https_client_urls(const struct config *config, struct configu
 static void apply_witness_setting(const struct config *config, const struct configuration *members,
                                   struct configured_member *self, struct buffer *problems)
 {
-    bool wanted = config_number(config, SETTING_WITNESS) != 0;
+    bool wanted = config->witness;
     if (members->joins) self->witness |= wanted;
     if (members->count == 1 && !members->joins && (wanted || self->witness)) {
-        config_problem(config, problems, SETTING_WITNESS, "requires other members that store the data",
+        config_problem(config, problems, &config->witness, "requires other members that store the data",
                        "set --join to the HOST:PORT of such a member, and give a join token or the cluster secret");
     } else if (wanted && !self->witness) {
-        config_problem(config, problems, SETTING_WITNESS,
+        config_problem(config, problems, &config->witness,
                        "is set, but the cluster configuration doesn't mark this node as a witness",
                        "add \"witness\": true to this node's entry, on all hosts");
-    } else if (self->witness && config_number(config, SETTING_LEARNER) != 0) {
-        config_problem(config, problems, SETTING_LEARNER, "can't be set for a witness, which always votes",
-                       "remove the setting");
+    } else if (self->witness && config->server.member.learns) {
+        config_problem(config, problems, &config->server.member.learns,
+                       "can't be set for a witness, which always votes", "remove the setting");
     }
 }
 
 bool join_resolve(struct config *config, struct configuration *out, char *listen_host, struct buffer *problems)
 {
     size_t problems_before = problems->size;
-    bool listed = config_text(config, SETTING_CLUSTER_CONFIG_PATH) != NULL;
-    bool joins = config_text(config, SETTING_JOIN) != NULL;
+    bool listed = config->cluster_config_path != NULL;
+    bool joins = config->join != NULL;
     const struct configured_member *self = NULL;
     *out = (struct configuration){0};
     listen_host[0] = '\0';
-    const char *listen = config_text(config, SETTING_LISTEN_HOST);
+    const char *listen = config->listen_host;
     if (listen != NULL && strlen(listen) > ADDRESS_BYTES_MAX) {
-        config_problem(config, problems, SETTING_LISTEN_HOST, "is too long", "give an address or name of this host");
+        config_problem(config, problems, &config->listen_host, "is too long", "give an address or name of this host");
         return false;
     }
     if (listed && joins) {
-        config_problem(config, problems, SETTING_JOIN, "can't be used with cluster_config_path",
+        config_problem(config, problems, &config->join, "can't be used with cluster_config_path",
                        "use cluster_config_path for the initial members, and join for nodes that are added later");
         return false;
     }
     bool good = !listed || read_initial_members(config, out, problems);
-    if ((good || out->count > 0) && config->values[SETTING_NODE_ID].valid) {
+    if ((good || out->count > 0) && config_is_valid(config, &config->node_id)) {
         if (joins) good = list_join_contacts(config, out, problems);
         if (!listed && !joins) list_single_member(config, out);
         if (!good && joins) return false;
-        self = configuration_find_name(out, config_text(config, SETTING_NODE_ID));
+        self = configuration_find_name(out, config->node_id);
         if (self == NULL && good) self = add_scaled_up_pod(config, out);
         if (self == NULL) report_unlisted_node(config, out, problems);
     }
     /* A node with a join token joins an existing cluster. The listed members are then only addresses to contact, not
        the initial members of a new cluster. */
-    if (listed && config_text(config, SETTING_JOIN_TOKEN) != NULL) out->joins = true;
+    if (listed && config->join_token != NULL) out->joins = true;
     if (good && self != NULL) {
-        adopt_listed_port(config, SETTING_RPC_PORT, self->peer_urls.items[0].port);
-        adopt_listed_port(config, SETTING_API_PORT, self->client_urls.items[0].port);
-        warn_about_extra_ports(config, SETTING_RPC_PORT, &self->peer_urls);
-        warn_about_extra_ports(config, SETTING_API_PORT, &self->client_urls);
+        adopt_listed_port(config, &config->rpc_port, self->peer_urls.items[0].port);
+        adopt_listed_port(config, &config->api_port, self->client_urls.items[0].port);
+        warn_about_extra_ports(config, &config->rpc_port, &self->peer_urls);
+        warn_about_extra_ports(config, &config->api_port, &self->client_urls);
         choose_listen_host(config, self, listen_host);
         assume_https_client_urls(config, out);
         apply_witness_setting(config, out, &out->items[self - out->items], problems);

@@ -18,21 +18,16 @@
 #define LOG_BUFFER_SHARE 256u
 #define LOG_BUFFER_UNIT_BYTES (256u * KIB)
 
-static bool is_setting_given(const struct config *config, enum setting_id id)
-{
-    return config->values[id].source != CONFIG_DEFAULT;
-}
-
 static void apply_witness_budgets(const struct config *config, struct server_config *server)
 {
     struct member_config *member = &server->member;
-    if (!is_setting_given(config, SETTING_SEGMENT_BYTES)) member->segment_bytes = 4 * MIB;
-    if (!is_setting_given(config, SETTING_CACHE_BYTES)) member->cache_bytes_max = 256 * KIB;
-    if (!is_setting_given(config, SETTING_LOG_TAIL_BYTES)) member->log_tail_bytes = 0;
+    if (config_is_default(config, &config->server.member.segment_bytes)) member->segment_bytes = 4 * MIB;
+    if (config_is_default(config, &config->server.member.cache_bytes_max)) member->cache_bytes_max = 256 * KIB;
+    if (config_is_default(config, &config->server.member.log_tail_bytes)) member->log_tail_bytes = 0;
     member->inflight_bytes_max = member->unapplied_bytes_max = MIB;
     /* A witness needs few client connections, since it serves only health checks and rejects other requests. */
-    if (!is_setting_given(config, SETTING_MAX_CONNECTIONS)) server->connections_max = 256;
-    if (!is_setting_given(config, SETTING_CONNECTION_MEMORY)) server->connection_memory_max = 4 * MIB;
+    if (config_is_default(config, &config->server.connections_max)) server->connections_max = 256;
+    if (config_is_default(config, &config->server.connection_memory_max)) server->connection_memory_max = 4 * MIB;
     server->quota_bytes = server->memory_limit_bytes = 0;
 }
 
@@ -61,6 +56,6 @@ void memory_budget_apply(const struct config *config, uint64_t limit_bytes, stru
     member->inflight_bytes_max = MIN(member->inflight_bytes_max, MAX(limit_bytes / INFLIGHT_SHARE, MIB));
     uint64_t buffer_bytes = roundup(limit_bytes / LOG_BUFFER_SHARE, LOG_BUFFER_UNIT_BYTES);
     member->log_buffer_bytes = MIN(member->log_buffer_bytes, buffer_bytes);
-    if (!is_setting_given(config, SETTING_CACHE_BYTES))
+    if (config_is_default(config, &config->server.member.cache_bytes_max))
         member->cache_bytes_max = MIN(member->cache_bytes_max, limit_bytes / CACHE_SHARE);
 }

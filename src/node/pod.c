@@ -213,24 +213,23 @@ static enum error pod_lock_volume(struct pod *pod, struct disk_lock **out)
 
 static const char *pod_info_path(const struct config *config)
 {
-    return config_text(config, SETTING_CLUSTER_CONFIG_PATH);
+    return config->cluster_config_path;
 }
 
 struct pod *pod_new(const struct config *config, const struct configuration *cluster)
 {
-    if (config_number(config, SETTING_CLUSTER_MODE) != CLUSTER_MODE_K8S || !join_k8s_has_size(pod_info_path(config)))
-        return NULL;
+    if (config->cluster_mode != CLUSTER_MODE_K8S || !join_k8s_has_size(pod_info_path(config))) return NULL;
 
     struct pod *pod = mem_alloc_zero(sizeof *pod);
     pod->config = config;
     pod->contacts = *cluster;
     join_k8s_list_pods(&cluster->items[0], &pod->all);
-    const struct configured_member *self = configuration_find_name(&pod->all, config_text(config, SETTING_NODE_ID));
+    const struct configured_member *self = configuration_find_name(&pod->all, config->node_id);
     pod->facts.ordinal = self != NULL ? (uint32_t)(self - pod->all.items) : MEMBERS_MAX;
     pod->facts.size = VOTERS_MAX; /* the strictest assumption for a bootstrap, until the file is read */
     join_k8s_read_uid(pod_info_path(config), pod->uid);
 
-    const char *data = config_text(config, SETTING_DATA_DIR);
+    const char *data = config->data_dir;
     pod->member_directory = config_data_directory(data);
     pod->removed_directory = path_join(data, "removed");
     pod->uid_file = path_join(data, "pod-uid");

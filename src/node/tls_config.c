@@ -11,54 +11,34 @@
 
 #define SECONDS_PER_DAY 86400
 
-/* The ids of one port's TLS settings. SETTING_COUNT marks a setting that the port doesn't have. */
-struct tls_setting_ids {
-    enum setting_id certificate, key, requires_auth, ca, revocations, names, hosts, optional, automatic;
-    enum setting_id dialing_certificate, dialing_key;
-};
-
-static const struct tls_setting_ids all_ids[] = {
-    [TLS_CLIENT_PORT] = {SETTING_CERT_FILE, SETTING_KEY_FILE, SETTING_CLIENT_CERT_AUTH, SETTING_TRUSTED_CA_FILE,
-                         SETTING_CLIENT_CRL_FILE, SETTING_COUNT, SETTING_CLIENT_CERT_ALLOWED_HOSTNAME, SETTING_COUNT,
-                         SETTING_AUTO_TLS, SETTING_COUNT, SETTING_COUNT},
-    [TLS_PEER_PORT] = {SETTING_PEER_CERT_FILE, SETTING_PEER_KEY_FILE, SETTING_PEER_CLIENT_CERT_AUTH,
-                       SETTING_PEER_TRUSTED_CA_FILE, SETTING_PEER_CRL_FILE, SETTING_PEER_CERT_ALLOWED_CN,
-                       SETTING_PEER_CERT_ALLOWED_HOSTNAME, SETTING_PEER_TLS_OPTIONAL, SETTING_PEER_AUTO_TLS,
-                       SETTING_PEER_CLIENT_CERT_FILE, SETTING_PEER_CLIENT_KEY_FILE},
-};
-
-static const char *tls_setting_text(const struct config *config, enum setting_id id)
+static const struct tls_port_config *port_config(const struct config *config, enum tls_port port)
 {
-    return id != SETTING_COUNT ? config_text(config, id) : NULL;
-}
-
-static bool tls_setting_is_on(const struct config *config, enum setting_id id)
-{
-    return id != SETTING_COUNT && config_number(config, id) != 0;
+    return port == TLS_CLIENT_PORT ? &config->client_tls : &config->peer_tls;
 }
 
 /* Returns true if the node generates its own certificate. A configured certificate takes precedence. */
 static bool uses_auto_tls(const struct config *config, enum tls_port port)
 {
-    return tls_setting_is_on(config, all_ids[port].automatic) && config_text(config, all_ids[port].certificate) == NULL;
+    const struct tls_port_config *given = port_config(config, port);
+    return given->is_automatic && given->cert_file == NULL;
 }
 
 bool tls_config_is_enabled(const struct config *config, enum tls_port port)
 {
-    return config_text(config, all_ids[port].certificate) != NULL || uses_auto_tls(config, port);
+    return port_config(config, port)->cert_file != NULL || uses_auto_tls(config, port);
 }
 
 bool tls_config_requires_certificates(const struct config *config, enum tls_port port)
 {
-    const struct tls_setting_ids *ids = &all_ids[port];
-    return tls_setting_is_on(config, ids->requires_auth) || tls_setting_text(config, ids->ca) != NULL;
+    const struct tls_port_config *given = port_config(config, port);
+    return given->client_cert_auth || given->ca_file != NULL;
 }
 
 bool tls_config_identifies_nodes(const struct config *config)
 {
-    const struct tls_setting_ids *ids = &all_ids[TLS_PEER_PORT];
-    bool has_rule = tls_setting_text(config, ids->names) != NULL || tls_setting_text(config, ids->hosts) != NULL;
-    bool accepts_any = uses_auto_tls(config, TLS_PEER_PORT) || tls_setting_is_on(config, ids->optional);
+    const struct tls_port_config *given = &config->peer_tls;
+    bool has_rule = given->allowed_names != NULL || given->allowed_hosts != NULL;
+    bool accepts_any = uses_auto_tls(config, TLS_PEER_PORT) || given->is_optional;
     return tls_config_is_enabled(config, TLS_PEER_PORT) && tls_config_requires_certificates(config, TLS_PEER_PORT) &&
            has_rule && !accepts_any;
 }
@@ -68,7 +48,7 @@ bool tls_config_identifies_nodes(const struct config *config)
 /* Returns "DATA/fixtures/client/NAME", as in etcd. The caller owns the path. */
 static char *auto_certificate_path(const struct config *config, const char *name)
 {
-    return mem_format("%s/fixtures/client/%s", config_text(config, SETTING_DATA_DIR), name);
+    return mem_format("%s/fixtures/client/%s", config->data_dir, name);
 }
 
 static bool auto_certificate_is_valid(const char *certificate_file, const char *key_file)
@@ -114,7 +94,7 @@ static enum error generate_auto_certificate(const struct config *config, const s
                                                 .host_count = count,
                                                 .uses = CERTIFICATE_SERVER | CERTIFICATE_CLIENT,
                                                 .now_s = (int64_t)time(NULL),
-                                                .days = 365 * config_number(config, SETTING_SELF_SIGNED_CERT_VALIDITY)};
+                                                .days = 365 * config->self_signed_cert_years};
     struct certificate_pair pair;
     enum error error = certificate_create(&request, NULL, &pair, text);
     if (error != ERR_OK) return error;
@@ -146,27 +126,27 @@ enum error tls_config_prepare_auto_certificate(const struct config *config, cons
 struct os_tls *tls_config_load(const struct config *config, enum tls_port port, bool allows_plaintext,
                                struct logger *logger, char text[static ERROR_TEXT_BYTES])
 {
-    static const enum os_tls_version versions[] = {OS_TLS_1_2, OS_TLS_1_3};
-    const struct tls_setting_ids *ids = &all_ids[port];
+    static const enum os_tls_version versions[] = {[TLS_VERSION_1_2] = OS_TLS_1_2, [TLS_VERSION_1_3] = OS_TLS_1_3};
+    const struct tls_port_config *given = port_config(config, port);
     bool automatic = port == TLS_CLIENT_PORT && uses_auto_tls(config, port);
     char *own[2] = {auto_certificate_path(config, "cert.pem"), auto_certificate_path(config, "key.pem")};
     const struct os_tls_settings settings = {
         .is_peer_port = port == TLS_PEER_PORT,
-        .certificate_file = automatic ? own[0] : tls_setting_text(config, ids->certificate),
-        .key_file = automatic ? own[1] : tls_setting_text(config, ids->key),
-        .client_certificate_file = tls_setting_text(config, ids->dialing_certificate),
-        .client_key_file = tls_setting_text(config, ids->dialing_key),
+        .certificate_file = automatic ? own[0] : given->cert_file,
+        .key_file = automatic ? own[1] : given->key_file,
+        .client_certificate_file = given->client_cert_file,
+        .client_key_file = given->client_key_file,
         .skips_verification = automatic,
-        .allows_self_signed = tls_setting_is_on(config, ids->optional),
-        .ca_file = tls_setting_text(config, ids->ca),
-        .crl_file = tls_setting_text(config, ids->revocations),
+        .allows_self_signed = given->is_optional,
+        .ca_file = given->ca_file,
+        .crl_file = given->crl_file,
         .requires_certificates = tls_config_requires_certificates(config, port),
-        .ignores_hosts = port == TLS_CLIENT_PORT || tls_setting_is_on(config, SETTING_PEER_SKIP_SAN),
-        .allowed_names = tls_setting_text(config, ids->names),
-        .allowed_hosts = tls_setting_text(config, ids->hosts),
-        .cipher_suites = config_text(config, SETTING_CIPHER_SUITES),
-        .version_min = versions[config_number(config, SETTING_TLS_MIN_VERSION)],
-        .version_max = versions[config_number(config, SETTING_TLS_MAX_VERSION)],
+        .ignores_hosts = port == TLS_CLIENT_PORT || given->skips_client_san,
+        .allowed_names = given->allowed_names,
+        .allowed_hosts = given->allowed_hosts,
+        .cipher_suites = config->cipher_suites,
+        .version_min = versions[config->tls_min_version],
+        .version_max = versions[config->tls_max_version],
         .protocols = "h2,http/1.1",
         .allows_plaintext = allows_plaintext,
         .failure_event = "rejected connection on client endpoint",
@@ -180,19 +160,29 @@ struct os_tls *tls_config_load(const struct config *config, enum tls_port port, 
 
 /* Called for a port that has no certificate. Reports each other TLS setting given for that port, since it would appear
    to restrict access but have no effect. */
-static void check_rules_need_certificate(const struct config *config, const struct tls_setting_ids *ids,
+static void check_rules_need_certificate(const struct config *config, const struct tls_port_config *given,
                                          struct buffer *problems)
 {
-    const enum setting_id rules[] = {
-        ids->key,           ids->ca,       ids->revocations,         ids->names,      ids->hosts,
-        ids->requires_auth, ids->optional, ids->dialing_certificate, ids->dialing_key};
+    const struct {
+        const void *destination;
+        bool is_set;
+    } rules[] = {
+        {&given->key_file, given->key_file != NULL},
+        {&given->ca_file, given->ca_file != NULL},
+        {&given->crl_file, given->crl_file != NULL},
+        {&given->allowed_names, given->allowed_names != NULL},
+        {&given->allowed_hosts, given->allowed_hosts != NULL},
+        {&given->client_cert_auth, given->client_cert_auth},
+        {&given->is_optional, given->is_optional},
+        {&given->client_cert_file, given->client_cert_file != NULL},
+        {&given->client_key_file, given->client_key_file != NULL},
+    };
     char remedy[96];
-    snprintf(remedy, sizeof remedy, "also set %s and %s", config_field(ids->certificate), config_field(ids->key));
+    snprintf(remedy, sizeof remedy, "also set %s and %s", config_setting(config, &given->cert_file)->field,
+             config_setting(config, &given->key_file)->field);
     for (size_t i = 0; i < ARRAY_COUNT(rules); i++) {
-        if (rules[i] == SETTING_COUNT || config_text(config, rules[i]) == NULL) continue;
-        bool is_switch = rules[i] == ids->requires_auth || rules[i] == ids->optional;
-        if (is_switch && !tls_setting_is_on(config, rules[i])) continue;
-        config_problem(config, problems, rules[i], "requires a certificate for this node", remedy);
+        if (!rules[i].is_set) continue;
+        config_problem(config, problems, rules[i].destination, "requires a certificate for this node", remedy);
     }
 }
 
@@ -200,41 +190,40 @@ static void check_rules_need_certificate(const struct config *config, const stru
    would have no effect. */
 static void check_rules_need_ca(const struct config *config, enum tls_port port, struct buffer *problems)
 {
-    const struct tls_setting_ids *ids = &all_ids[port];
+    const struct tls_port_config *given = port_config(config, port);
     if (tls_config_requires_certificates(config, port)) return;
-    const enum setting_id rules[] = {ids->names, ids->hosts, ids->revocations};
+    const char *const *rules[] = {&given->allowed_names, &given->allowed_hosts, &given->crl_file};
     char remedy[96];
-    snprintf(remedy, sizeof remedy, "also set %s", config_field(ids->ca));
+    snprintf(remedy, sizeof remedy, "also set %s", config_setting(config, &given->ca_file)->field);
     for (size_t i = 0; i < ARRAY_COUNT(rules); i++) {
-        if (tls_setting_text(config, rules[i]) == NULL) continue;
+        if (*rules[i] == NULL) continue;
         config_problem(config, problems, rules[i], "has no effect, because certificates aren't required", remedy);
     }
 }
 
 static void check_tls_port(const struct config *config, enum tls_port port, struct buffer *problems)
 {
-    const struct tls_setting_ids *ids = &all_ids[port];
+    const struct tls_port_config *given = port_config(config, port);
     char text[ERROR_TEXT_BYTES];
     if (!tls_config_is_enabled(config, port)) {
-        check_rules_need_certificate(config, ids, problems);
+        check_rules_need_certificate(config, given, problems);
         return;
     }
     check_rules_need_ca(config, port, problems);
     /* There are no files to check, since the certificate is generated at startup. */
     if (uses_auto_tls(config, port)) return;
-    if (config_text(config, ids->key) == NULL) {
-        config_problem(config, problems, ids->key, "is missing", "give the private key of the certificate");
+    if (given->key_file == NULL) {
+        config_problem(config, problems, &given->key_file, "is missing", "give the private key of the certificate");
         return;
     }
-    bool certificate = tls_setting_text(config, ids->dialing_certificate) != NULL,
-         key = tls_setting_text(config, ids->dialing_key) != NULL;
+    bool certificate = given->client_cert_file != NULL, key = given->client_key_file != NULL;
     if (certificate != key) {
-        config_problem(config, problems, certificate ? ids->dialing_key : ids->dialing_certificate, "is missing",
+        config_problem(config, problems, certificate ? &given->client_key_file : &given->client_cert_file, "is missing",
                        "give both the certificate and its private key");
         return;
     }
     struct os_tls *tls = tls_config_load(config, port, false, &logger_none, text);
-    if (tls == NULL) buffer_append_format(problems, "%s: %s\n", config_field(ids->certificate), text);
+    if (tls == NULL) buffer_append_format(problems, "%s: %s\n", config_setting(config, &given->cert_file)->field, text);
     os_tls_free(tls);
 }
 
@@ -242,20 +231,22 @@ static void check_tls_port(const struct config *config, enum tls_port port, stru
    are invalid, appends a message to `problems` and returns false. */
 static bool check_cipher_suites(const struct config *config, struct buffer *problems)
 {
-    const struct os_tls_settings settings = {.cipher_suites = config_text(config, SETTING_CIPHER_SUITES)};
+    const struct os_tls_settings settings = {.cipher_suites = config->cipher_suites};
     char text[ERROR_TEXT_BYTES];
     if (settings.cipher_suites == NULL) return true;
     struct os_tls *tls = os_tls_new(&settings, &logger_none, text);
-    if (tls == NULL) buffer_append_format(problems, "%s: %s\n", config_field(SETTING_CIPHER_SUITES), text);
+    if (tls == NULL)
+        buffer_append_format(problems, "%s: %s\n", config_setting(config, &config->cipher_suites)->field, text);
     os_tls_free(tls);
     return tls != NULL;
 }
 
 void tls_config_check(const struct config *config, struct buffer *problems)
 {
-    if (!config->values[SETTING_TLS_MIN_VERSION].valid || !config->values[SETTING_TLS_MAX_VERSION].valid) return;
-    if (config_number(config, SETTING_TLS_MIN_VERSION) > config_number(config, SETTING_TLS_MAX_VERSION)) {
-        config_problem(config, problems, SETTING_TLS_MIN_VERSION, "is above tls_max_version", "lower it");
+    if (!config_is_valid(config, &config->tls_min_version) || !config_is_valid(config, &config->tls_max_version))
+        return;
+    if (config->tls_min_version > config->tls_max_version) {
+        config_problem(config, problems, &config->tls_min_version, "is above tls_max_version", "lower it");
         return;
     }
     /* If the cipher suites are invalid, skip the checks of the two ports, which would each report that error again. */

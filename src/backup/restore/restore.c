@@ -65,7 +65,7 @@ struct restore {
    the restore flags, so every restored member computes the same ids. */
 static void derive_ids(struct restore *restore, uint64_t backup_id)
 {
-    const char *token = config_text(restore->request->config, SETTING_CLUSTER_TOKEN);
+    const char *token = restore->request->config->server.member.cluster_token;
     uint64_t members = restore->cluster.count;
     for (uint32_t i = 0; i < restore->cluster.count; i++) {
         members += random_mix(restore->cluster.items[i].id); /* a sum, so that their order doesn't matter */
@@ -283,7 +283,7 @@ static enum error write_metadata_files(struct restore *restore, const struct sna
     struct wal_metadata log = {.log_id = random_nonzero_u64(), .first_segment = 1};
     struct raft_state state = {
         .cluster_id = restore->cluster_id,
-        .member = name_hash(config_text(config, SETTING_NODE_ID)),
+        .member = name_hash(config->node_id),
         .bootstrap_nonce = random_nonzero_u64(),
         .log_id = log.log_id,
         .term = header->term,
@@ -291,7 +291,7 @@ static enum error write_metadata_files(struct restore *restore, const struct sna
            number must exceed every one that it has already used in the restored cluster (raft_state.h). */
         .incarnation = incarnation_next(0, (uint64_t)time(NULL), random_nonzero_u64()),
     };
-    snprintf(state.node_id, sizeof state.node_id, "%s", config_text(config, SETTING_NODE_ID));
+    snprintf(state.node_id, sizeof state.node_id, "%s", config->node_id);
 
     /* Store the initial members, so that they don't depend on the flags that the node is started with. */
     state.members = restore->cluster;

@@ -78,8 +78,8 @@ static int restore_from(const struct restore_request *request)
     char text[ERROR_TEXT_BYTES];
     if (restore_run(request, &result, text) != ERR_OK) return cli_fail(CLI_FAILED, "%s", text);
 
-    printf("restored %s: %" PRIu64 " key%s at revision %" PRId64 "%s\n", config_text(request->config, SETTING_NODE_ID),
-           result.key_count, cli_plural(result.key_count), result.backup_revision,
+    printf("restored %s: %" PRIu64 " key%s at revision %" PRId64 "%s\n", request->config->node_id, result.key_count,
+           cli_plural(result.key_count), result.backup_revision,
            (request->what & RESTORE_HISTORY) == 0 ? "; revisions jump ahead when the cluster starts" : "");
     printf("  the new cluster is %016" PRIx64 ", with %u member%s\n", result.cluster_id, request->cluster->count,
            cli_plural(request->cluster->count));
@@ -183,10 +183,9 @@ static bool extract_switch(const char *name, int *argument_count, char **argumen
    started in another working directory, such as by systemd, would find no data and bootstrap an empty cluster. */
 static void check_data_directory(const struct config *config, struct buffer *problems)
 {
-    bool given = config->values[SETTING_DATA_DIR].source != CONFIG_DEFAULT ||
-                 config->values[SETTING_RAFT_STATE_PATH].source != CONFIG_DEFAULT;
+    bool given = !config_is_default(config, &config->data_dir) || !config_is_default(config, &config->raft_state_path);
     if (given) return;
-    config_problem(config, problems, SETTING_DATA_DIR, "is required, so that the node finds the restored data",
+    config_problem(config, problems, &config->data_dir, "is required, so that the node finds the restored data",
                    "add it to the node's settings, or use --data-dir; the package's service uses /var/lib/coracle");
 }
 
@@ -212,7 +211,7 @@ static bool pod_must_restore(struct config *config, struct configuration *cluste
        otherwise pass for members. */
     char token[KEY_TEXT_BYTES];
     os_key_generate_text(token);
-    config_set(config, SETTING_CLUSTER_TOKEN, token, CONFIG_DERIVED, "k8s restore");
+    config_set(config, &config->server.member.cluster_token, token, CONFIG_DERIVED, "k8s restore");
     cluster->count = 1;
     cluster->joins = false;
     return true;
@@ -254,7 +253,7 @@ static int run_restore(int argument_count, char **arguments, bool in_pod)
         join_resolve(&config, &cluster, listen_host, &problems);
         if (cluster.joins && !in_pod) {
             config_problem(
-                &config, &problems, SETTING_CLUSTER_CONFIG_PATH,
+                &config, &problems, &config.cluster_config_path,
                 "must name this node and all other members of the new cluster",
                 "list them in that file, and remove the join setting; or restore only the other members, and "
                 "start this node without data so that it joins them");

@@ -514,7 +514,7 @@ static const char *translate_flag_value(struct etcd_given *given, enum etcd_flag
     uint64_t number;
     if (flag == FLAG_QUOTA && strcmp(value, "0") == 0) return NULL;
     if (flag == FLAG_QUOTA && value[0] == '-') return "0"; /* no quota */
-    uint64_t learners = settings_table[SETTING_MAX_LEARNERS].high;
+    uint64_t learners = settings_find_field("max_learners")->max;
     if (flag == FLAG_LEARNERS && options_parse_number(value, &number) && number > learners) {
         buffer_append_format(&given->warnings, "--max-learners: reduced to the maximum of %" PRIu64 "\n", learners);
         snprintf(scratch, 24, "%" PRIu64, learners);
@@ -717,8 +717,8 @@ static int etcd_run_or_restore(struct etcd_given *given, const char *backup, uin
     build_serve_arguments(given, &listen, &arguments);
     config_load(&config, arguments.count, arguments.items, environ, &problems);
     config.runs_as_etcd = true;
-    if (config.values[SETTING_CONSOLE].source == CONFIG_DEFAULT) {
-        config_derive_number(&config, SETTING_CONSOLE, false, "etcd has no web console");
+    if (config_is_default(&config, &config.server.has_console)) {
+        config_derive_number(&config, &config.server.has_console, false, "etcd has no web console");
     }
     list_given(given, &config);
     if (given->warnings.size > 0) buffer_append(&config.warnings, given->warnings.data, given->warnings.size);

@@ -47,13 +47,12 @@ static void print_next_steps(const struct config *config, const struct member_ur
                       !local_cluster_is_selected();
     char *endpoints = is_default ? mem_copy_string("") : mem_format(" --endpoints=%s", base);
 
-    printf("\nA single node listens at %s, and keeps its data in %s. Ctrl-C stops it.\n", base,
-           config_text(config, SETTING_DATA_DIR));
+    printf("\nA single node listens at %s, and keeps its data in %s. Ctrl-C stops it.\n", base, config->data_dir);
     printf("Try this in another terminal%s:\n", url->https ? ", with --cacert for the node's CA" : "");
     printf("  coracle put message hello%s\n", endpoints);
     printf("  coracle get message%s\n", endpoints);
     printf("  curl %s/v1/data/message\n", base);
-    if (config_number(config, SETTING_CONSOLE) != 0) printf("Web console: %s/console/\n", base);
+    if (config->server.has_console) printf("Web console: %s/console/\n", base);
     putchar('\n');
     fflush(stdout);
 
@@ -72,8 +71,7 @@ static int serve_one_node(const struct config *config, const struct configuratio
     context_set_process(context, pod, outlives_removal, *successor);
     if (*successor == NODE_SUCCESSOR_NONE) context_confine(context);
     if (context_start(context, &error)) {
-        if (config_number(config, SETTING_SINGLE_NODE) != 0)
-            print_next_steps(config, &cluster->items[0].client_urls.items[0]);
+        if (config->single_node) print_next_steps(config, &cluster->items[0].client_urls.items[0]);
         exit_code = context_run(context);
     }
     *successor = context_successor(context);
@@ -87,7 +85,7 @@ static int serve_one_node(const struct config *config, const struct configuratio
 int serve_run(const struct config *config, const struct configuration *cluster, const struct join_listen *listen,
               bool outlives_removal)
 {
-    os_allow_core_dumps(config_number(config, SETTING_CORE_DUMPS) != 0);
+    os_allow_core_dumps(config->core_dumps);
     struct pod *pod = pod_new(config, cluster);
     int exit_code;
     enum node_successor successor = NODE_SUCCESSOR_NONE;

@@ -68,13 +68,13 @@ TEST(nodes_accept_the_files_that_init_creates)
         assert_true(join_resolve(&config, &cluster, listen_host, &problems));
         assert_true(config_check_paths(&config, &problems));
         assert_int_equal(config.warnings.size, 0);
-        assert_string_equal(config_text(&config, SETTING_NODE_ID), name);
-        assert_int_equal(config_number(&config, SETTING_API_PORT), 7000 + i);
-        assert_int_equal(config_number(&config, SETTING_RPC_PORT), 6000 + i);
+        assert_string_equal(config.node_id, name);
+        assert_int_equal(config.api_port, 7000 + i);
+        assert_int_equal(config.rpc_port, 6000 + i);
         assert_int_equal(cluster.count, 3);
         assert_string_equal(listen_host, "127.0.0.1");
         struct stat secret;
-        assert_int_equal(stat(config_text(&config, SETTING_CLUSTER_SECRET_FILE), &secret), 0);
+        assert_int_equal(stat(config.cluster_secret_file, &secret), 0);
         assert_int_equal(secret.st_mode & 0777, 0600);
         config_free(&config);
     }

@@ -64,24 +64,24 @@ TEST(defaults_are_the_documented_ones)
 {
     struct config config;
     load_good(&config, "--id=node-1", "");
-    assert_string_equal(config_text(&config, SETTING_NODE_ID), "node-1");
-    assert_int_equal(config_number(&config, SETTING_API_PORT), 7777);
-    assert_int_equal(config_number(&config, SETTING_RPC_PORT), 6666);
-    assert_int_equal(config_number(&config, SETTING_CLUSTER_MODE), CLUSTER_MODE_STATIC);
-    assert_int_equal(config_number(&config, SETTING_ELECTION_TIMEOUT), 1000);
-    assert_int_equal(config_number(&config, SETTING_HEARTBEAT), 100);
-    assert_int_equal(config_number(&config, SETTING_RPC_TIMEOUT), 1000);
-    assert_int_equal(config_number(&config, SETTING_API_TIMEOUT), 7000);
-    assert_int_equal(config_number(&config, SETTING_API_FWD_TIMEOUT), 7000);
-    assert_int_equal(config_number(&config, SETTING_CONN_RETRY_ATTEMPTS), 5);
-    assert_int_equal(config_number(&config, SETTING_MAX_REQUEST_BYTES), 1536 * 1024);
-    assert_int_equal(config_number(&config, SETTING_FORCE_NEW_CLUSTER), 0);
-    assert_int_equal(config_number(&config, SETTING_FORCE_NEW_CLUSTER), 0);
-    assert_int_equal(config_number(&config, SETTING_LEARNER), 0);
-    assert_int_equal(config_number(&config, SETTING_MAX_LEARNERS), 1);
-    assert_int_equal(config_number(&config, SETTING_STRICT_CHANGES), 1);
-    assert_null(config_text(&config, SETTING_JOIN));
-    assert_null(config_text(&config, SETTING_CLUSTER_CONFIG_PATH));
+    assert_string_equal(config.node_id, "node-1");
+    assert_int_equal(config.api_port, 7777);
+    assert_int_equal(config.rpc_port, 6666);
+    assert_int_equal(config.cluster_mode, CLUSTER_MODE_STATIC);
+    assert_int_equal(config.server.member.election_timeout, 1000 * TIME_NS_PER_MS);
+    assert_int_equal(config.server.member.heartbeat_interval, 100 * TIME_NS_PER_MS);
+    assert_int_equal(config.server.member.rpc_timeout, 1000 * TIME_NS_PER_MS);
+    assert_int_equal(config.server.api_timeout, 7000 * TIME_NS_PER_MS);
+    assert_int_equal(config.server.member.forward_timeout, 7000 * TIME_NS_PER_MS);
+    assert_int_equal(config.server.member.connect_attempts_max, 5);
+    assert_int_equal(config.server.value_bytes_max, 1536 * 1024);
+    assert_int_equal(config.server.member.force_new_cluster, 0);
+    assert_int_equal(config.server.member.force_new_cluster, 0);
+    assert_int_equal(config.server.member.learns, 0);
+    assert_int_equal(config.server.member.learners_max, 1);
+    assert_int_equal(config.strict_reconfig_check, 1);
+    assert_null(config.join);
+    assert_null(config.cluster_config_path);
     assert_string_equal(config.log_directory, "node-1.coracle/member/log");
     assert_string_equal(config.log_metadata_file, "node-1.coracle/member/log/metadata");
     assert_string_equal(config.raft_state_file, "node-1.coracle/member/state");
@@ -100,10 +100,10 @@ TEST(the_specified_launch_line_is_understood)
               "--max-conn-retry-attempts=5\n--snapshot-path=D/snapshot\n--join-mode=cluster-file\n"
               "--cluster-config-path=D/cluster/config.json",
               "");
-    assert_int_equal(config_number(&config, SETTING_CLUSTER_MODE), CLUSTER_MODE_CLUSTER_FILE);
+    assert_int_equal(config.cluster_mode, CLUSTER_MODE_CLUSTER_FILE);
     assert_string_equal(config.log_metadata_file, "D/log/metadata.json");
     assert_string_equal(config.raft_state_file, "D/state/state.json");
-    assert_string_equal(config_text(&config, SETTING_CLUSTER_CONFIG_PATH), "D/cluster/config.json");
+    assert_string_equal(config.cluster_config_path, "D/cluster/config.json");
     config_free(&config);
 }
 
@@ -114,11 +114,11 @@ TEST(settings_of_the_members_are_understood)
               "--id=a\n--join=b:1,c:2\n--learner\n--max-learners=0\n--strict-reconfig-check=false\n"
               "--force-new-cluster",
               "");
-    assert_string_equal(config_text(&config, SETTING_JOIN), "b:1,c:2");
-    assert_int_equal(config_number(&config, SETTING_LEARNER), 1);
-    assert_int_equal(config_number(&config, SETTING_MAX_LEARNERS), 0);
-    assert_int_equal(config_number(&config, SETTING_STRICT_CHANGES), 0);
-    assert_int_equal(config_number(&config, SETTING_FORCE_NEW_CLUSTER), 1);
+    assert_string_equal(config.join, "b:1,c:2");
+    assert_int_equal(config.server.member.learns, 1);
+    assert_int_equal(config.server.member.learners_max, 0);
+    assert_int_equal(config.strict_reconfig_check, 0);
+    assert_int_equal(config.server.member.force_new_cluster, 1);
     config_free(&config);
     char *problems = load(&config, "--id=a\n--max-learners=3\n--learner=later\n--priority=101", "");
     assert_non_null(strstr(problems, "max_learners: is out of range (3, from --max-learners)"));
@@ -135,13 +135,13 @@ TEST(stray_quotes_and_whitespace_are_removed)
     struct config config;
     own_directory_write("c.json", "\xEF\xBB\xBF{\"api_port\": 1001,\r\n\"rpc_port\": 1002}\r\n");
     load_good(&config, "--config-file=c.json\n--data-dir='some where'\r", "NODE_ID=\"one\"\nCORACLE_LOG_LEVEL=warn\r");
-    assert_string_equal(config_text(&config, SETTING_NODE_ID), "one");
-    assert_string_equal(config_text(&config, SETTING_DATA_DIR), "some where");
-    assert_int_equal(config_number(&config, SETTING_API_PORT), 1001);
+    assert_string_equal(config.node_id, "one");
+    assert_string_equal(config.data_dir, "some where");
+    assert_int_equal(config.api_port, 1001);
     config_free(&config);
     own_directory_write("'old'", ""); /* the data of a node that was started like this before */
     load_good(&config, "--id=a\n--data-dir='old'", "");
-    assert_string_equal(config_text(&config, SETTING_DATA_DIR), "'old'");
+    assert_string_equal(config.data_dir, "'old'");
     config_free(&config);
 }
 
@@ -152,17 +152,17 @@ TEST(flag_beats_environment_beats_file_beats_default)
                   "\"rpc_timeout_in_millis\": 1003, \"force_new_cluster\": true, \"max_request_bytes\": \"64KiB\"}");
     struct config config;
     load_good(&config, "--config-file=c.json\n--api-port=3001", "CORACLE_API_PORT=2001\nCORACLE_RPC_PORT=2002");
-    assert_int_equal(config_number(&config, SETTING_API_PORT), 3001);
-    assert_string_equal(config.values[SETTING_API_PORT].origin, "--api-port");
-    assert_int_equal(config_number(&config, SETTING_RPC_PORT), 2002);
-    assert_string_equal(config.values[SETTING_RPC_PORT].origin, "CORACLE_RPC_PORT");
-    assert_int_equal(config_number(&config, SETTING_RPC_TIMEOUT), 1003);
-    assert_string_equal(config.values[SETTING_RPC_TIMEOUT].origin, "c.json");
-    assert_int_equal(config_number(&config, SETTING_CONN_RETRY_ATTEMPTS), 5);
-    assert_string_equal(config.values[SETTING_CONN_RETRY_ATTEMPTS].origin, "default");
-    assert_int_equal(config_number(&config, SETTING_FORCE_NEW_CLUSTER), 1);
-    assert_int_equal(config_number(&config, SETTING_MAX_REQUEST_BYTES), 65536);
-    assert_string_equal(config_text(&config, SETTING_NODE_ID), "from-file");
+    assert_int_equal(config.api_port, 3001);
+    assert_string_equal(config_value(&config, &config.api_port)->origin, "--api-port");
+    assert_int_equal(config.rpc_port, 2002);
+    assert_string_equal(config_value(&config, &config.rpc_port)->origin, "CORACLE_RPC_PORT");
+    assert_int_equal(config.server.member.rpc_timeout, 1003 * TIME_NS_PER_MS);
+    assert_string_equal(config_value(&config, &config.server.member.rpc_timeout)->origin, "c.json");
+    assert_int_equal(config.server.member.connect_attempts_max, 5);
+    assert_string_equal(config_value(&config, &config.server.member.connect_attempts_max)->origin, "default");
+    assert_int_equal(config.server.member.force_new_cluster, 1);
+    assert_int_equal(config.server.value_bytes_max, 65536);
+    assert_string_equal(config.node_id, "from-file");
     config_free(&config);
 }
 
@@ -170,18 +170,18 @@ TEST(the_original_images_variables_are_read)
 {
     struct config config;
     load_good(&config, "", "NODE_ID=pod-0\nCLUSTER_CONFIG_PATH=/etc/podinfo\nRUNNING_IN_K8S_ENV=true");
-    assert_string_equal(config_text(&config, SETTING_NODE_ID), "pod-0");
-    assert_string_equal(config_text(&config, SETTING_CLUSTER_CONFIG_PATH), "/etc/podinfo");
-    assert_int_equal(config_number(&config, SETTING_CLUSTER_MODE), CLUSTER_MODE_K8S);
+    assert_string_equal(config.node_id, "pod-0");
+    assert_string_equal(config.cluster_config_path, "/etc/podinfo");
+    assert_int_equal(config.cluster_mode, CLUSTER_MODE_K8S);
     config_free(&config);
 
     load_good(&config, "", "NODE_ID=pod-0\nCORACLE_ID=ours\nRUNNING_IN_K8S_ENV=false");
-    assert_string_equal(config_text(&config, SETTING_NODE_ID), "ours");
-    assert_int_equal(config_number(&config, SETTING_CLUSTER_MODE), CLUSTER_MODE_STATIC);
+    assert_string_equal(config.node_id, "ours");
+    assert_int_equal(config.cluster_mode, CLUSTER_MODE_STATIC);
     config_free(&config);
 
     load_good(&config, "--join-mode=static", "NODE_ID=pod-0\nRUNNING_IN_K8S_ENV=1");
-    assert_int_equal(config_number(&config, SETTING_CLUSTER_MODE), CLUSTER_MODE_STATIC);
+    assert_int_equal(config.cluster_mode, CLUSTER_MODE_STATIC);
     config_free(&config);
 }
 
@@ -189,7 +189,7 @@ TEST(an_empty_variable_is_not_set)
 {
     struct config config;
     load_good(&config, "--id=a", "CORACLE_API_PORT=\nNODE_ID=");
-    assert_int_equal(config_number(&config, SETTING_API_PORT), 7777);
+    assert_int_equal(config.api_port, 7777);
     config_free(&config);
 }
 
@@ -197,7 +197,7 @@ TEST(a_kubernetes_service_link_is_no_port)
 {
     struct config config;
     load_good(&config, "--id=a", "CORACLE_API_PORT=tcp://10.96.0.7:7777");
-    assert_int_equal(config_number(&config, SETTING_API_PORT), 7777);
+    assert_int_equal(config.api_port, 7777);
     buffer_append_byte(&config.warnings, '\0');
     assert_string_equal((char *)config.warnings.data,
                         "api_port: ignored CORACLE_API_PORT=tcp://10.96.0.7:7777, which is a Kubernetes or Docker "
@@ -217,29 +217,70 @@ TEST(flags_accept_values_in_both_forms)
 {
     struct config config;
     load_good(&config, "--id\na\n--api-port\n1\n--heartbeat-interval=7\n--force-new-cluster\n--rpc-port=2", "");
-    assert_int_equal(config_number(&config, SETTING_API_PORT), 1);
-    assert_int_equal(config_number(&config, SETTING_HEARTBEAT), 7);
-    assert_int_equal(config_number(&config, SETTING_FORCE_NEW_CLUSTER), 1);
+    assert_int_equal(config.api_port, 1);
+    assert_int_equal(config.server.member.heartbeat_interval, 7 * TIME_NS_PER_MS);
+    assert_int_equal(config.server.member.force_new_cluster, 1);
     config_free(&config);
     load_good(&config, "--id=a\n--force-new-cluster=false", "");
-    assert_int_equal(config_number(&config, SETTING_FORCE_NEW_CLUSTER), 0);
+    assert_int_equal(config.server.member.force_new_cluster, 0);
     config_free(&config);
 }
 
 TEST(every_setting_has_a_flag_a_variable_and_a_field)
 {
-    for (unsigned i = 0; i < SETTING_COUNT; i++) {
+    for (size_t i = 0; i < settings_count; i++) {
         const struct setting *setting = &settings_table[i];
         assert_non_null(setting->field);
         assert_non_null(setting->help);
-        assert_int_equal(settings_find_field(setting->field), i);
+        assert_ptr_equal(settings_find_field(setting->field), setting);
         char name[64];
         options_variable_name("CORACLE_", setting->flag, name);
         assert_int_equal(strncmp(name, "CORACLE_", 8), 0);
         for (const char *at = name; *at != '\0'; at++) assert_true(*at == '_' || (*at >= 'A' && *at <= 'Z'));
     }
-    assert_int_equal(settings_find_field("api_por"), SETTING_COUNT);
-    assert_int_equal(settings_find_field("join_mode"), SETTING_CLUSTER_MODE); /* the flag is called --join-mode */
+    assert_null(settings_find_field("api_por"));
+    assert_string_equal(settings_find_field("join_mode")->field, "cluster_mode"); /* the flag is called --join-mode */
+}
+
+/* The compiler checks a destination's type. This checks the rest of a row. */
+TEST(every_row_has_its_own_destination_and_a_range_that_fits)
+{
+    struct config config;
+    load_good(&config, "--id=a", ""); /* so each default is valid */
+    for (size_t i = 0; i < settings_count; i++) {
+        const struct setting *setting = &settings_table[i];
+        assert_ptr_equal(config_setting(&config, config_destination(&config, setting)), setting);
+        if (setting->kind == SETTING_IS_CHOICE) assert_true(setting->choices != NULL && setting->default_text != NULL);
+        if (setting_kind_is_string(setting->kind) || setting->kind == SETTING_IS_SWITCH) continue;
+
+        uint64_t fitting = UINT32_MAX;
+        if (setting->kind == SETTING_IS_BYTES) fitting = UINT64_MAX;
+        if (setting->kind == SETTING_IS_MILLIS) fitting = INT64_MAX / TIME_NS_PER_MS;
+        assert_in_range(setting->max, setting->min + 1, fitting);
+    }
+    config_free(&config);
+}
+
+TEST(a_derived_timeout_may_exceed_the_range_of_its_setting)
+{
+    struct config config;
+    load_good(&config, "--id=a\n--election-timeout=3600000", "");
+    assert_int_equal(config.server.api_timeout, 7205 * TIME_NS_PER_S);
+    config_free(&config);
+}
+
+TEST(choices_have_the_order_of_their_enums)
+{
+    struct config config;
+    load_good(
+        &config,
+        "--id=a\n--log-level=warn\n--log-format=etcd\n--trusted-proxy-header=forwarded\n--trusted-proxies=10.0.0.1",
+        "");
+    assert_int_equal(config.log_level, LOGGER_LEVEL_WARN);
+    assert_int_equal(config.log_format, OS_LOG_ETCD);
+    assert_int_equal(config.server.trusted_proxies.header, PROXY_HEADER_FORWARDED);
+    assert_int_equal(config.server.trusted_proxies.count, 1);
+    config_free(&config);
 }
 
 /* ---- bad input ---- */
@@ -486,10 +527,10 @@ TEST(retention_takes_hours_durations_and_revisions)
 
     struct config config;
     load_good(&config, "--id=a\n--auto-compaction-retention=1", "");
-    assert_int_equal(config_number(&config, SETTING_COMPACTION_RETENTION), hour);
+    assert_int_equal(config.server.history_age, hour * TIME_NS_PER_MS);
     config_free(&config);
     load_good(&config, "--id=a\n--auto-compaction-retention=1000\n--auto-compaction-mode=revision", "");
-    assert_int_equal(config_number(&config, SETTING_COMPACTION_RETENTION), 1000);
+    assert_int_equal(config.server.history_revisions, 1000);
     config_free(&config);
 }
 
@@ -589,7 +630,7 @@ TEST(help_names_every_flag)
     struct buffer text = {0};
     config_help(&text);
     buffer_append_byte(&text, '\0');
-    for (unsigned i = 0; i < SETTING_COUNT; i++) {
+    for (size_t i = 0; i < settings_count; i++) {
         char flag[64];
         snprintf(flag, sizeof flag, "  --%s", settings_table[i].flag);
         assert_non_null(strstr((const char *)text.data, flag));

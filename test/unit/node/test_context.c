@@ -211,7 +211,7 @@ TEST(data_of_another_node_are_rejected)
     assert_true(start(&node));
     assert_true(destroy(&node));
     configure(&node, "theirs", api, rpc);
-    snprintf(node.config.values[SETTING_NODE_ID].text, 4, "two");
+    node.config.node_id = "two";
     configured_member_set_name(&node.cluster.items[0], "two");
     node.cluster.joins = true;
     assert_false(start(&node));

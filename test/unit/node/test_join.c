@@ -465,9 +465,9 @@ TEST(ports_left_at_their_defaults_are_the_files)
         "c.json", "[" ROW("a", "localhost:7101", "localhost:7201") "," ROW(
                       "b", "localhost:7102", "localhost:7202") "," ROW("c", "localhost:7103", "localhost:7203") "]");
     assert_true(resolve(&resolved, ARGUMENTS("--id=b", "--cluster-config-path=c.json", "--api-port=9")));
-    assert_int_equal(config_number(&resolved.config, SETTING_RPC_PORT), 7102);
-    assert_string_equal(resolved.config.values[SETTING_RPC_PORT].origin, "cluster_config_path");
-    assert_int_equal(config_number(&resolved.config, SETTING_API_PORT), 9);
+    assert_int_equal(resolved.config.rpc_port, 7102);
+    assert_string_equal(config_value(&resolved.config, &resolved.config.rpc_port)->origin, "cluster_config_path");
+    assert_int_equal(resolved.config.api_port, 9);
     assert_string_equal(text_of(&resolved.config.warnings),
                         "api_port: differs from the cluster configuration, which the other members use (9, from "
                         "--api-port; the cluster configuration has 7202)\n");
@@ -483,7 +483,7 @@ TEST(a_node_is_named_after_its_host)
     snprintf(rows, sizeof rows, "[" ROW("%s", "localhost:1", "localhost:2") "]", machine);
     own_directory_write("c.json", rows);
     assert_true(resolve(&resolved, ARGUMENTS("--cluster-config-path=c.json")));
-    assert_string_equal(config_text(&resolved.config, SETTING_NODE_ID), machine);
+    assert_string_equal(resolved.config.node_id, machine);
     release(&resolved);
 
     own_directory_write("c.json", "[" ROW("another", "localhost:1", "localhost:2") "]");
@@ -553,7 +553,7 @@ TEST(problems_of_settings_and_cluster_come_together)
     /* No port is taken from an address that couldn't be read. */
     own_directory_write("c.json", "[" ROW("a", "localhost:1", "nonsense") "]");
     assert_false(resolve(&resolved, ARGUMENTS("--id=a", "--cluster-config-path=c.json")));
-    assert_int_equal(config_number(&resolved.config, SETTING_API_PORT), 7777);
+    assert_int_equal(resolved.config.api_port, 7777);
     release(&resolved);
 }
 

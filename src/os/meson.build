@@ -18,6 +18,7 @@ os_sources = files(
     'net/tls_chain_limits.c',
     'net/tls_context.c',
     'net/tls_handshakes.c',
+    'net/tls_reloader.c',
     'notify.c',
     'overflow.c',
     'process.c',
@@ -39,5 +40,6 @@ os_replog_sources = files(
     'net/tls_chain_limits.c',
     'net/tls_context.c',
     'net/tls_handshakes.c',
+    'net/tls_reloader.c',
     'thread.c',
 )

@@ -9,20 +9,17 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "os/crypto/certificate.h"
 #include "os/net/tls_context.h"
+#include "os/net/tls_reloader.h"
 
 #define RECORD_BYTES 16384u            /* the largest content of a record (RFC 8446 §5.1) */
 #define BATCH_BYTES (8 * RECORD_BYTES) /* on a peer connection, the most data that is encrypted for one send(2) */
 #define RECORDS_PER_KEY (1u << 23) /* TLS records sent between key updates; AES-GCM allows 2^24.5 (RFC 8446 §5.5) */
-#define SECONDS_PER_DAY 86400
-#define FILES_COUNT 6u
 
 #define NO_TLS_TEXT "the server doesn't use TLS; connect without TLS, or give the server a certificate"
 #define NO_PEER_TLS_TEXT                                                                                               \
@@ -41,39 +38,17 @@
 /* This much of such a request is read. Closing a socket with unread data would reset the connection. */
 #define FIXED_REQUEST_BYTES_MAX 2048
 
-/* File metadata for detecting changes to the certificate files. */
-struct files_state {
-    struct {
-        uint64_t device, inode, size;
-        struct timespec modified, changed;
-    } files[FILES_COUNT];
-};
-
 struct os_tls {
     struct connection_security security;
     struct os_tls_settings settings; /* owns its strings */
-    struct logger *logger;
+    struct tls_reloader *reloader;
     atomic_size_t references; /* held by the creator, and by each connection, timer and reload job */
-
-    pthread_mutex_t lock;
-    SSL_CTX *accepting, *dialing; /* protected by `lock` */
 
     /* Used by the loop that checks the files: */
     struct os_loop *loop;
     uv_timer_t timer;
-    struct os_tls_report report;
-    int64_t warned_days; /* the days left until the certificate expires, as of the last expiry warning */
-
-    /* Owned by the reload job while it runs, and otherwise by the loop: */
     bool has_job;
     uv_work_t job;
-    struct files_state seen;
-    /* False if a certificate file had been modified within two seconds of the last read. File timestamps are too coarse
-       to show a second change that soon, so the next check rereads the files even if they look unchanged. */
-    bool is_settled;
-    bool has_changed, is_good, is_reported;
-    struct tls_context loaded;
-    char problem[ERROR_TEXT_BYTES];
 };
 
 /* The state of one TLS connection. */
@@ -107,9 +82,7 @@ struct tls_session {
 static void tls_unref(struct os_tls *tls)
 {
     if (atomic_fetch_sub(&tls->references, 1) > 1) return;
-    SSL_CTX_free(tls->accepting);
-    SSL_CTX_free(tls->dialing);
-    pthread_mutex_destroy(&tls->lock);
+    tls_reloader_free(tls->reloader);
     const char *texts[] = {
         tls->settings.certificate_file, tls->settings.key_file,      tls->settings.ca_file,
         tls->settings.crl_file,         tls->settings.allowed_names, tls->settings.allowed_hosts,
@@ -399,9 +372,7 @@ static bool start_ssl(struct tls_session *session)
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     CHECK(pthread_once(&once, make_socket_method) == 0);
     struct os_tls *tls = session->tls;
-    pthread_mutex_lock(&tls->lock);
-    session->ssl = SSL_new(session->dialed ? tls->dialing : tls->accepting);
-    pthread_mutex_unlock(&tls->lock);
+    session->ssl = tls_reloader_new_ssl(tls->reloader, session->dialed);
     BIO *bio = BIO_new(socket_method);
     CHECK(session->ssl != NULL && bio != NULL);
     BIO_set_data(bio, session);
@@ -766,116 +737,19 @@ static struct os_connection tls_secure(struct connection_security *security, int
     return (struct os_connection){.operations = &operations, .fd = fd, .session = session};
 }
 
-/* ---- reloading certificates ---- */
-
-static struct files_state stat_tls_files(const struct os_tls_settings *settings, bool *is_settled)
-{
-    const char *paths[FILES_COUNT] = {
-        settings->certificate_file,        settings->key_file,       settings->ca_file, settings->crl_file,
-        settings->client_certificate_file, settings->client_key_file};
-    struct files_state state;
-    struct timespec now;
-    memset(&state, 0, sizeof state); /* zero the padding too, because these structs are compared with memcmp */
-    clock_gettime(CLOCK_REALTIME, &now);
-    *is_settled = true;
-    for (size_t i = 0; i < FILES_COUNT; i++) {
-        struct stat status;
-        /* Check only regular files. A pipe can be read only once, so it must never trigger a reload. */
-        if (paths[i] == NULL || stat(paths[i], &status) != 0 || !S_ISREG(status.st_mode)) continue;
-        state.files[i].device = status.st_dev;
-        state.files[i].inode = status.st_ino;
-        state.files[i].size = (uint64_t)status.st_size;
-        state.files[i].modified = status.st_mtim;
-        state.files[i].changed = status.st_ctim;
-        /* File timestamps are coarse. If a file changed within the last two seconds, another change might leave its
-           timestamps the same. Clearing *is_settled makes the next check read the files again anyway. */
-        int64_t age_s = (int64_t)now.tv_sec - status.st_ctim.tv_sec; /* negative after the clock was set back */
-        if (age_s > -2 && age_s < 2) *is_settled = false;
-    }
-    return state;
-}
-
-static void read_changed_files(struct os_tls *tls)
-{
-    bool is_settled;
-    struct files_state state = stat_tls_files(&tls->settings, &is_settled);
-    tls->has_changed = memcmp(&state, &tls->seen, sizeof state) != 0;
-    if (!tls->has_changed && tls->is_settled) return;
-    tls->seen = state;
-    tls->is_settled = is_settled;
-    if (tls->has_changed) tls->is_reported = false;
-    tls->is_good = tls_context_load(&tls->settings, &tls->loaded, tls->problem);
-}
-
-static void warn_of_expiry(struct os_tls *tls)
-{
-    int64_t ends_at = tls->report.ends_at;
-    if (ends_at == 0) return;
-    int64_t seconds = ends_at - (int64_t)time(NULL);
-    int64_t days = seconds < 0 ? -1 : seconds / SECONDS_PER_DAY;
-    if (days >= OS_TLS_WARNING_DAYS) tls->warned_days = INT64_MAX;
-    if (days >= OS_TLS_WARNING_DAYS || days >= tls->warned_days) return;
-    tls->warned_days = days;
-    if (days < 0) {
-        logger_error(tls->logger, "certificate has expired",
-                     "file=%s remedy=\"replace it and its key; no restart is needed\"", tls->settings.certificate_file);
-    } else {
-        logger_warn(tls->logger, "certificate expires soon",
-                    "file=%s days_left=%lld remedy=\"replace it and its key; no restart is needed\"",
-                    tls->settings.certificate_file, (long long)days);
-    }
-}
-
-static void install_tls_context(struct os_tls *tls, bool should_log)
-{
-    pthread_mutex_lock(&tls->lock);
-    SSL_CTX *before[] = {tls->accepting, tls->dialing};
-    tls->accepting = tls->loaded.accepting;
-    tls->dialing = tls->loaded.dialing;
-    pthread_mutex_unlock(&tls->lock);
-    for (size_t i = 0; i < ARRAY_COUNT(before); i++) SSL_CTX_free(before[i]);
-    tls->loaded.accepting = tls->loaded.dialing = NULL;
-    if (tls->loaded.ends_at != tls->report.ends_at) tls->warned_days = INT64_MAX;
-    tls->report.ends_at = tls->loaded.ends_at;
-    tls->report.has_rejected = false;
-    if (should_log && tls->loaded.warning[0] != '\0')
-        logger_warn(tls->logger, "private key file is world-readable", "%s", tls->loaded.warning);
-}
-
-static void use_changed_files(struct os_tls *tls)
-{
-    if (tls->is_good) {
-        bool should_log = tls->has_changed || tls->report.has_rejected;
-        install_tls_context(tls, should_log);
-        if (should_log) {
-            const char *file = tls->settings.certificate_file;
-            logger_info(tls->logger, "certificates were reloaded", "file=%s",
-                        file != NULL ? file : tls->settings.ca_file);
-        }
-    } else if (tls->problem[0] != '\0' && tls->is_settled && !tls->is_reported) {
-        /* Report the error only once the files have stopped changing. A certificate and its private key are replaced
-           one after the other, so they briefly don't match. */
-        tls->is_reported = true;
-        tls->report.rejected_reloads++;
-        tls->report.has_rejected = true;
-        logger_error(tls->logger, "changed certificates were rejected, the old ones stay in use", "what=\"%s\"",
-                     tls->problem);
-    }
-    tls->is_good = false;
-    tls->problem[0] = '\0';
-    warn_of_expiry(tls);
-}
+/* ---- when certificates are reloaded ---- */
 
 void os_tls_reload(struct os_tls *tls)
 {
     CHECK(tls->loop == NULL);
-    read_changed_files(tls);
-    use_changed_files(tls);
+    tls_reloader_read(tls->reloader);
+    tls_reloader_apply(tls->reloader);
 }
 
 static void run_reload_job(uv_work_t *job)
 {
-    read_changed_files(job->data);
+    struct os_tls *tls = job->data;
+    tls_reloader_read(tls->reloader);
 }
 
 static void finish_reload_job(uv_work_t *job, int status)
@@ -883,7 +757,7 @@ static void finish_reload_job(uv_work_t *job, int status)
     (void)status; /* jobs are never canceled */
     struct os_tls *tls = job->data;
     tls->has_job = false;
-    use_changed_files(tls);
+    tls_reloader_apply(tls->reloader);
     tls_unref(tls);
 }
 
@@ -921,7 +795,7 @@ void os_tls_unwatch(struct os_tls *tls)
 
 struct os_tls_report os_tls_report(const struct os_tls *tls)
 {
-    struct os_tls_report report = tls->report;
+    struct os_tls_report report = tls_reloader_report(tls->reloader);
     report.closed_handshakes = tls->security.closed_handshake_count;
     return report;
 }
@@ -991,17 +865,13 @@ struct os_tls *os_tls_new(const struct os_tls_settings *given, struct logger *lo
     tls->settings.allowed_hosts = copy_optional_string(settings->allowed_hosts);
     tls->settings.cipher_suites = copy_optional_string(settings->cipher_suites);
     tls->settings.protocols = copy_optional_string(settings->protocols);
-    tls->logger = logger;
-    tls->warned_days = INT64_MAX;
     atomic_init(&tls->references, 1);
-    CHECK(pthread_mutex_init(&tls->lock, NULL) == 0);
-    tls->seen = stat_tls_files(&tls->settings, &tls->is_settled);
-    if (!tls_context_load(&tls->settings, &tls->loaded, text)) {
+
+    tls->reloader = tls_reloader_new(&tls->settings, logger, text);
+    if (tls->reloader == NULL) {
         tls_unref(tls);
         return NULL;
     }
-    install_tls_context(tls, true);
-    warn_of_expiry(tls);
     return tls;
 }
 

@@ -61,12 +61,6 @@ void os_tls_unwatch(struct os_tls *tls);
    this function before each connection. */
 void os_tls_reload(struct os_tls *tls);
 
-struct os_tls_report {
-    int64_t ends_at;            /* when the certificate expires, in Unix seconds; 0 if there is none */
-    uint64_t rejected_reloads;  /* number of times that changed files were rejected */
-    uint64_t closed_handshakes; /* see connection_security */
-    bool has_rejected;          /* the files now on disk were rejected, so older ones are still in use */
-};
 /* Call only on the loop that was passed to os_tls_watch. */
 struct os_tls_report os_tls_report(const struct os_tls *tls);
 

@@ -1,6 +1,6 @@
 /*
  * tls_context.h - builds OpenSSL's SSL_CTX from an os_tls's settings, verifies peer certificates, and explains
- * verification failures. Internal to tls.c.
+ * verification failures. Internal to tls.c and tls_reloader.c.
  */
 #ifndef CORACLE_OS_NET_TLS_CONTEXT_H
 #define CORACLE_OS_NET_TLS_CONTEXT_H

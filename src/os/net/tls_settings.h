@@ -5,6 +5,7 @@
 #define CORACLE_OS_NET_TLS_SETTINGS_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #define OS_TLS_CHAIN_BYTES_MAX (64 * 1024)
 #define OS_TLS_CHAIN_DEPTH_MAX 8
@@ -41,6 +42,14 @@ struct os_tls_settings {
     bool allows_plaintext; /* also accept connections without TLS on the same port */
     /* Static log message for a failed inbound handshake; NULL selects "TLS handshake failed". */
     const char *failure_event;
+};
+
+/* The state of a port's certificates and handshakes, for metrics and diagnostics. */
+struct os_tls_report {
+    int64_t ends_at;            /* when the certificate expires, in Unix seconds; 0 if there is none */
+    uint64_t rejected_reloads;  /* number of times that changed files were rejected */
+    uint64_t closed_handshakes; /* see connection_security */
+    bool has_rejected;          /* the files now on disk were rejected, so older ones are still in use */
 };
 
 #endif

@@ -147,7 +147,7 @@ void http1_last_chunk(struct buffer *out);
 /* Returns the reason phrase, such as "Not Found" for 404. Never returns NULL. */
 const char *http1_reason(int status);
 
-/* ---- syntax shared by all HTTP versions (RFC 9110 §8.6, §9); internal to src/http ---- */
+/* ---- syntax shared by all HTTP versions (RFC 9110 §8.6, §9) ---- */
 
 /* Returns `text` without its first `count` bytes. `count` must not exceed its size. */
 struct bytes http_skip(struct bytes text, size_t count);

@@ -118,6 +118,21 @@ class Proxy:
         return out
 
 
+class WrappingLengthProxy(Proxy):
+    """Responds to HTTP/1.1 by itself. It announces a body whose size overflows when the head's size is added, and sends none."""
+
+    has_lied = False
+
+    def serve(self, client):
+        with contextlib.suppress(OSError), client:
+            if client.recv(3, socket.MSG_PEEK | socket.MSG_WAITALL) != b"GET":
+                super().serve(client)
+                return
+            while client.recv(65536):
+                self.has_lied = True
+                client.sendall(f"HTTP/1.1 200 OK\r\nContent-Length: {2**64 - 1}\r\n\r\n".encode())
+
+
 def without(*dropped):
     return lambda path, value: None if path == dropped else value
 
@@ -246,6 +261,13 @@ class HostileServerTest(e2e.TestCase):
             self.assertEqual(code, 0, text)
             self.assertIn("touch RAN", text)
             self.assert_harmless(text)
+
+    def test_bench_counts_no_response_whose_body_is_missing(self):
+        with contextlib.closing(WrappingLengthProxy(self.node)) as proxy:
+            flags = ["--op=get", "--duration=1", "--connections=1", "--target=first", "--quiet", "--json", f"--endpoints={proxy.endpoint}"]
+            while not proxy.has_lied:  # on a busy machine, a run may end before its first request
+                done = e2e.coracle("bench", *flags, binary=e2e.BINARY_CHECKED)
+                self.assertEqual(json.loads(done.stdout)["count"], 0, done)
 
 
 if __name__ == "__main__":

@@ -20,6 +20,7 @@ fuzz_targets = {
     'kv_responses': [backup_dep],
     'log': [cli_dep],
     'member_health': [kv_dep],
+    'load_http1': [client_dep],
     'load_report': [api_dep],
     'member_report': [api_dep],
     'members': [kv_dep],

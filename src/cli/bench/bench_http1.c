@@ -1,9 +1,8 @@
 #include "cli/bench/bench_load.h"
 
 #include <string.h>
-#include <strings.h>
 
-#define HEAD_BYTES_MAX 4096u
+#include "client/load_http1.h"
 
 /* ---- requests ---- */
 
@@ -54,41 +53,6 @@ static void bench_http1_on_request(struct bench_load *load, struct lane *lane)
 
 /* ---- responses ---- */
 
-struct bench_http1_response {
-    int status;
-    size_t head_bytes, body_bytes;
-    bool close;
-};
-
-static uint64_t parse_decimal(const uint8_t *at, const uint8_t *end)
-{
-    uint64_t value = 0;
-    while (at < end && *at == ' ') at++;
-    for (; at < end && *at >= '0' && *at <= '9'; at++) value = value * 10 + (uint64_t)(*at - '0');
-    return value;
-}
-
-/* Returns 1 if the response is complete, 0 if more bytes are needed, and -1 if it is malformed. */
-static int bench_parse_response(struct bytes bytes, struct bench_http1_response *out)
-{
-    const uint8_t *end = bytes.size > 0 ? memmem(bytes.data, bytes.size, "\r\n\r\n", 4) : NULL;
-    if (end == NULL) return bytes.size > HEAD_BYTES_MAX ? -1 : 0;
-    if (bytes.size < 12 || memcmp(bytes.data, "HTTP/1.1 ", 9) != 0) return -1;
-    *out = (struct bench_http1_response){.status = (int)parse_decimal(bytes.data + 9, bytes.data + 12)};
-    out->head_bytes = (size_t)(end - bytes.data) + 4;
-    for (const uint8_t *line = bytes.data; line < end;) {
-        const uint8_t *line_end = memchr(line, '\n', (size_t)(end + 2 - line));
-        size_t size = (size_t)(line_end - line);
-        if (size > 15 && strncasecmp((const char *)line, "content-length:", 15) == 0) {
-            out->body_bytes = parse_decimal(line + 15, line_end);
-        } else if (size > 17 && strncasecmp((const char *)line, "connection: close", 17) == 0) {
-            out->close = true;
-        }
-        line = line_end + 1;
-    }
-    return bytes.size >= out->head_bytes + out->body_bytes ? 1 : 0;
-}
-
 /* Returns the text between "v":" and the next quote. JSON escapes aren't decoded, since the values that the benchmark
    writes never need any. */
 static struct bytes extract_json_value(struct bytes body)
@@ -105,20 +69,20 @@ static bool bench_http1_on_receive(struct bench_load *load, struct bench_connect
 {
     struct buffer *received = &connection->received;
     buffer_append(received, bytes.data, bytes.size);
-    struct bench_http1_response response;
-    int complete = bench_parse_response(buffer_bytes(received), &response);
-    if (complete <= 0) return complete == 0;
+    struct load_http1_response response;
+    enum error error = load_http1_parse(buffer_bytes(received), &response);
+    if (error != ERR_OK) return error == ERR_NOT_READY;
+
     struct lane *lane = connection->lanes;
-    struct bytes body = bytes_of(received->data + response.head_bytes, response.body_bytes);
     if (response.status == 200) {
-        bench_on_response(load, lane, lane->is_put ? body : extract_json_value(body));
+        bench_on_response(load, lane, lane->is_put ? response.body : extract_json_value(response.body));
     } else if (response.status == 404 && !lane->is_put) {
         bench_on_response(load, lane, bytes_of(NULL, 0));
     } else {
         bench_on_rejection(load, lane, response.status);
     }
     buffer_clear(received);
-    return !response.close;
+    return !response.closes;
 }
 
 const struct bench_protocol bench_http1 = {.open = bench_http1_on_open,

@@ -294,6 +294,27 @@ class KeysTest(CommandLine):
         lease = self.nodes.nodes[0].request("PUT", "/v1/data/a?ttl=60", b"b").json()["lease"]
         self.assertEqual(self.run_ok("lease", "ttl", lease, "--keys").splitlines()[1:], ["a"])
 
+    def test_hashkv_succeeds_only_if_it_has_compared_all_nodes(self):
+        def node_with(value):
+            """Separate clusters at the same revision stand in for members."""
+            endpoint = self.cluster(1).start().endpoints()
+            done = e2e.coracle("put", "key", value, f"--endpoints={endpoint}", f"--timeout={e2e.WAIT_S * 1000}")
+            self.assertEqual(done.returncode, 0, done)
+            return endpoint
+
+        def check(exit_code, message, *endpoints):
+            done = e2e.coracle("hashkv", f"--endpoints={','.join(endpoints)}")
+            self.assertEqual(done.returncode, exit_code, done)
+            self.assertRegex(done.stderr, message)
+
+        first, equal, diverged = node_with("a"), node_with("a"), node_with("b")
+        check(0, "^$", first, equal)
+        check(1, "not compared; list at least two", first)
+
+        self.assertEqual(e2e.coracle("compact", "2", f"--endpoints={first}").returncode, 0)
+        check(1, "not compared, because their compaction revisions differ", first, equal)
+        check(1, f"the hashes of {equal} and {diverged} differ", first, equal, diverged)
+
     def test_a_saved_snapshot_becomes_a_cluster(self):
         self.begin(3)
         # Deleted and overwritten values must not count. The lowest possible keys must.

@@ -362,7 +362,7 @@ class JsonTour:
             self.note("elect", candidate.stdout.readline())
             self.stream("elect --listen", "election", "--listen")
         self.run("compact", str(first))
-        self.run("hashkv")
+        self.run("hashkv", exits=[1])
         small = ["--keys=2", "--connections=1", "--quiet"]
         self.run("bench", "--op=put", "--count=2", "--fill", "--verify", *small)
         self.run("bench", "--op=watch", "--grpc", "--count=2", "--watchers=1", *small)

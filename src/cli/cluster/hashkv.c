@@ -13,6 +13,7 @@ static uint64_t revision;
 /* One node's result. */
 struct node_hash {
     char endpoint[CLIENT_ENDPOINT_TEXT_BYTES];
+    bool is_witness; /* it has no hash */
     uint32_t hash;
     int64_t revision, compacted;
 };
@@ -33,6 +34,7 @@ static int query_node_hash(struct call_run *run, struct node_hash *node, bool fo
     }
     if (response == NULL && session_error(session) == ERR_WITNESS && has_others) {
         fprintf(stderr, "%s is a witness, and has no key-value data\n", node->endpoint);
+        node->is_witness = true;
         return CLI_OK;
     }
     if (response == NULL) return remote_fail(session, NULL);
@@ -45,11 +47,41 @@ static int query_node_hash(struct call_run *run, struct node_hash *node, bool fo
     return CLI_OK;
 }
 
+/* Returns an exit code. A hash covers the history, so it can be compared only at the same compaction revision. All pairs are tried, because two nodes may have diverged while a third can't be compared with either. */
+static int report_different_hashes(const struct node_hash *nodes, uint32_t count)
+{
+    int exit_code = CLI_OK;
+    for (uint32_t i = 1; i < count; i++) {
+        for (uint32_t j = 0; j < i; j++) {
+            if (nodes[j].compacted != nodes[i].compacted || nodes[j].hash == nodes[i].hash) continue;
+            exit_code = cli_fail(CLI_FAILED, "the hashes of %s and %s differ", nodes[j].endpoint, nodes[i].endpoint);
+        }
+    }
+    return exit_code;
+}
+
+/* Returns an exit code. Scripts take success for proof that the nodes agree, so finding no difference isn't enough. */
+static int report_uncompared_hashes(const struct node_hash *nodes, uint32_t count)
+{
+    if (count < 2)
+        return cli_fail(CLI_FAILED, "the hash was not compared; list at least two data members in --endpoints");
+
+    for (uint32_t i = 1; i < count; i++) {
+        if (nodes[i].compacted == nodes[0].compacted) continue;
+        return cli_fail(
+            CLI_FAILED,
+            "the hashes of %s and %s were not compared, because their compaction revisions differ; try again",
+            nodes[0].endpoint, nodes[i].endpoint);
+    }
+    return CLI_OK;
+}
+
 static int run_hashkv(struct call_run *run)
 {
     struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
     uint32_t endpoint_count = remote_endpoints(&run->remote, endpoints);
-    struct node_hash first = {0};
+    struct node_hash nodes[CLIENT_ENDPOINTS_MAX] = {0};
+    uint32_t count = 0;
     bool follow = revision == 0;
     remote_keep_scheme(&run->remote);
     run->exit_code = endpoint_count == 0 ? CLI_USAGE : CLI_OK;
@@ -65,12 +97,13 @@ static int run_hashkv(struct call_run *run)
             if (run->exit_code != CLI_FAILED) run->exit_code = exit_code;
             continue;
         }
-        if (node.revision == 0) continue; /* a witness */
+        if (node.is_witness) continue;
         if (revision == 0) revision = (uint64_t)node.revision;
-        if (first.revision == 0) first = node;
-        if (node.hash != first.hash && node.compacted == first.compacted)
-            run->exit_code = cli_fail(CLI_FAILED, "the hashes of %s and %s differ", first.endpoint, node.endpoint);
+        nodes[count++] = node;
     }
+
+    if (report_different_hashes(nodes, count) != CLI_OK) run->exit_code = CLI_FAILED;
+    if (run->exit_code == CLI_OK) run->exit_code = report_uncompared_hashes(nodes, count);
     return run->exit_code;
 }
 
@@ -82,7 +115,8 @@ const struct call hashkv_calls[] = {
     {.usage = "hashkv",
      .summary = "compare the nodes' data by hash",
      .description = "Prints a hash of each endpoint's key-value data. Members at the same revision and the same\n"
-                    "compaction revision have the same hash. Exit code 1: the hashes differ.\n",
+                    "compaction revision have the same hash. Exit code 1: the hashes differ, or couldn't be\n"
+                    "compared, because there is only one, or because the compaction revisions differ.\n",
      .examples = "  coracle hashkv --endpoints=10.0.0.1:7777,10.0.0.2:7777,10.0.0.3:7777\n",
      .own_flags = CALL_FLAGS(hashkv_flags),
      .run = run_hashkv},

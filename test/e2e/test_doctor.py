@@ -196,6 +196,17 @@ class DoctorTest(CommandLine):
             self.assertIn(b"keys_returned", report.read_bytes())
             self.assertNotIn(b"hidden/", report.read_bytes())
 
+    def test_a_bug_report_keeps_the_files_of_long_endpoints_apart(self):
+        report = self.directory() / "report.tar"
+        host = "0" * 80 + "177.0.0.1"  # 127.0.0.1 in octal, which needs no DNS
+        endpoints = ",".join(f"{host}:{port}" for port in e2e.free_ports(2))
+        done = e2e.coracle("doctor", f"--bundle={report}", "--log=/dev/null", f"--endpoints={endpoints}", "--timeout=100")
+        self.assertEqual(done.returncode, 0, done)
+        with tarfile.open(report) as tar:
+            names = tar.getnames()
+        self.assertCountEqual(names, set(names))
+        self.assertEqual(sum(name.endswith("/findings.json") for name in names), 2)
+
     def test_a_bug_report_has_no_secrets(self):
         self.begin(2, **STEADY, **{"cluster-secret-file": e2e.write_secret(self.directory() / "secret")})
         node = self.nodes.nodes[0]
@@ -225,11 +236,11 @@ class DoctorTest(CommandLine):
             self.assertNotIn(secret.encode(), content)
         with tarfile.open(report) as tar:
             files = {name.removeprefix("coracle-report/"): tar.extractfile(name).read().decode() for name in tar.getnames()}
-        for one in self.nodes.nodes:
-            self.assertEqual(json.loads(files[f"{one.endpoint()}/cluster.json"])["node_id"], one.name)
-            self.assertIn("All 2 members serve.", files[f"{one.endpoint()}/findings.json"])
-            self.assertIn("coracle_", files[f"{one.endpoint()}/metrics.txt"])
-            self.assertIn("clients", json.loads(files[f"{one.endpoint()}/load.json"]))
+        for number, one in enumerate(self.nodes.nodes, 1):
+            self.assertEqual(json.loads(files[f"{number}-{one.endpoint()}/cluster.json"])["node_id"], one.name)
+            self.assertIn("All 2 members serve.", files[f"{number}-{one.endpoint()}/findings.json"])
+            self.assertIn("coracle_", files[f"{number}-{one.endpoint()}/metrics.txt"])
+            self.assertIn("clients", json.loads(files[f"{number}-{one.endpoint()}/load.json"]))
         self.assertIn("some-node", files["settings.txt"])
         self.assertIn("permission denied", files["server.log"])
         self.assertIn("key=(removed)", files["server.log"])

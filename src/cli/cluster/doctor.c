@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "api/status/usage_report.h"
+#include "base/check.h"
 #include "base/mem.h"
 #include "base/release.h"
 #include "cli/backup/new_file.h"
@@ -32,6 +33,7 @@
 /* ---- the tar format (POSIX.1-2017, pax, "ustar Interchange Format") ---- */
 
 #define TAR_BLOCK 512u
+#define TAR_NAME_BYTES 100
 #define TAR_CHECKSUM 148
 #define TAR_CHECKSUM_BYTES 8
 
@@ -41,10 +43,12 @@ static const uint8_t zeros[2 * TAR_BLOCK];
 static bool tar_append_file(struct new_file *tar, const char *directory, const char *name, struct bytes content)
 {
     char header[TAR_BLOCK] = {0};
-    snprintf(header, 100, "coracle-report/%s%s%s", directory, directory[0] != '\0' ? "/" : "", name);
+    int name_bytes =
+        snprintf(header, TAR_NAME_BYTES, "coracle-report/%s%s%s", directory, directory[0] != '\0' ? "/" : "", name);
+    CHECK(name_bytes < TAR_NAME_BYTES);
     /* Mode, user, group, size and time are NUL-terminated octal fields. */
-    snprintf(header + 100, TAR_BLOCK - 100, "%07o%c%07o%c%07o%c%011zo%c%011llo", 0644u, 0, 0u, 0, 0u, 0, content.size,
-             0, (unsigned long long)time(NULL));
+    snprintf(header + TAR_NAME_BYTES, TAR_BLOCK - TAR_NAME_BYTES, "%07o%c%07o%c%07o%c%011zo%c%011llo", 0644u, 0, 0u, 0,
+             0u, 0, content.size, 0, (unsigned long long)time(NULL));
     memset(header + TAR_CHECKSUM, ' ', TAR_CHECKSUM_BYTES);
     header[156] = '0'; /* a regular file */
     memcpy(header + 257, "ustar\00000", 8);
@@ -90,6 +94,16 @@ static void append_without_prefix_metrics(const char *response, struct buffer *o
     }
 }
 
+/* A name in a tar file has space for only this much of an endpoint. */
+#define DIRECTORY_ENDPOINT_BYTES_MAX 60
+
+/* Returns a name such as "2-10.0.0.7:7777", which the caller owns. Without the number, the files of endpoints that begin alike would overwrite each other. */
+static char *bundle_node_directory(uint32_t index, const char *endpoint)
+{
+    const char *slash = strrchr(endpoint, '/');
+    return mem_format("%u-%.*s", index + 1, DIRECTORY_ENDPOINT_BYTES_MAX, slash != NULL ? slash + 1 : endpoint);
+}
+
 /* Adds a file for each node, with its response to GET `path` or the error. */
 static bool bundle_append_responses(struct new_file *tar, const struct remote_options *options, const char *path,
                                     const char *name)
@@ -98,11 +112,12 @@ static bool bundle_append_responses(struct new_file *tar, const struct remote_op
     uint32_t count = query_nodes(options, path, responses);
     bool good = true;
     for (uint32_t i = 0; i < count && good; i++) {
-        const char *slash = strrchr(responses[i].endpoint, '/');
+        char *directory = bundle_node_directory(i, responses[i].endpoint);
         struct buffer text = {0};
         if (responses[i].error != ERR_OK) buffer_append_format(&text, "%s: ", error_text(responses[i].error));
         append_without_prefix_metrics(responses[i].text, &text);
-        good = tar_append_file(tar, slash != NULL ? slash + 1 : responses[i].endpoint, name, buffer_bytes(&text));
+        good = tar_append_file(tar, directory, name, buffer_bytes(&text));
+        mem_free(directory);
         buffer_free(&text);
     }
     node_responses_free(responses, count);

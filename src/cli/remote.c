@@ -164,6 +164,7 @@ static struct os_tls_settings tls_settings(const struct remote_tls *given, const
         .key_file = given->key != NULL ? given->key : given->certificate,
         .ca_file = given->ca_file,
         .skips_verification = given->skips_verification,
+        .allows_weak_keys = given->allows_weak_keys,
         .protocols = protocol,
     };
 }

@@ -19,6 +19,7 @@ struct remote_tls {
     const char *ca_file; /* CA certificates for verifying the nodes */
     const char *certificate, *key;
     bool skips_verification;
+    bool allows_weak_keys; /* for etcdctl, which must reach whatever `coracle etcd` serves (os_tls_settings) */
 };
 
 /* Where the endpoints come from. */

@@ -138,6 +138,7 @@ struct os_tls *tls_config_load(const struct config *config, enum tls_port port, 
         .client_key_file = given->client_key_file,
         .skips_verification = automatic,
         .allows_self_signed = given->is_optional,
+        .allows_weak_keys = config->runs_as_etcd,
         .ca_file = given->ca_file,
         .crl_file = given->crl_file,
         .requires_certificates = tls_config_requires_certificates(config, port),
@@ -201,6 +202,15 @@ static void check_rules_need_ca(const struct config *config, enum tls_port port,
     }
 }
 
+/* Without a CA file, the system's CAs would be trusted, and anybody can get a certificate from one of those. etcd allows that, so `coracle etcd` must, too. */
+static void check_auth_has_ca(const struct config *config, const struct tls_port_config *given, struct buffer *problems)
+{
+    if (!given->client_cert_auth || given->ca_file != NULL || config->runs_as_etcd) return;
+    char remedy[96];
+    snprintf(remedy, sizeof remedy, "also set %s", config_setting(config, &given->ca_file)->field);
+    config_problem(config, problems, &given->client_cert_auth, "would accept certificates of any public CA", remedy);
+}
+
 static void check_tls_port(const struct config *config, enum tls_port port, struct buffer *problems)
 {
     const struct tls_port_config *given = port_config(config, port);
@@ -210,6 +220,7 @@ static void check_tls_port(const struct config *config, enum tls_port port, stru
         return;
     }
     check_rules_need_ca(config, port, problems);
+    check_auth_has_ca(config, given, problems);
     /* There are no files to check, since the certificate is generated at startup. */
     if (uses_auto_tls(config, port)) return;
     if (given->key_file == NULL) {

@@ -7,6 +7,7 @@ import resource
 import shutil
 import socket
 import ssl
+import subprocess
 import threading
 import time
 
@@ -81,6 +82,31 @@ class Test(e2e.TestCase):
 
     def command(self, cluster, *arguments, **named):
         return e2e.coracle(*arguments, f"--endpoints={cluster.endpoints()}", **named)
+
+    def test_only_etcds_commands_accept_weak_keys_and_the_systems_cas(self):
+        directory = self.directory()
+        certificate, key = directory / "weak.crt", directory / "weak.key"
+        names = ["-subj", "/CN=weak", "-addext", "subjectAltName=IP:127.0.0.1"]
+        e2e.run("openssl", "req", "-x509", "-newkey", "rsa:1024", "-nodes", *names, "-keyout", key, "-out", certificate)
+
+        def flags(port):
+            return [f"--{port}cert-file={certificate}", f"--{port}key-file={key}", f"--{port}client-cert-auth"]
+
+        for port in ("", "peer-"):
+            done = e2e.coracle("serve", "--id=a", "--check", *flags(port), cwd=directory)
+            self.assertEqual(done.returncode, 2, done)
+            self.assertIn("key too small", done.stderr)
+            self.assertIn(f"any public CA (true, from --{port}client-cert-auth); also set {port.replace('-', '_')}trusted_ca_file", done.stderr)
+
+        api, rpc = e2e.free_ports(2)
+        url = f"https://127.0.0.1:{api}"
+        command = [e2e.BINARY, "etcd", *flags(""), f"--listen-client-urls={url}", f"--advertise-client-urls={url}"]
+        command += [f"--listen-peer-urls=http://127.0.0.1:{rpc}", "--log-level=error"]
+        node = self.enterContext(subprocess.Popen(command, cwd=directory, env={**e2e.clean_environment(), "SSL_CERT_FILE": str(certificate)}))
+        self.addCleanup(node.kill)
+        put = ["put", "k", "v", f"--endpoints={url}", f"--cacert={certificate}"]
+        e2e.wait_until(lambda: e2e.coracle("etcdctl", *put, f"--cert={certificate}", f"--key={key}").returncode == 0, "etcdctl writes")
+        self.assertIn("is too weak", e2e.coracle(*put).stderr)
 
     def test_access_control(self):
         certificates, others = self.make_certificates(), self.make_certificates("others")

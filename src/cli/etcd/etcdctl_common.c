@@ -80,6 +80,7 @@ static void set_endpoints(struct remote_options *remote, const char *endpoints)
 {
     remote->endpoints = endpoints;
     remote->tls = given.tls;
+    remote->tls.allows_weak_keys = true;
     /* In etcdctl, unlike in `coracle`, --insecure-skip-tls-verify alone doesn't enable TLS. So clear that setting, and
        set it again only if the other flags enable TLS. */
     remote->tls.skips_verification = false;

@@ -158,6 +158,7 @@ static int ctl_make_mirror(struct call_run *run)
                                    .timeout_ms = run->remote.timeout_ms,
                                    .tls = given.tls,
                                    .secured = !given.plain};
+    there.tls.allows_weak_keys = true;
     if (given.no_prefix && given.their_prefix != NULL) {
         return cli_fail(CTL_BAD_ARGUMENTS, "--dest-prefix and --no-dest-prefix are mutually exclusive");
     }

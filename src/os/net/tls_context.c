@@ -158,6 +158,11 @@ static void explain_verify_error(struct tls_verdict *verdict, const struct certi
                          "from a trusted CA",
                          certificate->subject, certificate->issuer, ca_source_text(settings));
         break;
+    case X509_V_ERR_EE_KEY_TOO_SMALL:
+    case X509_V_ERR_CA_KEY_TOO_SMALL:
+        set_verify_error(verdict, "the key of %s is too weak; issue a certificate with a longer key",
+                         certificate->subject);
+        break;
     case X509_V_ERR_CERT_REVOKED:
         set_verify_error(verdict, "the certificate of %s is revoked according to %s; issue a new one",
                          certificate->subject, settings->crl_file);
@@ -400,14 +405,27 @@ static int has_issued(X509_STORE_CTX *context, X509 *x509, X509 *issuer)
     return good;
 }
 
-/* Configures verification to accept the same certificates as Go's TLS library, which etcd uses. */
+/* Configures verification to build the same chains as Go's TLS library, which etcd uses. */
 static void set_trust(SSL_CTX *ssl)
 {
     X509_STORE *store = SSL_CTX_get_cert_store(ssl);
     SSL_CTX_set_cert_verify_callback(ssl, verify_chain, NULL);
     X509_STORE_set_check_issued(store, has_issued);
     X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN); /* an intermediate CA may be trusted without its root */
-    SSL_CTX_set_security_level(ssl, 1); /* allow 1024-bit RSA keys, which Debian's default level rejects */
+}
+
+/* See SSL_CTX_set_security_level(3). The names give the shortest RSA key that a level accepts. */
+#define SECURITY_LEVEL_RSA_1024 1
+#define SECURITY_LEVEL_RSA_2048 2
+
+/* Connections of clients keep the system's level. The peer port has a fixed one, because a higher level could rule out its fixed algorithms. */
+static void set_security_level(SSL_CTX *ssl, const struct os_tls_settings *settings)
+{
+    if (settings->allows_weak_keys) {
+        SSL_CTX_set_security_level(ssl, SECURITY_LEVEL_RSA_1024);
+    } else if (settings->is_peer_port) {
+        SSL_CTX_set_security_level(ssl, SECURITY_LEVEL_RSA_2048);
+    }
 }
 
 static bool load_trusted_cas(SSL_CTX *ssl, const struct os_tls_settings *settings, char text[static ERROR_TEXT_BYTES])
@@ -612,6 +630,7 @@ static SSL_CTX *create_ssl_context(struct tls_context *context, const struct os_
     ERR_clear_error();
     snprintf(text, ERROR_TEXT_BYTES, "OpenSSL failed");
     set_trust(ssl);
+    set_security_level(ssl, settings);
     bool good = apply_tls_settings(ssl, settings, text);
     if (certificate_file != NULL) {
         good = good && load_own_certificate(context, ssl, certificate_file, key_file, text);

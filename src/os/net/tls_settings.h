@@ -32,6 +32,8 @@ struct os_tls_settings {
     bool skips_verification;    /* don't verify the server on outbound connections */
     /* Accept a self-signed certificate that fails verification, but treat the peer as unverified. */
     bool allows_self_signed;
+    /* Accept 1024-bit RSA keys, as etcd does, even if the system's security level for OpenSSL rules them out. */
+    bool allows_weak_keys;
     bool ignores_hosts; /* skip host checks: net_certificate_covers_host then always returns true */
     /* Comma-separated allowlists; NULL allows all. The peer's certificate must have a common name in allowed_names, and
        must be valid for a host in allowed_hosts. */

@@ -136,12 +136,25 @@ TEST(an_intermediate_ca_is_trusted_without_its_root)
     certificate_pair_free(&root);
 }
 
-TEST(small_keys_are_accepted)
+TEST(small_keys_are_accepted_only_on_request)
 {
     struct certificate_pair root = tls_files_ca("root");
     EVP_PKEY *key = EVP_RSA_gen(1024);
     struct certificate_pair leaf = make_certificate("leaf", BOTH, key, &root);
-    assert_true(members_can_connect("root", "leaf"));
+    struct os_tls_settings weak = tls_files_settings("root", "leaf");
+    char text[ERROR_TEXT_BYTES];
+    assert_null(os_tls_new(&weak, &logger_none, text));
+    assert_non_null(strstr(text, "key too small"));
+
+    weak.allows_weak_keys = true;
+    tls_fixture_begin(&weak, &(struct os_tls_settings){.ca_file = weak.ca_file});
+    assert_false(can_exchange_data("localhost"));
+    tls_fixture_end();
+
+    weak.requires_certificates = true;
+    tls_fixture_begin(&weak, &weak);
+    assert_true(can_exchange_data("localhost"));
+    tls_fixture_end();
     EVP_PKEY_free(key);
     certificate_pair_free(&leaf);
     certificate_pair_free(&root);

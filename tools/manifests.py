@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes the files that are derived from the Helm chart, or copied into it. It needs helm; `./dev manifests` runs it.
+"""Writes the files that are derived from the Helm chart, or copied into it. It needs helm; `./dev generate` runs it.
 
 These are the plain manifests in deploy/kubernetes, the table of values in the chart's README.md, and the chart's copies of the alerts
 and the dashboard. test/packaging/install/test_chart.py checks that they are current.
@@ -12,7 +12,7 @@ import subprocess
 DEPLOY = pathlib.Path(__file__).resolve().parents[1] / "deploy"
 CHART = DEPLOY / "helm/coracle"
 TABLE_HEAD = "| value | default | meaning |\n| --- | --- | --- |\n"
-NOTICE = "# Generated from deploy/helm/coracle by `./dev manifests`. deploy/README.md explains how to use it.\n"
+NOTICE = "# Generated from deploy/helm/coracle by `./dev generate`. deploy/README.md explains how to use it.\n"
 
 
 def manifests():

@@ -79,7 +79,7 @@ def code_list(words):
 
 
 def page(title, origin, *blocks):
-    note = f"*This page is generated from {origin} by `./dev docs --generate`.*"
+    note = f"*This page is generated from {origin} by `./dev generate`.*"
     return "\n\n".join([f"# {title}", *filter(None, blocks), paragraph(note)]) + "\n"
 
 

@@ -1,4 +1,4 @@
-# Generated from deploy/helm/coracle by `./dev manifests`. deploy/README.md explains how to use it.
+# Generated from deploy/helm/coracle by `./dev generate`. deploy/README.md explains how to use it.
 # The size isn't part of the pod template, so that a change of it restarts no pod. Change it together with `replicas`.
 apiVersion: v1
 kind: ConfigMap

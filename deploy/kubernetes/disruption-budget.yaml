@@ -1,4 +1,4 @@
-# Generated from deploy/helm/coracle by `./dev manifests`. deploy/README.md explains how to use it.
+# Generated from deploy/helm/coracle by `./dev generate`. deploy/README.md explains how to use it.
 # A quorum must stay up while machines are drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget

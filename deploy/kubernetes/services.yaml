@@ -1,4 +1,4 @@
-# Generated from deploy/helm/coracle by `./dev manifests`. deploy/README.md explains how to use it.
+# Generated from deploy/helm/coracle by `./dev generate`. deploy/README.md explains how to use it.
 # Gives each pod a name, by which the other members find it.
 apiVersion: v1
 kind: Service

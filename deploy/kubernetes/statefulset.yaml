@@ -1,4 +1,4 @@
-# Generated from deploy/helm/coracle by `./dev manifests`. deploy/README.md explains how to use it.
+# Generated from deploy/helm/coracle by `./dev generate`. deploy/README.md explains how to use it.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

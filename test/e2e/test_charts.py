@@ -22,12 +22,12 @@ class ChartsTest(unittest.TestCase):
 
     def test_the_committed_charts_are_drawn_from_the_committed_results(self):
         for name, svg in draw.charts(self.results).items():
-            self.assertEqual((draw.IMAGES / name).read_text(encoding="utf-8"), svg, f"{name} is stale; run bench/draw.py")
+            self.assertEqual((draw.IMAGES / name).read_text(encoding="utf-8"), svg, f"{name} is stale; run ./dev generate")
 
     @unittest.skipUnless(draw.FAULT_RESULTS.exists(), "./dev bench faults --chart hasn't run")
     def test_the_chart_of_a_slow_leader_is_drawn_from_its_committed_results(self):
         svg = draw.slow_leader(json.loads(draw.FAULT_RESULTS.read_text()))
-        self.assertEqual(draw.FAULT_RESULTS.with_suffix(".svg").read_text(encoding="utf-8"), svg, "it is stale; run bench/draw.py")
+        self.assertEqual(draw.FAULT_RESULTS.with_suffix(".svg").read_text(encoding="utf-8"), svg, "it is stale; run ./dev generate")
 
     def test_each_chart_names_machine_versions_commit_and_date(self):
         versions = self.results["versions"]

@@ -2,23 +2,22 @@
 """The public interface only grows (docs/reference/compatibility.md).
 
 data/interface/ has a sorted list for each part of it, with one fact per line. A case fails if a recorded fact is no longer true, and also if a
-new one isn't recorded. `test_interface.py --record` adds the new ones, and never removes a line. Don't remove or change a line that was released.
+new one isn't recorded. `./dev generate` adds the new ones, and never removes a line. Don't remove or change a line that was released.
 """
 
 # needs: python3-yaml
 
 import contextlib
 import json
+import os
 import pathlib
 import re
 import subprocess
-import sys
 
 from support import cluster as e2e
 from tools import interface, manual
 
 LISTS = pathlib.Path(__file__).with_name("data") / "interface"
-RECORD = "./dev python test/e2e/test_interface.py --record"
 
 # An election or a timeout could change what a command prints. So clusters have one voter until `member promote`, and long timeouts.
 PATIENT = {"election-timeout": 30000, "strict-reconfig-check": "false", "bcrypt-cost": 4}
@@ -26,7 +25,7 @@ TIMEOUT = f"--timeout={e2e.WAIT_S * 1000}"
 
 
 class Recorded(e2e.TestCase):
-    is_recording = False
+    is_recording = bool(os.environ.get("CORACLE_REWRITE"))
 
     def compare(self, path, facts):
         path, facts = LISTS / path, set(facts)
@@ -35,7 +34,7 @@ class Recorded(e2e.TestCase):
             recorded |= facts
             path.write_text("".join(f"{line}\n" for line in sorted(recorded)))
         problems = [f"gone, though scripts may depend on it: {line}" for line in sorted(recorded - facts)]
-        problems += [f"new; if it is to stay forever, run `{RECORD}`: {line}" for line in sorted(facts - recorded)]
+        problems += [f"new; if it is to stay forever, run `./dev generate`: {line}" for line in sorted(facts - recorded)]
         if problems:
             self.fail("\n".join([f"the interface differs from {path.name}:", *problems]))
 
@@ -46,7 +45,7 @@ class Comparison(Recorded):
         path.write_text("a\nb\n")
         self.is_recording = False
         self.compare(path, ["b", "a"])
-        self.assertRaisesRegex(AssertionError, "new; .*--record`: c", self.compare, path, ["a", "b", "c"])
+        self.assertRaisesRegex(AssertionError, "new; .*generate`: c", self.compare, path, ["a", "b", "c"])
         self.assertRaisesRegex(AssertionError, "gone, .*: b", self.compare, path, ["a"])
         self.is_recording = True
         self.assertRaisesRegex(AssertionError, "gone, .*: b", self.compare, path, ["a", "c"])
@@ -464,7 +463,4 @@ class JsonTour:
 
 
 if __name__ == "__main__":
-    if "--record" in sys.argv:
-        sys.argv.remove("--record")
-        Recorded.is_recording = True
     e2e.main()

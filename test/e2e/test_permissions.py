@@ -1,5 +1,5 @@
 """Generates the permission tables of SECURITY.md, by sending every method and route in the server's tables to a real node, as each kind of caller. Fails if
-the page differs, or if a method or route has no request here. CORACLE_REWRITE=1 writes the tables into the page."""
+the page differs, or if a method or route has no request here. `./dev generate` sets CORACLE_REWRITE, which writes the tables into the page."""
 
 import base64
 import itertools
@@ -360,7 +360,7 @@ class PermissionsTest(e2e.TestCase):
         self.assertEqual(set(self.methods), served, "a method has a form that this test can't read")
         self.assertEqual({name.split()[0] for name in self.grpc_requests()}, {path.rpartition(".")[2] for path in served})
         requested = [route_of(*name.split()[:2]) for name in self.http_requests()]
-        self.assertEqual([route for route in server_routes() if route not in requested], [])
+        self.assertEqual([route for route in server_routes() if route not in requested], [], "add these routes to http_requests")
 
     def test_the_page_says_what_the_node_does(self):
         self.begin()
@@ -371,7 +371,7 @@ class PermissionsTest(e2e.TestCase):
         fresh = page[: page.index("-->\n") + 4] + tables
         if os.environ.get("CORACLE_REWRITE"):
             PAGE.write_text(page := fresh)
-        self.assertEqual(page, fresh, "permissions have changed. If that is intended: CORACLE_REWRITE=1 ./dev test e2e/permissions")
+        self.assertEqual(page, fresh, "permissions have changed. If that is intended, run ./dev generate")
 
 
 if __name__ == "__main__":

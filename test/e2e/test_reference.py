@@ -22,7 +22,7 @@ class Pages(e2e.TestCase):
             for name in sorted({*pages, *generated})
             for line in difflib.unified_diff(committed.get(name, "").splitlines(), pages.get(name, "").splitlines(), name, "generated", n=0, lineterm="")
         ]
-        self.assertFalse(bool(differences), "\n".join(["run ./dev docs --generate, and commit the result:", *differences[:40]]))
+        self.assertFalse(bool(differences), "\n".join(["run ./dev generate, and commit the result:", *differences[:40]]))
 
     def test_each_help_fits_a_terminal(self):
         lines = [line for one, _ in manual.read_helps(e2e.BINARY) for line in one.text.splitlines()]

@@ -170,7 +170,7 @@ class FilesTest(e2e.TestCase):
     def test_generated_files_are_current(self):
         expected = manifests.generated_files()
         paths = {*expected, *REPOSITORY.glob("deploy/kubernetes/*")}
-        self.assertEqual([path for path in paths if not path.exists() or path.read_text() != expected.get(path)], [], "run ./dev manifests")
+        self.assertEqual([path for path in paths if not path.exists() or path.read_text() != expected.get(path)], [], "run ./dev generate")
 
     def test_the_plain_manifests_need_only_the_documented_secret(self):
         text = "---\n".join(path.read_text() for path in REPOSITORY.glob("deploy/kubernetes/*"))

@@ -21,6 +21,22 @@ def source(path):
     return (ROOT / path).read_text()
 
 
+# ---- the promise (docs/reference/compatibility.md) ----
+
+# All settings, metrics and error codes are promised. Of the commands and routes, only these are, with what is below them.
+PROMISED_COMMANDS = ("put", "get", "del", "txn", "watch", "lease", "lock", "elect", "serve", "etcd", "backup", "archive", "restore", "connection")
+PROMISED_ROUTES = ("/v1/data", "/v1/txn", "/v1/watch", "/v1/backups", "/metrics", "/health", "/livez", "/readyz", "/version")
+
+
+def is_promised_command(command):
+    """Takes a command line without `coracle`."""
+    return command.partition(" ")[0] in PROMISED_COMMANDS
+
+
+def is_promised_route(path):
+    return any(path == route or path.startswith(f"{route}/") for route in PROMISED_ROUTES)
+
+
 # ---- commands and settings ----
 
 Flag = collections.namedtuple("Flag", "letter name value alias default help")

@@ -78,6 +78,10 @@ def code_list(words):
     return ", ".join(f"`{word}`" for word in words)
 
 
+def stability(is_promised):
+    return "stable" if is_promised else "may change"
+
+
 def page(title, origin, *blocks):
     note = f"*This page is generated from {origin} by `./dev generate`.*"
     return "\n\n".join([f"# {title}", *filter(None, blocks), paragraph(note)]) + "\n"
@@ -144,6 +148,8 @@ def command_blocks(one, general_exit_codes):
     sections, name = one.sections, " ".join(one.words)
     yield f"{'#' * min(len(one.words), 3)} {name}"
     yield fenced("text", [sections["SYNOPSIS"][0][0].replace("     (or: ", "\n(or: ")])
+    if len(one.words) == 2 and not interface.is_promised_command(one.words[1]):
+        yield "*This command [may change](../compatibility.md#open-to-change) in a later release.*"
     if name == "coracle etcdctl":
         yield from etcdctl_blocks(one)
         return
@@ -190,12 +196,12 @@ def command_pages(program):
         blocks = [block for one in members for block in command_blocks(one, top.sections["EXIT STATUS"][0])]
         introduction = "[Commands](../commands.md) lists all commands. Unless a command says otherwise, it has the [usual exit codes](../errors.md#exit-codes)."
         pages[path] = page(GROUP_TITLES[group], origin, introduction, *blocks)
-        rows = [[f"[`{command}`]({path}#coracle-{command})", prose(top.commands[command])] for command in commands]
-        index += [f"## {group}", table(["command", "what it does"], rows)]
+        rows = [[f"[`{name}`]({path}#coracle-{name})", prose(top.commands[name]), stability(interface.is_promised_command(name))] for name in commands]
+        index += [f"## {group}", table(["command", "what it does", "[compatibility](compatibility.md#interfaces)"], rows)]
 
     introduction = """One binary, `coracle`, is the server and all its tools. `coracle COMMAND --help` and the manual pages have the same text as these
         pages. Results go to stdout, and everything else to stderr. With `--json`, the result is printed as JSON. Scripts can rely on the
-        [exit codes](errors.md#exit-codes)."""
+        flags, the JSON and the [exit codes](errors.md#exit-codes) of the commands that are marked as stable."""
     texts = [[block for lines in connection.sections.get(name, []) for block in help_blocks(lines)] for name in ("DESCRIPTION", "ENVIRONMENT")]
     output = {flag.name: flag for one in helps.values() for flag in interface.flags_of(one) if is_output_flag(flag)}
     shared = ["## Output flags", flag_list(output.values())]
@@ -446,6 +452,8 @@ def operation_blocks(operation, first_uses):
     definition = operation.definition
     yield f"### {operation.method} {operation.path}"
     yield paragraph(sentence(definition["summary"]))
+    if not interface.is_promised_route(operation.path):
+        yield "*This request [may change](compatibility.md#open-to-change) in a later release.*"
     yield from map(paragraph, definition.get("description", "").split("\n\n"))
     if operation.parameters:
         rows = [
@@ -468,8 +476,9 @@ def operation_blocks(operation, first_uses):
 def rest_page():
     document = interface.openapi()
     operations = interface.operations(document)
-    index = [[link_to_operation(one), one.definition["summary"].partition(". ")[0]] for one in operations]
-    blocks = [*map(paragraph, document["info"]["description"].split("\n\n")), "## Requests", table(["request", "what it does"], index)]
+    index = [[link_to_operation(one), one.definition["summary"].partition(". ")[0], stability(interface.is_promised_route(one.path))] for one in operations]
+    blocks = [*map(paragraph, document["info"]["description"].split("\n\n"))]
+    blocks += ["## Requests", table(["request", "what it does", "[compatibility](compatibility.md#interfaces)"], index)]
     first_uses = {}
     blocks += [block for one in operations for block in operation_blocks(one, first_uses)]
     blocks.append("## Objects")

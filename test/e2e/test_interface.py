@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The public interface only grows (docs/reference/compatibility.md).
+"""The promised part of the interface only grows (docs/reference/compatibility.md). tools/interface.py says which commands and routes it has.
 
 data/interface/ has a sorted list for each part of it, with one fact per line. A case fails if a recorded fact is no longer true, and also if a
 new one isn't recorded. `./dev generate` adds the new ones, and never removes a line. Don't remove or change a line that was released.
@@ -77,16 +77,14 @@ class Declared(Recorded):
     def test_commands_flags_and_variables(self):
         facts = []
         for one, _ in manual.read_helps(e2e.BINARY):
+            if not interface.is_promised_command(" ".join(one.words[1:])):
+                continue
             name = " ".join(one.words)
             facts += [name, *flag_facts(name, interface.flags_of(one))]
             facts += [f"variable {variable}" for variable in re.findall(r"\b(?:CORACLE|ETCDCTL|AWS)_[A-Z0-9_]+", one.text)]
             if name == "coracle connection":  # it abbreviates most variables
                 others = re.findall(r"\b[A-Z][A-Z_]+\b", re.search(r"likewise ([^.]+)\.", one.text)[1])
                 facts += [f"variable {prefix}_{other}" for prefix in ("CORACLE", "ETCDCTL") for other in others]
-            if name == "coracle etcdctl":
-                for command in interface.etcdctl_commands(one):
-                    flags = interface.flags_of(manual.Help(e2e.BINARY, [*one.words, *command.split()]))
-                    facts += [f"{name} {command}", *flag_facts(f"{name} {command}", flags)]
         explained = e2e.coracle("etcd", "--explain-flags").stdout
         facts += [f"coracle etcd accepts {flag}" for flag in re.findall(r"^(--\S+) +(?:obeyed|no effect)", explained, re.MULTILINE)]
         self.compare("commands.txt", facts)
@@ -114,6 +112,8 @@ class Declared(Recorded):
         # test_reference.py and test/compat/openapi compare the description with the code.
         facts = []
         for one in interface.operations(interface.openapi()):
+            if not interface.is_promised_route(one.path):
+                continue
             route = f"{one.method} {one.path}"
             for each in one.parameters:
                 parameter = f"{route} {each['in']} {each['name']}"
@@ -148,9 +148,9 @@ class Observed(Recorded):
         facts = []
         for command in EXIT_CASES:
             words = command.replace("UNREACHABLE", f"{nobody} --timeout=100").split()
-            connects = not command.startswith(("serve", "etcdctl", "debug", "cert", "restore", "version")) and "UNREACHABLE" not in command
+            connects = not command.startswith(("serve", "restore")) and "UNREACHABLE" not in command
             words[2:2] = [TIMEOUT] if connects and command != "unknown-command" else []
-            environment = {"CORACLE_ENDPOINTS": cluster.endpoints(), "ETCDCTL_ENDPOINTS": cluster.endpoints(), "ETCDCTL_COMMAND_TIMEOUT": f"{e2e.WAIT_S}s"}
+            environment = {"CORACLE_ENDPOINTS": cluster.endpoints()}
             done = e2e.coracle(*words, environment=environment, cwd=cluster.directory, stdin='version("key") = "9"\n\n\n')
             facts.append(f"{done.returncode} coracle {command}")
         self.compare("exit-codes.txt", facts)
@@ -159,7 +159,7 @@ class Observed(Recorded):
         tour = JsonTour(self)
         for part in (tour.offline, tour.keys, tour.backups, tour.users, tour.members, tour.alarms):
             part()
-        facts = tour.facts | set(tour.dumped_fields())
+        facts = {fact for fact in tour.facts if interface.is_promised_command(fact.partition(":")[0])}
 
         with_json = {" ".join(one.words[1:]) for one, _ in manual.read_helps(e2e.BINARY) if "json" in (flag.name for flag in interface.flags_of(one))}
         self.assertEqual(with_json - tour.commands, set(), "add these commands to JsonTour")
@@ -168,14 +168,14 @@ class Observed(Recorded):
         for (command, path), file in SOMETIMES.items():
             if re.search(rf"""['"]{path.split()[0].rpartition(".")[2].removesuffix("[]")}\\?['"]""", code[file]):
                 facts.add(f"{command}: {path}")
-        known = {name for fact in facts for name in re.findall(r"\.(\w+)", fact)} | tour.rest_names
+        known = {name for fact in facts | tour.facts for name in re.findall(r"\.(\w+)", fact)} | tour.rest_names
         written = {
             (file, name)
             for file, text in code.items()
             for name in re.findall(r"""(?:'|\\")(\w+)(?:'|\\"): ?""", text)
-            if not file.startswith(WRITE_OTHER_JSON) and name not in known
+            if re.fullmatch(PROMISED_SOURCES, file) and name not in known
         }
-        self.assertEqual(written - NOT_OUTPUT, set(), "let JsonTour provoke these fields, or add them to SOMETIMES")
+        self.assertEqual(written, set(), "let JsonTour provoke these fields, or add them to SOMETIMES")
         self.compare("json.txt", facts)
 
 
@@ -194,36 +194,18 @@ EXIT_CASES = [
     "lock name -- false",
     "lease revoke 1",
     "lease ttl 1",
-    "member remove missing",
-    "user get missing",
-    "role get missing",
-    "role add twice",
-    "role add twice --json",
-    "quota remove missing",
-    "auth enable",
     "put key value UNREACHABLE",
-    "status UNREACHABLE",
-    "doctor UNREACHABLE",
     "backup garbage --check",
     "archive check missing",
     "restore garbage --id=one --data-dir=restored",
-    "debug snapshot garbage",
-    "cert show garbage",
     "serve --id=one --check",
     "serve --id=one --check --api-port=none",
     "serve --id=one --api-port=none",
-    "etcdctl get missing",
-    "etcdctl get",
-    "etcdctl lease revoke 1",
     "unknown-command",
 ]
 
 # Fields that depend on timing or on corrupt files, and the file of src/cli that must still name them.
 SOMETIMES = {
-    ("history --archive", ".made_after string"): "keys/history.c",
-    ("history --archive", ".made_before string"): "keys/history.c",
-    ("history --archive", ".time string"): "keys/history.c",
-    ("history", ".time string"): "keys/history.c",
     ("archive check --restore", ".time string"): "backup/archive.c",
     ("archive check", ".spans[].gap_before string"): "backup/archive.c",
     ("archive check", ".gap_after string"): "backup/archive.c",
@@ -232,9 +214,8 @@ SOMETIMES = {
     ("archive check --restore", ".examples[] string"): "backup/archive.c",
     ("backup", ".missing[] string"): "backup/backup.c",
 }
-# The JSON in these files is etcd's output, a configuration file, a request to Kubernetes, or an example of input.
-WRITE_OTHER_JSON = ("etcd/", "cluster/k8s_prepare.c", "run/local_cluster.c", "keys/txn.c", "users/provision.c")
-NOT_OUTPUT = {("keys/history.c", "archive"), ("cluster/top.c", "q"), ("cluster/top.c", "t")}
+# The files of src/cli that write the JSON of promised commands. The JSON in txn.c is an example of input.
+PROMISED_SOURCES = r"\w+\.c|keys/(?!history|undo|txn\.c).*|backup/(?!debug|recover|mirror|compare).*"
 
 
 def json_facts(value, path=""):
@@ -255,7 +236,7 @@ def command_of(name):
 
 
 class JsonTour:
-    """Runs each command that has --json, in states that make it print all its fields."""
+    """Runs each command that has --json, in states that make it print all its fields. Each must print valid JSON, also if it isn't promised."""
 
     def __init__(self, case):
         self.case, self.facts, self.commands = case, set(), set()
@@ -270,7 +251,7 @@ class JsonTour:
         self.rest_names = set(re.findall(r"(\w+): \{", interface.source("docs/openapi.yaml")))
 
     def note(self, name, output, route=None, at=""):
-        """Adds the fields of a command's output. If it passes on the response of a `route`, at the path `at`, then rest.txt has these
+        """Adds the fields of a command's output. If it passes on the response of a `route`, at the path `at`, then openapi.yaml has these
         fields, many of which appear only at times. It must have all that the response always has."""
         values, decoder, output = [], json.JSONDecoder(), output.strip()
         while output:
@@ -454,12 +435,6 @@ class JsonTour:
         e2e.wait_until(has_alarm, "the alarm")
         self.run("alarm list")
         self.run("alarm disarm")
-
-    def dumped_fields(self):
-        """Most fields of `coracle debug` appear only for a certain kind of entry or corruption, so they are taken from its source."""
-        types = {"number": "number", "bool": "boolean"}
-        calls = re.findall(r'\bfield_(\w+)\(print, "(\w+)"', interface.source("src/cli/backup/debug.c"))
-        return [f"debug: .{name} {types.get(kind, 'string')}" for kind, name in calls if kind != "name"]
 
 
 if __name__ == "__main__":

@@ -1,29 +1,7 @@
 /*
  * routes.h - maps an HTTP request to its handler, by path and method.
  *
- *      POST   /v1/data            {"k":"a","v":"1"} (or "v_base64"); ?ttl=  -> {"revision":2} (200)
- *      GET    /v1/data            ?prefix=&after=&limit=&keys_only=&separator=&revision=
- *                                 -> {"revision":2,"data":[…],"next":"/v1/data?…"}
- *      DELETE /v1/data            ?prefix=                                  -> {"deleted":true,"count":2,"revision":3}
- *      GET    /v1/data/{key}      ?revision= ?serializable=true             -> {"k":"a","v":"1"} or 404
- *      PUT    /v1/data/{key}      the body is the value; ?ttl= in seconds   -> {"revision":2}
- *      DELETE /v1/data/{key}                                                -> {"deleted":true,"revision":3} (200)
- *      GET    /v1/watch           changes as server-sent events (?prefix=p or ?key=a, ?from_revision=7)
- *      POST   /v1/txn             {"if":[…],"then":[…],"else":[…]}
- *                                 -> {"succeeded":true,"revision":4,"results":[…]}
- *      GET    /v1/usage           ?prefix=&separator=&limit=                -> {"keys":9,"bytes":80,…,"largest":[…]}
- *      GET    /v1/load            who causes the load; ?since=&until=&client=&limit=&hide_prefixes=
- *      /v1/quotas                 GET: the quotas by prefix; PUT: ?prefix=&keys=&bytes=; DELETE: ?prefix=
- *      GET    /v1/audit           who wrote recent revisions through this node; ?from_revision=&to_revision=
- *      POST   /v1/snapshot        creates a snapshot on this node           -> {"index":9,"revision":7}
- *      GET    /v1/cluster         members, leader, term, indexes, reachability
- *      /v1/cluster/members        GET, POST; /{member}: PUT, DELETE; /{member}/promote: POST
- *      /v1/backups                GET: the archives and the last backup; DELETE: forgets one (?target, ?last_backup)
- *      /v1/cluster/upgrade        POST: raises the cluster's release to this member's
- *      GET    /health             linearizable (?serializable=true: local) -> {"health":"true","reason":""} or 503
- *      GET    /livez, /readyz     (?verbose, ?exclude=NAME; /livez/NAME)
- *      GET    /version, /metrics
- *      POST   /v3/…               etcd's methods as JSON (api/etcd/json_gateway.h)
+ * The table in routes.c lists the routes. Below /v3/ are etcd's methods as JSON (api/etcd/json_gateway.h).
  *
  * docs/openapi.yaml is the full reference. An unknown parameter is rejected with 400. A key's ETag is its modification
  * revision; If-Match and If-None-Match work for every single-key request. If a get accepts only

@@ -18,15 +18,6 @@ struct bytes http_split(struct bytes *text, uint8_t separator)
     return before;
 }
 
-bool http1_equals(struct bytes text, const char *lower)
-{
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t byte = text.data[i] >= 'A' && text.data[i] <= 'Z' ? text.data[i] | 0x20 : text.data[i];
-        if (lower[i] == 0 || byte != (uint8_t)lower[i]) return false;
-    }
-    return lower[text.size] == 0;
-}
-
 enum http1_method http_method_of(struct bytes name)
 {
     static const struct {

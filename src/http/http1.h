@@ -95,8 +95,17 @@ size_t http1_parser_memory_bytes(const struct http1_parser *parser);
 /* Returns the value of a header, whose name is given in lower case. Returns an empty view with NULL data if there is no
    such header. */
 struct bytes http1_request_header(const struct http1_request *request, const char *lower_case_name);
-/* Compares `text` with the lowercase string `lower`, ignoring ASCII case. */
-bool http1_equals(struct bytes text, const char *lower);
+/* Compares `text` with the lowercase string `lower`, ignoring ASCII case. Inline, so that the compiler knows a literal's
+   length. Most texts differ in length, and HTTP/2's header names are in lower case already. */
+static inline bool http1_equals(struct bytes text, const char *lower)
+{
+    size_t size = strlen(lower);
+    if (text.size != size) return false;
+    if (size == 0 || memcmp(text.data, lower, size) == 0) return true;
+
+    struct bytes rest = text;
+    return bytes_skip_ignoring_case(&rest, lower);
+}
 
 /* Returns a deep copy in a single allocation. Free it with mem_free. */
 struct http1_request *http1_request_copy(const struct http1_request *request);

@@ -130,7 +130,7 @@ struct grpc_call {
     bool half_closed_due; /* the client half-closed while the call was paused */
     bool hidden;          /* the handler was never notified of this call */
     enum error rejection; /* see grpc_rejection */
-    struct http2_field trailers[2];
+    struct http2_field trailers[HTTP2_TRAILERS_MAX];
     struct buffer status_text; /* value of the grpc-message trailer */
 
     bool plain;

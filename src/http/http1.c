@@ -39,7 +39,8 @@ bool http_length_of(struct bytes digits, uint64_t *out)
     for (size_t i = 0; i < digits.size; i++) {
         uint8_t digit = (uint8_t)(digits.data[i] - '0');
         if (digit > 9) return false;
-        length = length > (UINT64_MAX - digit) / 10 ? UINT64_MAX : length * 10 + digit;
+        if (__builtin_mul_overflow(length, 10u, &length) || __builtin_add_overflow(length, digit, &length))
+            length = UINT64_MAX;
     }
     *out = length;
     return digits.size > 0;

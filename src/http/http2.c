@@ -28,18 +28,21 @@ struct http2_block {
     size_t size_bytes;                /* with this header */
 };
 
+static NOT_INLINED void *alloc_new_block(struct http2 *http2, size_t size_bytes, size_t size_class)
+{
+    size_bytes += sizeof(struct http2_block);
+    if (size_bytes <= POOLED_BYTES_MAX) size_bytes = (size_class + 1) * POOL_CLASS_BYTES;
+    struct http2_block *block = mem_alloc(size_bytes);
+    block->size_bytes = size_bytes;
+    http2->memory_bytes += size_bytes;
+    return block + 1;
+}
+
 void *http2_alloc(struct http2 *http2, size_t size_bytes)
 {
     size_t size_class = (sizeof(struct http2_block) + size_bytes - 1) / POOL_CLASS_BYTES;
     struct http2_block *block = size_class < HTTP2_POOL_CLASSES ? free_list_pop(&http2->pool[size_class]) : NULL;
-    if (block != NULL) return block + 1;
-
-    size_bytes += sizeof *block;
-    if (size_bytes <= POOLED_BYTES_MAX) size_bytes = (size_class + 1) * POOL_CLASS_BYTES;
-    block = mem_alloc(size_bytes);
-    block->size_bytes = size_bytes;
-    http2->memory_bytes += size_bytes;
-    return block + 1;
+    return block != NULL ? block + 1 : alloc_new_block(http2, size_bytes, size_class);
 }
 
 static void http2_free_block(struct http2 *http2, struct http2_block *block)
@@ -346,7 +349,7 @@ static void submit_body(struct http2_stream *stream)
         stream->progressed_at = stream->http2->now;
         result = nghttp2_submit_data(session, NGHTTP2_FLAG_END_STREAM, stream->id, &provider);
     } else if (stream->finished) {
-        nghttp2_nv trailers[HTTP2_FIELDS_MAX];
+        nghttp2_nv trailers[HTTP2_TRAILERS_MAX];
         http2_to_nv(stream->trailers, stream->trailer_count, trailers);
         result = nghttp2_submit_trailer(session, stream->id, trailers, stream->trailer_count);
     }
@@ -403,7 +406,7 @@ void http2_send(struct http2_stream *stream, struct bytes data)
 void http2_finish(struct http2_stream *stream, const struct http2_field *trailers, size_t count)
 {
     if (stream->finished) return;
-    CHECK(stream->begun && count <= HTTP2_FIELDS_MAX);
+    CHECK(stream->begun && count <= HTTP2_TRAILERS_MAX);
     stream->trailers = trailers;
     stream->trailer_count = (uint8_t)count;
     stream->finished = true;

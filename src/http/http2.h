@@ -150,7 +150,8 @@ struct http2_field {
     struct bytes name, value;
     bool constant;
 };
-#define HTTP2_FIELDS_MAX 16u /* with the pseudo-headers */
+#define HTTP2_FIELDS_MAX 16u  /* with the pseudo-headers */
+#define HTTP2_TRAILERS_MAX 2u /* gRPC's status and message */
 
 /*
  * To send a response, call http2_begin, then http2_send any number of times, then http2_finish. Alternatively, call one

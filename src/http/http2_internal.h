@@ -12,6 +12,11 @@
 
 #define FRAME_HEADER_BYTES 9u
 #define HTTP2_POOL_CLASSES 8u
+
+/* For the rare branch of a function that runs many times in each request. Inlined, the branch would make every call save
+   and restore registers. */
+#define NOT_INLINED __attribute__((noinline))
+
 #define BYTES_ARE(bytes, literal) bytes_equal(bytes, bytes_of(literal, sizeof(literal) - 1))
 
 TAILQ_HEAD(http2_queue, http2_stream);

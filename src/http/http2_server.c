@@ -245,39 +245,52 @@ static int server_on_begin_headers(nghttp2_session *session, const nghttp2_frame
     return 0;
 }
 
-/* Stores and validates a header field. A field that a client repeats from the HPACK table arrives in the same immutable
-   buffers as in its previous request. If this slot still holds those buffers, validation is skipped. */
-static void store_field(struct http2 *http2, nghttp2_rcbuf *name, nghttp2_rcbuf *value)
+/* Adds a field to the size of the header list. Returns false if the list is too large to keep the field. */
+static inline bool count_field(struct http2 *http2, struct http1_header header)
 {
+    size_t field_bytes = header.name.size + header.value.size + FIELD_OVERHEAD_BYTES;
+    work_add(field_bytes); /* one byte of HPACK can expand to thousands */
+    http2->header_list_bytes += field_bytes;
+    if (http2->header_list_bytes > 2 * HTTP2_HEADER_LIST_BYTES_MAX) {
+        http2_abort(http2, NGHTTP2_ENHANCE_YOUR_CALM, "too_large_headers");
+        return false;
+    }
+    return http2->header_list_bytes <= HTTP2_HEADER_LIST_BYTES_MAX && http2->field_count <= FIELD_COUNT_MAX;
+}
+
+/* Validates a field, and stores it in the next slot. */
+static NOT_INLINED void receive_new_field(struct http2 *http2, nghttp2_rcbuf *name, nghttp2_rcbuf *value)
+{
+    nghttp2_vec name_text = nghttp2_rcbuf_get_buf(name), value_text = nghttp2_rcbuf_get_buf(value);
+    struct http1_header header = {bytes_of(name_text.base, name_text.len), bytes_of(value_text.base, value_text.len)};
+    if (!count_field(http2, header)) return;
+
     if (http2->field_count == http2->cached_count) {
         MEM_GROW(http2->fields, http2->cached_count, http2->field_capacity);
         http2->fields[http2->cached_count++] = (struct http2_received_field){0};
     }
     struct http2_received_field *field = &http2->fields[http2->field_count++];
-    if (field->name == name && field->value == value) return;
-
     nghttp2_rcbuf_incref(name);
     nghttp2_rcbuf_incref(value);
     nghttp2_rcbuf_decref(field->name);
     nghttp2_rcbuf_decref(field->value);
-    nghttp2_vec name_text = nghttp2_rcbuf_get_buf(name), value_text = nghttp2_rcbuf_get_buf(value);
-    struct http1_header header = {bytes_of(name_text.base, name_text.len), bytes_of(value_text.base, value_text.len)};
     *field = (struct http2_received_field){name, value, header, classify_field(header.name, header.value)};
 }
 
+/* A field that a client repeats from the HPACK table arrives in the same immutable buffers as in its previous request.
+   If the next slot still holds those buffers, the field is already stored and validated. */
 static int server_on_header(nghttp2_session *session, const nghttp2_frame *frame, nghttp2_rcbuf *name,
                             nghttp2_rcbuf *value, uint8_t flags, void *user)
 {
     (void)session, (void)frame, (void)flags;
     struct http2 *http2 = user;
-    size_t field_bytes = nghttp2_rcbuf_get_buf(name).len + nghttp2_rcbuf_get_buf(value).len + FIELD_OVERHEAD_BYTES;
-    work_add(field_bytes); /* one byte of HPACK can expand to thousands */
-    http2->header_list_bytes += field_bytes;
-    if (http2->header_list_bytes > 2 * HTTP2_HEADER_LIST_BYTES_MAX) {
-        http2_abort(http2, NGHTTP2_ENHANCE_YOUR_CALM, "too_large_headers");
-    }
-    if (http2->header_list_bytes <= HTTP2_HEADER_LIST_BYTES_MAX && http2->field_count <= FIELD_COUNT_MAX) {
-        store_field(http2, name, value);
+    uint32_t slot = http2->field_count;
+    bool is_repeated =
+        slot < http2->cached_count && http2->fields[slot].name == name && http2->fields[slot].value == value;
+    if (!is_repeated) {
+        receive_new_field(http2, name, value);
+    } else if (count_field(http2, http2->fields[slot].header)) {
+        http2->field_count++;
     }
     return 0;
 }
@@ -295,14 +308,20 @@ static void collect_header_block(const struct http2 *http2, struct header_block 
     bool has_regular = false;
     for (uint32_t i = 0; i < http2->field_count; i++) {
         enum http2_field_kind kind = http2->fields[i].kind;
+        const struct http1_header *header = &http2->fields[i].header;
         bool is_pseudo = kind <= FIELD_AUTHORITY, is_unique = kind < FIELD_OTHER;
-        if (kind == FIELD_INVALID || (is_pseudo && has_regular) || (is_unique && block->values[kind].size > 0)) {
-            block->malformed = true;
+        if (is_unique) {
+            if (block->values[kind].size > 0) block->malformed = true;
+            block->values[kind] = header->value;
         }
-        if (is_unique) block->values[kind] = http2->fields[i].header.value;
-        if (!is_pseudo && kind != FIELD_HOST) block->headers[block->header_count++] = http2->fields[i].header;
-        block->has_pseudo |= is_pseudo;
-        has_regular |= !is_pseudo;
+        if (is_pseudo) {
+            if (has_regular) block->malformed = true;
+            block->has_pseudo = true;
+        } else {
+            if (kind == FIELD_INVALID) block->malformed = true;
+            if (kind != FIELD_HOST) block->headers[block->header_count++] = *header;
+            has_regular = true;
+        }
     }
 }
 

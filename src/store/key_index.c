@@ -51,30 +51,39 @@ struct index_inner {
 
 /* Returns a key's hint: the four bytes that follow its first `skip` bytes, as a big-endian number, padded with zeros.
    Among keys that share their first `skip` bytes, a smaller key never has a larger hint. */
-static int32_t key_hint(struct bytes key, uint32_t skip)
+static inline int32_t key_hint(struct bytes key, uint32_t skip)
 {
     uint32_t hint = 0;
     size_t left = key.size > skip ? key.size - skip : 0;
-    for (size_t i = 0; i < sizeof hint; i++) hint = hint << 8 | (i < left ? key.data[skip + i] : 0);
+    if (left >= sizeof hint) {
+        hint = __builtin_bswap32(get_u32(key.data + skip));
+    } else {
+        for (size_t i = 0; i < sizeof hint; i++) hint = hint << 8 | (i < left ? key.data[skip + i] : 0);
+    }
     /* Map the unsigned range to the signed one, because SIMD comparisons are signed. */
     return (int32_t)(hint ^ 0x80000000u);
 }
 
+#define GROUP_HINTS 16u /* as large as a cache line */
 #define LANES 4u
 typedef int32_t lanes __attribute__((vector_size(LANES * sizeof(int32_t))));
 
-/* Returns the number of `hints` below `hint`. It uses a branch-free SIMD scan, because a binary search would stall on
-   cache misses and mispredicted branches. */
+/* Returns the number of the sorted `hints` below `hint`. One scan finds the group, and a SIMD scan counts within it.
+   Neither branches on a comparison: a binary search would stall on cache misses and mispredicted branches. */
 static unsigned key_hints_below(const int32_t *hints, unsigned count, int32_t hint)
 {
+    unsigned group = 0;
+    for (unsigned i = GROUP_HINTS; i < count; i += GROUP_HINTS) group += hints[i] < hint;
+    unsigned first = group * GROUP_HINTS, end = MIN(first + GROUP_HINTS, count);
+
     lanes below = {0}, next, wanted = {hint, hint, hint, hint};
-    unsigned i = 0;
-    for (; i + LANES <= count; i += LANES) {
+    unsigned i = first;
+    for (; i + LANES <= end; i += LANES) {
         memcpy(&next, hints + i, sizeof next);
         below -= next < wanted; /* a true vector comparison yields -1 */
     }
-    unsigned sum = (unsigned)(below[0] + below[1] + below[2] + below[3]);
-    for (; i < count; i++) sum += hints[i] < hint;
+    unsigned sum = first + (unsigned)(below[0] + below[1] + below[2] + below[3]);
+    for (; i < end; i++) sum += hints[i] < hint;
     return sum;
 }
 

@@ -88,6 +88,7 @@ static void arena_free_except(struct arena *arena, const struct arena_chunk *kep
 
 void arena_reset(struct arena *arena)
 {
+    if (arena->chunks == NULL) return;
     struct arena_chunk *kept = arena->chunks;
     while (kept != NULL && kept->size_bytes != ARENA_CHUNK_BYTES) kept = kept->next;
     /* In the same chunk, the next allocation would make a stale pointer look valid again. */
@@ -101,5 +102,5 @@ void arena_reset(struct arena *arena)
 
 void arena_free(struct arena *arena)
 {
-    arena_free_except(arena, NULL);
+    if (arena->chunks != NULL) arena_free_except(arena, NULL);
 }

@@ -60,12 +60,14 @@ enum error kv_prepare_proposal(const struct kv *kv, const struct caller *caller,
 struct replog_cost kv_worst_case(void *machine, const struct entry *entry, uint64_t unapplied_bytes)
 {
     struct kv *kv = machine;
+    struct replog_cost cost = {.work = 0};
+    if (command_is_plain_put(entry)) return cost;
+
     struct command command;
     struct txn_op op;
     struct txn txn;
     struct txn_reach reach = {.copy_count = 0};
-    struct replog_cost cost = {.work = 0};
-    if (command_is_plain_put(entry) || command_decode(entry, &kv->command_arena, &command) != ERR_OK) return cost;
+    if (command_decode(entry, &kv->command_arena, &command) != ERR_OK) return cost;
     if (command_as_txn(&command, &op, &txn)) txn_add_reach(&txn, &reach);
     if (reach.copy_count + reach.visits_per_key == 0 || !apply_is_permitted(kv, &command)) return cost;
 

@@ -42,9 +42,11 @@ static struct os_loop *loop_of(struct loop *port)
 static time_ns loop_port_now(struct loop *port)
 {
     struct os_loop *loop = loop_of(port);
-    if (!loop->running) return (time_ns)uv_hrtime();
-    if (loop->now == 0) loop->now = (time_ns)uv_hrtime();
-    return loop->now;
+    if (loop->now != 0) return loop->now;
+
+    time_ns now = (time_ns)uv_hrtime();
+    if (loop->running) loop->now = now;
+    return now;
 }
 
 static time_ns os_loop_precise_now(struct loop *port)

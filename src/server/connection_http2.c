@@ -98,13 +98,12 @@ static void set_awaits_result(struct http2_call *call, bool awaits_result)
     call->awaits_result = awaits_result;
 }
 
-static void call_submit_request(struct http2_call *call, const struct awaited_request *request)
+static void call_submit_request(struct http2_call *call, struct awaited_request *request)
 {
-    struct awaited_request own = *request;
-    own.deadline = call->deadline;
-    if (own.wait == API_PROPOSE) call->failover.proposed = true;
+    request->deadline = call->deadline;
+    if (request->wait == API_PROPOSE) call->failover.proposed = true;
     set_awaits_result(call, true);
-    awaited_requests_submit(&call->client->clients->awaited_requests, &call->pending, &own);
+    awaited_requests_submit(&call->client->clients->awaited_requests, &call->pending, request);
 }
 
 static void forget_request(struct http2_call *call)
@@ -180,6 +179,7 @@ static void free_spare(struct http2_call *call)
 /* Frees what a unary call has kept of its request. A small buffer stays, for the next call of the pooled struct. */
 static void free_unary_request(struct http2_call *call)
 {
+    if (call->etcd.method == NULL) return; /* no request has arrived, or it was freed with the response */
     struct buffer message = call->etcd.message;
     call->etcd.message = (struct buffer){0};
     etcd_call_free(&call->etcd);
@@ -718,7 +718,8 @@ static void http2_on_open_stream(struct http_call *http_call)
 
 static void http2_on_wait(struct http_call *http_call, const struct awaited_request *request)
 {
-    call_submit_request(call_of(http_call), request);
+    struct awaited_request own = *request;
+    call_submit_request(call_of(http_call), &own);
 }
 
 static void http2_on_hold_request(struct http_call *http_call, const struct http1_request *request)

@@ -66,6 +66,7 @@ RESULTS = {
     "charts": [(r"^drew \d+ charts.*", r"\g<0>"), ETCD],
     "faults": [(r"^coracle .* reaches (\d+ of \d+) goals", r"\1 goals are reached")],
     "fleet": [(r"^([\w-]+): [\d,]+ ", r"\1: no goal missed")],
+    "instructions": [(r"^current: +(.*)", r"\1")],
     "resident": [(r"^resident with \S+ keys: (.*etcd.*)", r"\1"), ETCD],
     "restart": [(r"^\| (all members|one follower) \| ([^|]+) \|", r"\1: \2 s")],
     "failover": [(r"^(SIG\w+) of the leader, (\d+ times).*(median \d+ ms).*(worst \d+ ms)", r"\1, \2: \3, \4")],

@@ -56,7 +56,7 @@ class PageTest(unittest.TestCase):
         programs = [*e2e.REPOSITORY.glob("test/**/test_*.py"), *e2e.REPOSITORY.glob("test/unit/**/test_*.c")]
         tests = " ".join(str(path.relative_to(e2e.REPOSITORY / "test")).replace("/test_", "/") for path in programs)
         tests += " ".join(re.findall(r"'(unit/\S+)'", "".join(map(read, e2e.REPOSITORY.glob("test/*/meson.build")))))
-        sections = re.findall(r'"([\w-]+)": (?:Bench|charts|kubernetes)\.', read("bench/run.py")) + ["faults", "fleet"]
+        sections = re.findall(r'"([\w-]+)": (?:Bench|charts|kubernetes)\.', read("bench/run.py")) + ["faults", "fleet", "instructions"]
         parsers = {
             "test": "tools/tests.py",
             "fuzz": "tools/tests.py",

@@ -28,16 +28,20 @@ def release():
 
 def binary():
     """Returns the commit's binary. The first call builds it below build/baseline, without optimization."""
-    directory = e2e.REPOSITORY / "build/baseline" / COMMIT
+    return build(COMMIT, e2e.REPOSITORY / "build/baseline" / COMMIT, ["-Doptimization=0", "-Ddebug=false"])
+
+
+def build(commit, directory, meson_options):
+    """Returns the binary of any commit. Builds it unless `directory` has it already."""
     source, built = directory / "source", directory / "coracle"
     if not built.exists():
-        print(f"building the baseline, release {release()}, in {directory}", flush=True)
+        print(f"building commit {commit} in {directory}", flush=True)
         shutil.rmtree(directory, ignore_errors=True)
         source.mkdir(parents=True)
-        done = git("archive", f"--output={directory}/source.tar", COMMIT)
-        assert done.returncode == 0, done.stderr
+        done = git("archive", f"--output={directory}/source.tar", commit)
+        assert done.returncode == 0, f"{done.stderr}In a shallow clone, run `git fetch --unshallow`."
         e2e.run("tar", "-xf", directory / "source.tar", "-C", source)
-        e2e.run("meson", "setup", source / "build", source, "-Doptimization=0", "-Ddebug=false", "-Dwerror=false", "-Dunit_tests=false")
+        e2e.run("meson", "setup", source / "build", source, *meson_options, "-Dwerror=false", "-Dunit_tests=false")
         e2e.run("ninja", "-C", source / "build", "coracle")
         (source / "build/coracle").rename(built)
         shutil.rmtree(source)

@@ -549,13 +549,14 @@ static ssize_t tls_receive(struct os_connection *connection, void *data, size_t 
     return (ssize_t)total;
 }
 
-/* Returns the plaintext for the next TLS record. It points into the first of the `parts` if that part fills a record or
-   is the only one. Otherwise several parts are copied into `scratch`. */
-static struct bytes next_record(const struct bytes *parts, size_t part_count, size_t offset, uint8_t *scratch)
+/* Writes the next TLS record, and returns the result of SSL_write_ex. Parts are copied only if they share the record. */
+static int write_next_record(SSL *ssl, const struct bytes *parts, size_t part_count, size_t offset, size_t *sent)
 {
     struct bytes first = bytes_of(parts->data + offset, parts->size - offset);
-    if (first.size >= RECORD_BYTES) return bytes_of(first.data, RECORD_BYTES);
-    if (part_count == 1) return first;
+    if (first.size >= RECORD_BYTES) return SSL_write_ex(ssl, first.data, RECORD_BYTES, sent);
+    if (part_count == 1) return SSL_write_ex(ssl, first.data, first.size, sent);
+
+    uint8_t scratch[RECORD_BYTES]; /* declared this late, because a release build zeroes it */
     size_t size = 0;
     for (size_t i = 0; i < part_count && size < RECORD_BYTES; i++) {
         size_t skip = i == 0 ? offset : 0, more = parts[i].size - skip;
@@ -563,7 +564,7 @@ static struct bytes next_record(const struct bytes *parts, size_t part_count, si
         if (more > 0) memcpy(scratch + size, parts[i].data + skip, more);
         size += more;
     }
-    return bytes_of(scratch, size);
+    return SSL_write_ex(ssl, scratch, size, sent);
 }
 
 /* Encrypts and writes the data in `parts`, starting at byte `offset`, and stops once `max_bytes` is reached. Returns
@@ -571,7 +572,6 @@ static struct bytes next_record(const struct bytes *parts, size_t part_count, si
 static ssize_t write_records(struct tls_session *session, const struct bytes *parts, size_t part_count, size_t offset,
                              size_t max_bytes)
 {
-    uint8_t scratch[RECORD_BYTES];
     size_t total = 0;
     for (;;) {
         while (part_count > 0 && offset >= parts->size) {
@@ -580,10 +580,9 @@ static ssize_t write_records(struct tls_session *session, const struct bytes *pa
             part_count--;
         }
         if (part_count == 0 || total >= max_bytes) return (ssize_t)total;
-        struct bytes record = next_record(parts, part_count, offset, scratch);
         size_t sent;
         clear_openssl_errors();
-        if (SSL_write_ex(session->ssl, record.data, record.size, &sent) == 1) {
+        if (write_next_record(session->ssl, parts, part_count, offset, &sent) == 1) {
             total += sent;
             offset += sent;
             if (session->is_batching && ++session->sent_record_count % RECORDS_PER_KEY == 0) {

@@ -19,7 +19,8 @@ struct load_http1_response {
     bool closes;       /* the server closes the connection */
 };
 
-/* Parses the response at the start of `input`. Returns ERR_NOT_READY if it is incomplete, ERR_TOO_LARGE if it exceeds a limit, and ERR_BAD_PROTOCOL if it is malformed. */
+/* Parses the response at the start of `input`. Returns ERR_NOT_READY if it is incomplete, ERR_TOO_LARGE if it exceeds
+   a limit, and ERR_BAD_PROTOCOL if it is malformed. */
 enum error load_http1_parse(struct bytes input, struct load_http1_response *out);
 
 #endif

@@ -202,7 +202,8 @@ static void check_rules_need_ca(const struct config *config, enum tls_port port,
     }
 }
 
-/* Without a CA file, the system's CAs would be trusted, and anybody can get a certificate from one of those. etcd allows that, so `coracle etcd` must, too. */
+/* Without a CA file, the system's CAs would be trusted, and anybody can get a certificate from one of those. etcd
+   allows that, so `coracle etcd` must, too. */
 static void check_auth_has_ca(const struct config *config, const struct tls_port_config *given, struct buffer *problems)
 {
     if (!given->client_cert_auth || given->ca_file != NULL || config->runs_as_etcd) return;

@@ -422,7 +422,8 @@ static inline void connection_count_sent(const struct client_connection *client,
 /* ---- host_header_check.c ---- */
 /* Returns true if the connection from `peer_address` came in through a listener on a loopback address. */
 bool host_check_is_loopback_listener(const struct client_listener *listener, const char *peer_address);
-/* Returns false if the Host header suggests a DNS rebinding attack. docs/guides/reverse-proxy.md, "Browsers", has the rules. */
+/* Returns false if the Host header suggests a DNS rebinding attack. docs/guides/reverse-proxy.md, "Browsers", has the
+   rules. */
 bool host_check_allows(const struct client_connection *client, const struct http1_request *request);
 
 /* ---- http_call.c ---- */

@@ -97,7 +97,8 @@ static void append_without_prefix_metrics(const char *response, struct buffer *o
 /* A name in a tar file has space for only this much of an endpoint. */
 #define DIRECTORY_ENDPOINT_BYTES_MAX 60
 
-/* Returns a name such as "2-10.0.0.7:7777", which the caller owns. Without the number, the files of endpoints that begin alike would overwrite each other. */
+/* Returns a name such as "2-10.0.0.7:7777", which the caller owns. Without the number, the files of endpoints that
+   begin alike would overwrite each other. */
 static char *bundle_node_directory(uint32_t index, const char *endpoint)
 {
     const char *slash = strrchr(endpoint, '/');

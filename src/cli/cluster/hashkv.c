@@ -47,7 +47,8 @@ static int query_node_hash(struct call_run *run, struct node_hash *node, bool fo
     return CLI_OK;
 }
 
-/* Returns an exit code. A hash covers the history, so it can be compared only at the same compaction revision. All pairs are tried, because two nodes may have diverged while a third can't be compared with either. */
+/* Returns an exit code. A hash covers the history, so it can be compared only at the same compaction revision. All
+   pairs are tried, because two nodes may have diverged while a third can't be compared with either. */
 static int report_different_hashes(const struct node_hash *nodes, uint32_t count)
 {
     int exit_code = CLI_OK;

@@ -418,7 +418,8 @@ static void set_trust(SSL_CTX *ssl)
 #define SECURITY_LEVEL_RSA_1024 1
 #define SECURITY_LEVEL_RSA_2048 2
 
-/* Connections of clients keep the system's level. The peer port has a fixed one, because a higher level could rule out its fixed algorithms. */
+/* Connections of clients keep the system's level. The peer port has a fixed one, because a higher level could rule
+   out its fixed algorithms. */
 static void set_security_level(SSL_CTX *ssl, const struct os_tls_settings *settings)
 {
     if (settings->allows_weak_keys) {

@@ -23,7 +23,8 @@ void tls_reloader_free(struct tls_reloader *reloader);
 
 /* Reads the files if they may have changed. It blocks. */
 void tls_reloader_read(struct tls_reloader *reloader);
-/* Switches to what was read if that is valid, and otherwise keeps the old certificates. Logs the outcome, and warns of a certificate that expires soon. */
+/* Switches to what was read if that is valid, and otherwise keeps the old certificates. Logs the outcome, and warns
+   of a certificate that expires soon. */
 void tls_reloader_apply(struct tls_reloader *reloader);
 
 /* Returns SSL_new for the current certificates. The caller owns the result. Any thread can call it, also during a reload. */

@@ -28,7 +28,8 @@ static const struct call_group {
      "A role defines which keys its users may read and write. Changing users, roles or members\n"
      "requires the root role.\n"},
     {"quota", "limit the keys below a prefix: set, list, remove",
-     "At its quota, a prefix gets no new keys, and all other writes continue.\n"},
+     "A quota keeps one application from filling the store. Once a prefix has reached its quota, new keys\n"
+     "below it are rejected. All other writes continue.\n"},
     {"alarm", "list or disarm alarms, which block writes",
      "An alarm means that writes are rejected, or that one member can't store them.\n"},
     {"member", "list, add, remove, replace or promote members",

@@ -406,7 +406,7 @@ class RestartTest(e2e.TestCase):
             node.wipe()
         cluster.start()
         for node in cluster.nodes[1:]:
-            e2e.wait_until(lambda: "a member with data names the way out" in node.log(), "it is kept out")
+            e2e.wait_until(lambda: "the log of a member with data says what to do" in node.log(), "it is kept out")
         requests = (("GET", "/v1/data/key-1"), ("POST", "/v1/data", {"k": "key-1", "v": "lost?"}))
         with concurrent.futures.ThreadPoolExecutor(6) as pool:  # each request waits for a leader until it times out
             responses = [pool.submit(node.request, *request) for node in cluster.nodes for request in requests]

@@ -120,7 +120,7 @@ static void check_copy(const struct member_state *state, struct diagnostics *out
 void diagnostics_slow_action(const struct configured_member *member, const struct slow_member *slow, struct buffer *out)
 {
     if (member->witness) {
-        buffer_append_string(out, "A witness has neither leadership nor clients to give up.");
+        buffer_append_string(out, "It is a witness, so there is no leadership or client to move away from it.");
         return;
     }
     if (slow->lost_leadership) buffer_append_string(out, "Leadership has moved away from it. ");
@@ -142,9 +142,10 @@ static void check_staying_clients(const struct member_state *state, struct diagn
         diagnostic_add(out, DIAGNOSTIC_NOTE, "Some clients stay on the slow %s", member_label(state));
     diagnostic->members[diagnostic->member_count++].state = state;
     WHY(diagnostic,
-        "Go clients that return after each rejection: %llu; give them all endpoints, and their calls a deadline. "
-        "Go clients with too few calls to tell whether they could leave: %llu. Clients that can't be sent "
-        "away, such as other libraries, proxies, and commands that address this member: %llu.",
+        "A slow member rejects calls so that etcd's Go client retries them elsewhere. Go clients that return after "
+        "each rejection: %llu; give them all endpoints, and give their calls a deadline. Go clients with too few calls "
+        "to tell whether they could leave: %llu. Clients that can't be sent away, such as other libraries, proxies, "
+        "and commands that address this member: %llu.",
         (unsigned long long)report->staying_returned, (unsigned long long)report->staying_unchecked,
         (unsigned long long)report->staying_other);
 }
@@ -331,8 +332,9 @@ static void check_memory(const struct member_state *state, struct diagnostics *o
             symptom_add(out, &full, state, used_mib, "The memory of %s is full", member_label(state));
         uint64_t limit_mib = report->memory_limit_bytes >> 20;
         WHY(diagnostic,
-            "%s uses %" PRIu64 " of %" PRIu64 " MiB, and is full from 75 %%. Unless a majority has free memory, new "
-            "keys are rejected, and from 100 %% updates too. Delete keys until less than %" PRIu64
+            "%s uses %" PRIu64 " of %" PRIu64
+            " MiB, and counts as full at 75 %%. Unless a majority has free memory, new keys are rejected. At 100 %%, "
+            "updates are rejected, too. Delete keys until less than %" PRIu64
             " MiB remain, or raise the limit of its container, "
             "and --memory-limit-bytes if that is set, to at least %" PRIu64 " MiB.",
             member_label(state), used_mib, limit_mib, limit_mib * MEMORY_RESUME_PERCENT / 100,

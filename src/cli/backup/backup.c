@@ -545,9 +545,9 @@ const struct call backup_calls[] = {
          "-, the backup goes to stdout, and is complete only if the exit code is 0.\n"
          "\n"
          "With --archive and --format=etcd, FILE takes an etcd back to a point in time. Its revisions jump\n"
-         "ahead, so that watchers get the error `compacted`, and read their keys again. The jump follows the\n"
-         "clock: give all members a copy of the same FILE, and create a new one for each restore. FILE isn't\n"
-         "encrypted, and only its owner can read it.\n",
+         "ahead, so that watchers get the error `compacted`, and read their keys again. The jump depends on\n"
+         "the time, so give all members a copy of the same FILE, and create a new one for each restore.\n"
+         "FILE isn't encrypted, and only its owner can read it.\n",
      .examples = "  coracle backup monday.snap --endpoints=10.0.0.1:7777\n"
                  "  coracle backup - | gzip > monday.snap.gz\n"
                  "  coracle backup monday.snap --check\n"

@@ -296,12 +296,13 @@ static const char recover_description[] =
     "addresses. Run it where a surviving node runs, as root or as the node's user. It needs no password.\n\n"
     "Without --run, nothing is changed. The command prints the last term and index of the node and of its\n"
     "peers, and the command that recovers the cluster.\n\n"
-    "With --run, the node restarts as a fork: a cluster of one with its own data, which the others join\n"
-    "empty. Old members stop serving when they hear of the fork. The node rejects the request if the\n"
-    "cluster has a leader, if a connected member has newer data, or if --gone lacks a member whose data\n"
-    "is unknown. Copy the node's data directory first.\n\n"
-    "Exit code 0: the node has forked; or, without --run, it can fork or needn't; 1: the node rejects the\n"
-    "request; 4: the node isn't running.\n";
+    "With --run, the node restarts as a fork: a cluster of one with its own data. You then add the other\n"
+    "nodes with empty data directories. Old members stop serving when they hear of the fork. Copy the\n"
+    "node's data directory first.\n\n"
+    "To protect your data, the node rejects --run if the cluster has a leader, or if a connected member\n"
+    "has newer data. A member that it can't reach may have newer data, too, so you must list it in --gone.\n\n"
+    "Exit code 0: the node has forked or, without --run, a fork is possible or unnecessary; 1: the node\n"
+    "rejects the request; 4: the node isn't running.\n";
 
 #define USE_RESTORE "`coracle restore` restores a backup or an archive"
 #define USE_DATA_DIR "run this command where a node runs, and name its --data-dir"
@@ -311,7 +312,7 @@ int recover_command(int argument_count, char **arguments)
     const char *gone = NULL, *data_dir = NULL, *config_file = NULL, *state_file = NULL;
     bool run = false, json = false;
     const struct option_row rows[] = {
-        OPT_SWITCH("run", &run, "Fork. Without this flag, nothing is changed."),
+        OPT_SWITCH("run", &run, "Restart the node as a cluster of one. Without this flag, nothing is changed."),
         OPT_TEXT("gone", &gone, "NODE,…", "Give up the data of these members, which may be newer than this node's."),
         OPT_TEXT("data-dir", &data_dir, "DIR", "The node's data directory."),
         OPT_TEXT("config-file", &config_file, "PATH",

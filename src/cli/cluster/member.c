@@ -442,8 +442,8 @@ const struct call member_calls[] = {
          "node with the flags that this command prints. They include a join token, which is valid for one node\n"
          "and one hour; keep it secret. A node that has the cluster secret (--cluster-secret-file) needs no\n"
          "join token: it adds itself if you set its --join flag to the peer address of any member.\n"
-         "The flags replace --cluster-config-path. Under `coracle etcd`, pass --initial-cluster-state=existing\n"
-         "instead, and set CORACLE_JOIN_TOKEN.\n",
+         "Don't give the new node --cluster-config-path. If it runs as `coracle etcd`, omit the printed flags:\n"
+         "pass --initial-cluster-state=existing, and set CORACLE_JOIN_TOKEN.\n",
      .examples = "  coracle member add 10.0.0.4:6666\n"
                  "  coracle serve --id=node-4 --join=10.0.0.1:6666 --join-token=…    # on 10.0.0.4\n",
      .flags = CALL_FLAGS(add_flags),

@@ -307,8 +307,8 @@ static int run_top(struct call_run *run)
 
 static const struct option_row top_flags[] = {
     OPT_TEXT("since", &since_flag, "DURATION",
-             "Begin this long ago, up to 15m. The default is 6s, or 15m with --until."),
-    OPT_TEXT("until", &until_flag, "DURATION", "End this long ago, and print once."),
+             "Show the load since this long ago, at most 15m. The default is 6s, or 15m with --until."),
+    OPT_TEXT("until", &until_flag, "DURATION", "Show the load until this long ago, and don't refresh."),
     OPT_TEXT("client", &client_flag, "NAME", "Show only the load of this user, host or program."),
     OPT_SWITCH("once", &once_flag, "Print once, also in a terminal."),
 };
@@ -320,12 +320,14 @@ const struct call top_calls[] = {
          "Shows the load of the entire cluster, heaviest first. VIEW is one of:\n\n"
          "  clients    user, host and program\n"
          "  prefixes   the first two segments of the keys\n"
-         "  requests   the method and its shape\n"
+         "  requests   the kind of request, such as a list without a limit\n"
          "  slowest    single requests, and where their time went\n\n"
-         "In a terminal, it refreshes every 2 s, and lists its keys in the last line. Into a pipe, it prints\n"
-         "once: VIEW, or the first rows of all views. SHARE is the part of all work, by a model of the costs.\n"
-         "KEYS counts visited keys. A ~ marks lower bounds, and a * stands for others. With authentication,\n"
-         "this command needs the role root. --json prints the response of GET /v1/load.\n",
+         "In a terminal, the display refreshes every 2 s, and its last line lists the keyboard shortcuts.\n"
+         "Otherwise the command prints VIEW once, or the first rows of all views.\n\n"
+         "SHARE estimates a row's part of the members' CPU time. KEYS counts the keys that its requests had to\n"
+         "visit. If there are too many rows to track, the small ones are merged into rows with a *, and a ~\n"
+         "marks figures that may be too low.\n\n"
+         "With authentication, this command needs the role root. --json prints the response of GET /v1/load.\n",
      .examples = "  coracle top\n"
                  "  coracle top requests --client=10.0.0.5\n"
                  "  coracle top slowest --since=10m --until=5m\n",

@@ -596,7 +596,7 @@ const struct call provision_calls[] = {
          "\n"
          "Users and quotas that this command has created are deleted if FILE no longer has them; no others\n"
          "are. So use one file for a cluster. It owns the roles " INVENTORY_ROLE " and " USER_ROLE "*.\n"
-         "In a restored cluster, it deletes only what it has created there, or what a FILE has declared there.\n",
+         "Users and quotas that came from a restored backup are kept, unless a FILE has listed them since.\n",
      .examples = "  coracle provision access.json --user=root --password-file=root.password\n",
      .flags = CALL_FLAGS(provision_flags),
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,

@@ -88,16 +88,17 @@ static void obstacle_set_members(struct obstacle *out, const struct configuratio
 
 static bool advise_new_address(struct obstacle *out)
 {
-    ADVISE(out, "The members dial its listed address, and don't find it there. If it is a copy, stop it. If the member "
-                "has moved here, run this command against another member. That needs a leader: if there is none, "
-                "start the other members. If a majority has moved or is lost, `coracle recover` shows the way out.");
+    ADVISE(out,
+           "This node isn't at the address that the cluster lists for it. If it is a copy, stop it. If the member "
+           "has moved here, run this command against another member. That needs a leader: if there is none, "
+           "start the other members. If a majority has moved or is lost, run `coracle recover` to see your options.");
     return obstacle_set(out, OBSTACLE_WRONG_ADDRESS, REMEDY_MEMBER_UPDATE);
 }
 
 static bool advise_repairing_dns(struct obstacle *out)
 {
     ADVISE(out, "The log says which name fails, and where. Repair that record or resolver, and nothing is lost. Only "
-                "if the missing machines are gone for good, `coracle recover` shows the way out.");
+                "if the missing machines are gone for good, run `coracle recover` to see your options.");
     return obstacle_set(out, OBSTACLE_UNRESOLVED, REMEDY_INSPECT);
 }
 
@@ -115,7 +116,7 @@ static bool find_rejection(const struct member *member, struct obstacle *out)
     }
     if (reason == ERR_NETWORK) return advise_repairing_dns(out);
     if (reason == ERR_WRONG_ADDRESS && membership_is_joining(membership)) {
-        ADVISE(out, "The members dial the peer address in this node's settings, and don't find it there. Correct that "
+        ADVISE(out, "The members can't reach this node at the peer address in its settings. Correct that "
                     "address, or open its port.");
         return obstacle_set(out, OBSTACLE_WRONG_ADDRESS, REMEDY_INSPECT);
     }
@@ -123,7 +124,8 @@ static bool find_rejection(const struct member *member, struct obstacle *out)
     if (reason != ERR_PEER_UNAUTHENTICATED && reason != ERR_JOIN_TOKEN_EXPIRED && reason != ERR_REMOVED) return false;
 
     ADVISE(out,
-           "%s. If the cluster has no leader, a member with data names the way out. Otherwise run this command%s, "
+           "%s. If the cluster has no leader, the log of a member with data says what to do. Otherwise run this "
+           "command%s, "
            "and " REJOIN_ADVICE,
            reason == ERR_JOIN_TOKEN_EXPIRED ? "The join token has expired"
            : member->config->token != NULL  ? "The join token was already used, or its member was removed"
@@ -162,13 +164,13 @@ static void find_obstacle_without_log(const struct member *member, struct obstac
     bool distrusts = timer_is_running(membership->distrust, member_now(member));
     if (distrusts && !has_contact && (config->secret != NULL || config->token != NULL)) {
         ADVISE(out, "%s. Correct that, and restart this node. Or, if the cluster is running, run this command, and %s",
-               config->token != NULL ? "Their keys aren't listed in this node's join token"
+               config->token != NULL ? "This node's join token doesn't list their keys"
                                      : "They have a different --cluster-secret-file, or none",
                REJOIN_ADVICE);
         obstacle_set(out, OBSTACLE_UNTRUSTED_CLUSTER,
                      membership_is_joining(membership) ? REMEDY_MEMBER_ADD : REMEDY_MEMBER_REPLACE);
     } else if (membership_is_joining(membership) && has_contact) {
-        ADVISE(out, "The leader adds this node. If there is none, a member with data names the way out.%s",
+        ADVISE(out, "The leader adds this node. If there is none, the log of a member with data says what to do.%s",
                config->learns ? " A learner also waits while the cluster has as many as --max-learners allows." : "");
         obstacle_set(out, OBSTACLE_NOT_ADDED, REMEDY_INSPECT);
     } else if (membership_is_joining(membership)) {
@@ -179,7 +181,7 @@ static void find_obstacle_without_log(const struct member *member, struct obstac
         obstacle_set(out, OBSTACLE_NOT_A_MEMBER, REMEDY_MEMBER_ADD);
     } else {
         ADVISE(out, "Start the missing nodes, and open the peer port between the hosts. If the cluster has existed "
-                    "before, and they are lost, a member with data names the way out.");
+                    "before, and they are lost, the log of a member with data says what to do.");
         obstacle_set(out, member->state.bootstrap_nonce == 0 ? OBSTACLE_STATE_LOST : OBSTACLE_BOOTSTRAPPING,
                      REMEDY_START_MEMBERS);
     }
@@ -250,7 +252,7 @@ static bool find_changed_addresses(const struct member *member, const struct log
 
     obstacle_set_members(out, &survey->members, survey->unconnected);
     out->runs_on = member->state.member;
-    ADVISE(out, "This node's settings have other addresses than its log, and settings can't move a member. Start the "
+    ADVISE(out, "This node's settings have new addresses, but the cluster still uses the old ones. Start the "
                 "other members, and if they have a leader, run `coracle member update` there. Otherwise restore the "
                 "old addresses, or run this command on every node: it shows how to continue with the newest log.");
     return obstacle_set(out, OBSTACLE_ADDRESSES_CHANGED, REMEDY_COMPARE_LOGS);

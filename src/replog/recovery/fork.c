@@ -95,8 +95,8 @@ enum error fork_at_startup(const struct startup *startup, struct raft_state *sta
 
     if (config->force_new_cluster || config->fork_requested) {
         logger_warn(startup->ports->logger, "this node doesn't fork, and starts as usual",
-                    "reason=\"%s\" advice=\"%sif the quorum is lost, `coracle recover` shows the way out\"", objection,
-                    config->force_new_cluster ? "remove --force-new-cluster from the settings; " : "");
+                    "reason=\"%s\" advice=\"%sif the quorum is lost, run `coracle recover` to see your options\"",
+                    objection, config->force_new_cluster ? "remove --force-new-cluster from the settings; " : "");
     }
     if (!has_flag_changed) return ERR_OK;
     if (replog != NULL) wal_save_identity(startup->wal);

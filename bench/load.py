@@ -60,17 +60,17 @@ def fill_over_grpc(binary, port, keys):
 
 
 def grpc_call(s, path, message):
-    """Sends the first call on a new connection, and returns the size of the response. The response is discarded as fast as
-    possible, so the client costs little compared with the server."""
+    """Sends the first call on a new connection, and returns the size of the response. The response is discarded without being
+    parsed, so the client costs little compared with the server."""
     connection, total = http2.Connection(s, http2.WINDOW_BYTES_MAX), 0
     connection.send_call(path, message, {"te": "trailers"})
-    while True:
-        frame = connection.next_frame()
+    for frame in connection.frames():
         total += len(frame.payload) if frame.kind == http2.DATA else 0
         if frame.ends_stream():
             return total
         if frame.kind in (http2.RST_STREAM, http2.GOAWAY):
-            raise SystemExit(f"bench/run.py: {path} was reset by the server")
+            break
+    raise SystemExit(f"bench/run.py: {path} was reset by the server")
 
 
 def make_text():

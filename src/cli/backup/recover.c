@@ -300,7 +300,7 @@ static const char recover_description[] =
     "nodes with empty data directories. Old members stop serving when they hear of the fork. Copy the\n"
     "node's data directory first.\n\n"
     "To protect your data, the node rejects --run if the cluster has a leader, or if a connected member\n"
-    "has newer data. A member that it can't reach may have newer data, too, so you must list it in --gone.\n\n"
+    "has newer data. A member that it can't reach may have newer data, too, so list it in --gone.\n\n"
     "Exit code 0: the node has forked or, without --run, a fork is possible or unnecessary; 1: the node\n"
     "rejects the request; 4: the node isn't running.\n";
 

@@ -139,6 +139,7 @@ nav:
       - Interfaces:
           - reference/rest.md
           - reference/errors.md
+          - reference/permissions.md
           - reference/metrics.md
           - Points in time: reference/time.md
           - reference/replog.md
@@ -179,6 +180,7 @@ nav:
           - design/archive.md
           - design/pods.md
           - repository/SECURITY.md
+          - design/security.md
           - design/dependencies.md
       - How it is tested:
           - design/evidence.md

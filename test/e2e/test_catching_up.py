@@ -1,4 +1,4 @@
-"""Tests 'Nodes that are behind' in SECURITY.md: after a start, a node serves no data until it has caught up once."""
+"""Tests 'Nodes that are behind' in docs/design/security.md: after a start, a node serves no data until it has caught up once."""
 
 import concurrent.futures
 import json

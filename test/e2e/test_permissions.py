@@ -1,4 +1,4 @@
-"""Generates the permission tables of SECURITY.md, by sending every method and route in the server's tables to a real node, as each kind of caller. Fails if
+"""Generates the tables of docs/reference/permissions.md, by sending every method and route of the server to a real node, as each kind of caller. Fails if
 the page differs, or if a method or route has no request here. `./dev generate` sets CORACLE_REWRITE, which writes the tables into the page."""
 
 import base64
@@ -13,7 +13,7 @@ from support import cluster as e2e
 from support.protobuf import varint
 from support.routes import server_methods, server_routes, sources
 
-PAGE = e2e.REPOSITORY / "SECURITY.md"
+PAGE = e2e.REPOSITORY / "docs/reference/permissions.md"
 KEY, VALUE = "app/classified", "confidential"
 PASSWORD = "a password"
 APP, ALL = {"key": "app/", "range_end": "app0"}, {"key": "\0", "range_end": "\0"}

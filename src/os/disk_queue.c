@@ -158,7 +158,7 @@ static void measure_space(struct os_disk_queue *queue)
                      disk_free_space(disk, snapshots, &space.snapshot_free_bytes) == ERR_OK &&
                      space.log_free_bytes != DISK_SPACE_UNKNOWN && space.snapshot_free_bytes != DISK_SPACE_UNKNOWN &&
                      stat(log, &of_log) == 0 && stat(snapshots, &of_snapshots) == 0;
-    /* Rounded down to whole MiB, because the size of compressed files can reveal secrets (SECURITY.md). */
+    /* Rounded down to whole MiB, because the size of compressed files can reveal secrets (docs/design/security.md). */
     space.log_free_bytes = space.log_free_bytes >> 20 << 20;
     space.snapshot_free_bytes = space.snapshot_free_bytes >> 20 << 20;
     space.is_shared = space.is_known && of_log.st_dev == of_snapshots.st_dev;

@@ -212,7 +212,7 @@ uint64_t store_delete_count(const struct store *store);
    and that the quota limits. O(1). */
 uint64_t store_logical_bytes(const struct store *store);
 /* Returns an estimate of the memory that the store has allocated. It depends on the content of values, so clients may
-   only see it rounded (SECURITY.md). O(1). */
+   only see it rounded (docs/design/security.md). O(1). */
 uint64_t store_memory_bytes(const struct store *store);
 /* Returns store_logical_bytes minus compacted data that hasn't been freed yet. O(1). */
 uint64_t store_used_bytes(const struct store *store);

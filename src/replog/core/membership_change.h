@@ -22,7 +22,7 @@
  * a member that has no data yet.
  *
  * A removal revokes the member's key (join/admission.h), and the secret that signs auth tokens (kv/users.h). Its
- * machine keeps its certificate, the cluster secret, a JWT key and the password hashes (SECURITY.md).
+ * machine keeps its certificate, the cluster secret, a JWT key and the password hashes (docs/design/security.md).
  *
  * PROCESSING A CHANGE
  *

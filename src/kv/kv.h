@@ -143,7 +143,8 @@ struct watch_registry *kv_watch_registry(const struct kv *kv);
 /* Returns the seed for hash tables whose keys clients choose. The seed differs between members. */
 uint64_t kv_hash_seed(const struct kv *kv);
 
-/* Compressed sizes depend on the content of values. So clients see them only in these units (docs/design/security.md). */
+/* Compressed sizes depend on the content of values. So clients see them only in these units
+   (docs/design/security.md). */
 #define KV_COMPRESSED_UNIT_BYTES (UINT64_C(1) << 20)
 /* Returns an estimate of the size of a snapshot of the present state, which clients may see. */
 uint64_t kv_snapshot_estimate_bytes(const struct kv *kv);

@@ -1,5 +1,6 @@
 /*
- * confinement.h - limits what this process may do, so that an attacker gains little from a memory bug (docs/design/security.md).
+ * confinement.h - limits what this process may do, so that an attacker gains little from a memory bug
+ * (docs/design/security.md).
  *
  * Call these functions before the process has a second thread or an io_uring. Later ones inherit the limits, which
  * can't be lifted. Each function sets no_new_privs, and returns NULL, or else why this system can't apply its limits.

@@ -103,7 +103,8 @@ static inline uint64_t value_prefix_work(uint64_t value_bytes)
 bool value_decompress(const struct compressed_value *value, uint8_t *out, size_t size);
 
 /* Returns the key up to and including its last slash, or the whole key if it has no slash. Only keys with the same
-   scope may share a base. So the size of a value doesn't depend on secrets below other prefixes (docs/design/security.md). */
+   scope may share a base. So the size of a value doesn't depend on secrets below other prefixes
+   (docs/design/security.md). */
 struct bytes value_base_scope(struct bytes key);
 
 #endif

@@ -32,7 +32,8 @@ static void metric_gauge(struct buffer *out, const char *name, const char *help,
     buffer_append_format(out, "%s %" PRIu64 "\n", name, value);
 }
 
-/* For a size that depends on how well values compress: rounds it up, so that it says little about them (docs/design/security.md). */
+/* For a size that depends on how well values compress: rounds it up, so that it says little about them
+   (docs/design/security.md). */
 static uint64_t coarse_bytes(uint64_t bytes)
 {
     return roundup(bytes, KV_COMPRESSED_UNIT_BYTES);
@@ -230,8 +231,8 @@ static void write_watches(struct buffer *out, const struct api *api)
                  watch_behind_count(registry));
     metric_counter(out, "etcd_debugging_mvcc_events_total",
                    "Events sent to watchers. An event counts once for each watcher.", api->host->watch_events);
-    /* They are rounded, because exact sizes would show how well values compress (docs/design/security.md). The budget shown is the
-       one in effect, which includes the clients' minimum and a configured limit. */
+    /* They are rounded, because exact sizes would show how well values compress (docs/design/security.md). The
+       budget shown is the one in effect, which includes the clients' minimum and a configured limit. */
     uint64_t budget_bytes = api->memory.measured_bytes - (uint64_t)client_memory_excess_bytes(&api->memory);
     metric_gauge(
         out, "coracle_client_memory_bytes",

@@ -739,7 +739,8 @@ static uint64_t safe_age_ms(const struct archiver_service *service, const struct
     return (int64_t)monotonic_ms > since_ms ? (uint64_t)((int64_t)monotonic_ms - since_ms) : 0;
 }
 
-/* Every user can see this size. It is rounded up, because it depends on how well the values compress (docs/design/security.md). */
+/* Every user can see this size. It is rounded up, because it depends on how well the values compress
+   (docs/design/security.md). */
 static uint64_t coarse_archive_bytes(const struct archiver_status *status)
 {
     return roundup(status->size_bytes, KV_COMPRESSED_UNIT_BYTES);

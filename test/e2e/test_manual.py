@@ -116,6 +116,12 @@ class TextTest(TestCase):
         self.assertGreater(len(with_commands), 20)
         self.assertEqual(with_commands - tested, set())
 
+    def test_the_build_by_hand_is_that_of_dev(self):
+        install, build = (body.replace("\\\n", "").split() for language, body in fenced_blocks(texts()["docs/start/install.md"]) if language == "bash")
+        packages = re.search(r"BUILD_PACKAGES=\((.*?)\)", texts()["tools/setup.sh"], re.S)[1].split()
+        self.assertCountEqual(install, ["apt-get", "install", "--no-install-recommends", *packages])
+        self.assertIn(re.search(r"local release=\((.*)\)", sources("dev", "tools/"))[1], " ".join(build))
+
     def test_each_page_is_in_the_navigation(self):
         listed = {f"docs/{name}" for name in re.findall(r"[\w/-]+\.md$", texts()["mkdocs.yml"], re.M) if not name.startswith("repository/")}
         self.assertEqual(listed, set(pages("docs/")))

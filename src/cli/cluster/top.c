@@ -326,7 +326,7 @@ const struct call top_calls[] = {
          "Otherwise the command prints VIEW once, or the first rows of all views.\n\n"
          "SHARE estimates a row's part of the members' CPU time. KEYS counts the keys that its requests had to\n"
          "visit. If there are too many rows to track, the small ones are merged into rows with a *, and a ~\n"
-         "marks figures that may be too low.\n\n"
+         "marks numbers that may be too low.\n\n"
          "With authentication, this command needs the role root. --json prints the response of GET /v1/load.\n",
      .examples = "  coracle top\n"
                  "  coracle top requests --client=10.0.0.5\n"

@@ -1,4 +1,4 @@
-"""Tests that docs/design/replays.md and the tests agree: each row's command selects exactly one case, and each replay has a row."""
+"""Tests that docs/design/replays.md and the tests agree: each item's command selects exactly one case, and each replay has an item."""
 
 import pathlib
 import re
@@ -6,7 +6,8 @@ import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 COMMAND = re.compile(r"`\./dev test (\w+)/(\w+) --only=(\w+)`")
-ROWS = re.findall(r"^\| (?!source |---).*", (ROOT / "docs/design/replays.md").read_text(), re.M)
+REPLAYS = (ROOT / "docs/design/replays.md").read_text().partition("\n## Other bug reports\n")[0]
+ITEMS = re.findall(r"^\* .*(?:\n  .*)*", REPLAYS, re.M)
 
 
 def cases(path):
@@ -14,18 +15,18 @@ def cases(path):
 
 
 class Page(unittest.TestCase):
-    def test_each_row_has_a_command_that_selects_one_case(self):
+    def test_each_item_has_a_command_that_selects_one_case(self):
         listed = (ROOT / "test/meson.build").read_text()
-        self.assertTrue(ROWS)
-        for row in ROWS:
-            self.assertRegex(row, COMMAND)
-            for folder, program, case in COMMAND.findall(row):
+        self.assertTrue(ITEMS)
+        for item in ITEMS:
+            self.assertRegex(item, COMMAND)
+            for folder, program, case in COMMAND.findall(item):
                 folder = folder.replace("replays", "chaos/replays")
                 self.assertRegex(listed, rf"'{folder}': \[[^]]*'{program}'")
                 self.assertEqual([name for name in cases(ROOT / "test" / folder / f"test_{program}.py") if case in name], [case])
 
-    def test_each_replay_has_a_row(self):
-        named = {command for row in ROWS for command in COMMAND.findall(row)}
+    def test_each_replay_has_an_item(self):
+        named = {command for item in ITEMS for command in COMMAND.findall(item)}
         for path in (ROOT / "test/chaos/replays").glob("test_*.py"):
             program = path.stem.removeprefix("test_")
             for case in cases(path) if program not in ("page", "planted") else ():

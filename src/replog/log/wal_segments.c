@@ -662,6 +662,7 @@ static uint64_t activate_spare(struct wal *wal)
     struct wal_maintenance *task = &wal->task;
     struct wal_spare spare = wal->spare;
     wal->spare = (struct wal_spare){0};
+    wal->roll = true; /* until the header is written, an append would go to its offset */
     struct wal_segment_header header = wal_next_header(wal, spare.file, spare.filled_bytes);
     header.first_index = wal->last_index + 1;
     header.previous_term = wal->last_term;

@@ -151,6 +151,21 @@ TEST(test_a_segment_deleted_before_the_first_append)
     wal_fixture_free(&fixture);
 }
 
+/* The check for deleted files may report the spare when it has just become the current segment. */
+TEST(test_no_append_overwrites_the_header_during_a_second_switch)
+{
+    start(64 * KIB);
+    wal_fixture_append(&fixture, 3, 100);
+    wal_mark_missing(fixture.manager, 1);
+    wal_mark_missing(fixture.manager, 2);
+    while (wal_segment_count(fixture.manager) < 3) assert_true(disk_fixture_run_one(&fixture.disk_fixture));
+
+    wal_fixture_append(&fixture, 2, 100);
+    restart(WAL_CLEAN);
+    assert_int_equal(wal_fixture_read(&fixture, 4, 5, UINT64_MAX), 2);
+    wal_fixture_free(&fixture);
+}
+
 /* The power may fail before the member has saved that it is recovering. */
 TEST(test_a_start_keeps_the_evidence_of_missing_segments)
 {

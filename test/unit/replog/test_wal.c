@@ -462,6 +462,15 @@ TEST(test_an_empty_spare_is_not_ready)
     wal_fixture_restart(&fixture, true);
     assert_int_equal(wal_fixture_recover(&fixture), ERR_OK);
     assert_int_equal(wal_ready_spare(fixture.manager).number, 0);
+
+    /* The metadata lists the file, so it must remain even if there is no space to fill it. */
+    uint64_t capacity_bytes = fixture.disk_fixture.disk.capacity_bytes;
+    fixture.disk_fixture.disk.capacity_bytes = sim_disk_used_bytes(&fixture.disk_fixture.disk) + 20 * KIB;
+    wal_tick(fixture.manager);
+    disk_fixture_run(&fixture.disk_fixture);
+    assert_int_equal(fixture.full_count, 1);
+    assert_int_equal(disk_sync_directory(disk, LOG_DIRECTORY), ERR_OK);
+    fixture.disk_fixture.disk.capacity_bytes = capacity_bytes;
     restart(WAL_CLEAN);
     for (unsigned i = 0; i < 30; i++) wal_fixture_append(&fixture, 1, 3000);
     restart(WAL_CLEAN);

@@ -59,6 +59,16 @@ class RevisionsTest(e2e.TestCase):
         for file in (of_a_restored_cluster, of_a_restored_cluster, self.first, self.save(self.original)):
             seen = self.assert_starts_above(seen, self.restore(file))
 
+    def test_a_forgotten_force_new_cluster_does_not_split_the_restored_cluster(self):
+        nodes = self.restore(self.first, size=3)
+        nodes[0].environment = {"CORACLE_FORCE_NEW_CLUSTER": "true"}
+        for node in nodes:
+            node.start()
+        put(nodes[1], value="shared")
+        put(nodes[0], key="other")
+        self.assertEqual(nodes[0].request("GET", "/v1/data/key").json()["v"], "shared")
+        self.assertIn("this node doesn't fork", nodes[0].log())
+
     def test_members_agree_and_jump_once_and_a_recovery_does_not_get_ahead_of_the_next_restore(self):
         nodes = self.restore(self.first, size=3)
         seen = self.assert_starts_above(self.saved_revision, nodes[:2])

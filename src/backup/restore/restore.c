@@ -287,6 +287,9 @@ static enum error write_metadata_files(struct restore *restore, const struct sna
         .bootstrap_nonce = random_nonzero_u64(),
         .log_id = log.log_id,
         .term = header->term,
+        /* A forgotten --force-new-cluster would fork this member before the others know its key. They would then
+           serve beside it for good. */
+        .had_force_flag = restore->cluster.count > 1,
         /* Derive the incarnation number from the clock. If this member is restored a second time, its new incarnation
            number must exceed every one that it has already used in the restored cluster (raft_state.h). */
         .incarnation = incarnation_next(0, (uint64_t)time(NULL), random_nonzero_u64()),

@@ -12,7 +12,8 @@ bool fork_data_is_corrupt(const struct startup *startup, const struct replog *re
 static const char *fork_objection(const struct startup *startup, const struct raft_state *state,
                                   const struct replog *replog)
 {
-    if (!startup_wants_fork(startup->config, state)) return "the previous start also had --force-new-cluster";
+    if (!startup_wants_fork(startup->config, state))
+        return "the previous start also had --force-new-cluster, or the node was just restored";
     if (member_config_self(startup->config)->witness) return "it is a witness, which has no data";
     if (replog != NULL && fork_data_is_corrupt(startup, replog)) return "its files are corrupt";
     return replog == NULL || replog_consensus(replog).last_index == 0 ? "it has no data" : NULL;

@@ -79,8 +79,8 @@ struct net_listener_handler {
      * descriptor limit is reserved. While only reserved descriptors are left, new connections are reset without calling
      * `accepted`.
      *
-     * Note that a closed stream holds its descriptor until the peer has closed too. The simulator has no descriptor
-     * limit.
+     * A closed stream holds its descriptor until the peer has closed too, or until a new connection needs it. The
+     * simulator has no descriptor limit.
      */
     uint32_t reserved_fds;
     /* If true, net_stop_listening first accepts the connections in the listen backlog. If false, they are reset. The

@@ -784,7 +784,7 @@ class OpenFilesTest(e2e.TestCase):
     LIMIT = 300
 
     def test_clients_leave_files_to_the_log(self):
-        """Clients stay connected until no descriptor is left for more. The log needs some descriptors all the time."""
+        """Clients keep more sockets open than the node has descriptors, although it has closed them. The log and new clients need some, too."""
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 4096), hard))
         self.addCleanup(resource.setrlimit, resource.RLIMIT_NOFILE, (soft, hard))
@@ -801,8 +801,8 @@ class OpenFilesTest(e2e.TestCase):
                         streams.enter_context(stream)
                         stream.sendall(b"GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
                 self.assertEqual(client.put(f"large-{i}", e2e.incompressible(400_000)).status, 200, node.tail())
+                self.assertEqual(node.request("GET", "/livez").status, 200, "on a new connection")
         node.assert_alive()
-        self.assertIn("too many open files, rejecting connections", node.log())
         cluster.wait_until_writable()
 
 

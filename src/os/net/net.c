@@ -55,7 +55,8 @@ struct net_stream {
     struct net *port; /* the network interface (port/net.h) that dialed or accepted the stream */
     const struct net_stream_handler *handler; /* NULL before net_attach, and after the user has closed the stream */
     void *user;
-    LIST_ENTRY(net_stream) in_net; /* in net->streams, until GONE */
+    LIST_ENTRY(net_stream) in_net;      /* in net->streams, until GONE */
+    TAILQ_ENTRY(net_stream) in_closing; /* in net->closing, from when `closing` is set until GONE */
 
     struct os_connection connection;
     time_ns handshake_cpu_time;
@@ -103,6 +104,7 @@ struct os_net {
     struct os_loop *loop;
     struct logger *logger;
     LIST_HEAD(, net_stream) streams;
+    TAILQ_HEAD(, net_stream) closing; /* oldest first */
     struct resolver resolver;
     struct listeners *sockets;
     LIST_HEAD(, net_listener) listeners;
@@ -196,6 +198,7 @@ static void stream_teardown(struct net_stream *stream)
     stream->handler = NULL;
     stream->deadline_ms = 0;
     LIST_REMOVE(stream, in_net);
+    if (stream->closing) TAILQ_REMOVE(&stream->net->closing, stream, in_closing);
     stream->net->stream_count--;
     buffer_free(&stream->queue);
     stream->queue_sent = 0;
@@ -213,6 +216,22 @@ static void stream_reset(struct net_stream *stream)
 {
     if (stream->connection.fd >= 0) connection_reset_when_closed(stream->connection.fd);
     stream_teardown(stream);
+}
+
+static void mark_closing(struct net_stream *stream)
+{
+    if (!stream->closing) TAILQ_INSERT_TAIL(&stream->net->closing, stream, in_closing);
+    stream->closing = true;
+}
+
+/* A closed stream waits for its peer, and no limit on connections counts it any more. If it kept its descriptor when
+   they run out, a client that never closes its side could lock all others out. */
+static bool drop_oldest_closing_stream(void *user)
+{
+    struct os_net *net = user;
+    if (TAILQ_EMPTY(&net->closing)) return false;
+    stream_teardown(TAILQ_FIRST(&net->closing));
+    return true;
 }
 
 static void partition_stream(struct net_stream *stream)
@@ -313,7 +332,7 @@ static void report_stream_closed(struct net_stream *stream, enum net_close_reaso
         /* Keep sending the queued bytes: the peer may have only half-closed the connection, and still be waiting for
            the response. */
         stream->handler = NULL;
-        stream->closing = true;
+        mark_closing(stream);
         stream->peer_ended = true;
         set_stream_deadline(stream, NET_CLOSE_SEND_MS);
         update_stream_poll(stream);
@@ -509,7 +528,7 @@ static void net_port_close(struct net_stream *stream)
 {
     CHECK(stream->state != GONE && !stream->closing);
     stream->handler = NULL;
-    stream->closing = true;
+    mark_closing(stream);
     if (stream->broken || (stream->state == CONNECTING && queued_bytes(stream) == 0)) {
         stream_teardown(stream);
     } else if (stream->state == OPEN && queued_bytes(stream) == 0) {
@@ -925,7 +944,8 @@ struct os_net *os_net_new(struct os_loop *loop, struct logger *logger)
     net->loop = loop;
     net->logger = logger;
     net->references = 2; /* held by the caller and by the timer */
-    net->sockets = listeners_new(loop, logger);
+    TAILQ_INIT(&net->closing);
+    net->sockets = listeners_new(loop, logger, drop_oldest_closing_stream, net);
     CHECK(uv_timer_init(os_loop_uv(loop), &net->deadline_timer) == 0);
     net->deadline_timer.data = net;
     return net;

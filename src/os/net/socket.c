@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <net/if.h>
 #include <netinet/in.h>
@@ -256,6 +257,8 @@ struct listener {
 struct listeners {
     struct os_loop *loop;
     struct logger *logger;
+    bool (*free_fd)(void *user);
+    void *user;
     LIST_HEAD(, listener) open;
     size_t references; /* held by the creator and by libuv's handles */
     bool paused;
@@ -323,6 +326,14 @@ static int files_end(uint32_t reserved_fds)
     return (int)(all - (reserved_fds < all / 2 ? reserved_fds : all / 2));
 }
 
+int socket_lower_fd(int fd)
+{
+    int moved = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    if (moved < 0) return fd;
+    close(moved < fd ? fd : moved);
+    return moved < fd ? moved : fd;
+}
+
 static void reject_over_fd_limit(struct listener *listener, int fd)
 {
     int limit = open_files_max();
@@ -335,6 +346,7 @@ static void reject_over_fd_limit(struct listener *listener, int fd)
 static void handle_accepted_socket(struct listener *listener, int fd, const struct sockaddr_storage *peer)
 {
     char text[NET_ADDRESS_TEXT_BYTES];
+    while (fd >= listener->files_end && listener->all->free_fd(listener->all->user)) fd = socket_lower_fd(fd);
     if (fd >= listener->files_end) {
         reject_over_fd_limit(listener, fd);
         return;
@@ -491,11 +503,13 @@ void listener_close(struct listener *listener, bool drains_backlog)
 
 /* ---- all listeners of a loop ---- */
 
-struct listeners *listeners_new(struct os_loop *loop, struct logger *logger)
+struct listeners *listeners_new(struct os_loop *loop, struct logger *logger, bool (*free_fd)(void *user), void *user)
 {
     struct listeners *all = mem_alloc_zero(sizeof *all);
     all->loop = loop;
     all->logger = logger;
+    all->free_fd = free_fd;
+    all->user = user;
     all->references = 2; /* held by the caller and by the timer */
     CHECK(uv_timer_init(os_loop_uv(loop), &all->timer) == 0);
     all->timer.data = all;

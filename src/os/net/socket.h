@@ -139,8 +139,12 @@ struct listener;
    address, and is valid until the callback returns. */
 typedef void listener_accepted(void *user, int fd, const char *peer);
 
-/* The loop and the logger are borrowed. */
-struct listeners *listeners_new(struct os_loop *loop, struct logger *logger);
+/* Moves a socket to the lowest free descriptor, if that is below `fd`. Returns the descriptor that it has now. */
+int socket_lower_fd(int fd);
+
+/* The loop and the logger are borrowed. `free_fd` is called before a connection is rejected for lack of descriptors. It
+   closes one that can be spared, or returns false. */
+struct listeners *listeners_new(struct os_loop *loop, struct logger *logger, bool (*free_fd)(void *user), void *user);
 /* Close all listeners first. */
 void listeners_free(struct listeners *listeners);
 

@@ -1,7 +1,6 @@
 #include "os/net/tls_handshakes.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <sys/param.h>
@@ -562,10 +561,7 @@ static int evict_if_full(struct handshakes *all, int fd)
 
     /* Move the new socket to the lower descriptor that the eviction has freed. Otherwise a flood would gradually use up
        the reserved descriptors. */
-    int moved = is_reserved ? fcntl(fd, F_DUPFD_CLOEXEC, 0) : -1;
-    if (moved < 0) return fd;
-    close(moved < fd ? fd : moved);
-    return moved < fd ? moved : fd;
+    return is_reserved ? socket_lower_fd(fd) : fd;
 }
 
 /* ---- interface ---- */

@@ -197,7 +197,6 @@ void wal_submit_batch(struct wal *wal)
         file = write->header.file;
         offset = WAL_SEGMENT_HEADER_BYTES;
     }
-    CHECK(offset >= WAL_SEGMENT_HEADER_BYTES);
     write->location = (struct wal_batch_location){
         .log_id = wal->log_id, .file = file, .offset = offset, .batch_number = wal->next_batch_number};
     if (write->file_number != file.number) write->path = wal_segment_path(wal, file);

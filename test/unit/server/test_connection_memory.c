@@ -146,6 +146,11 @@ TEST_WITH(test_a_client_that_leaks_watches_is_closed, open_node, close_fixture)
     struct client_socket *leaker = connect_grpc_user();
     watch_by_grpc(leaker, 1, "x");
     while (fixture.node.host.rejections.totals[LIMIT_WATCHES] == 0) leak_watches(leaker);
+
+    /* The buffers of the last batch may have caused the excess, and are free again. Let something take their place. */
+    foreign_bytes = 128 * KIB;
+    connections_enforce_memory(fixture.clients);
+    assert_true(client_memory_is_exceeded(&fixture.node.api.memory));
     assert_within_budget();
 
     /* An honest watch waits, too, but only until the next sweep. */

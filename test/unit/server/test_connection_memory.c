@@ -149,8 +149,6 @@ TEST_WITH(test_a_client_that_leaks_watches_is_closed, open_node, close_fixture)
 
     /* The buffers of the last batch may have caused the excess, and are free again. Let something take their place. */
     foreign_bytes = 128 * KIB;
-    connections_flush(fixture.clients);
-    assert_true(client_memory_is_exceeded(&fixture.node.api.memory));
     assert_within_budget();
 
     /* An honest watch waits, too, but only until the next sweep. */

@@ -1,9 +1,8 @@
 #include "clients_fixture.h"
 
-#include <malloc.h>
-
 #include "api/etcd/watch_service.h"
 #include "base/check.h"
+#include "base/mem.h"
 #include "http/http2.h"
 
 /* ---- memory ---- */
@@ -42,8 +41,7 @@ static void watch_memory(void)
 #else
 size_t clients_memory(void)
 {
-    struct mallinfo2 info = mallinfo2();
-    return info.uordblks + info.hblkhd;
+    return mem_used_bytes();
 }
 
 /* Without the sanitizer, only memory at the end of iterations is measured. */

@@ -351,6 +351,13 @@ TEST_WITH(running_out_of_descriptors_pauses_accepting, net_test_begin, net_test_
     close(fds[0]);
 }
 
+static void assert_20_files_are_free(void)
+{
+    int others[20];
+    for (size_t i = 0; i < ARRAY_COUNT(others); i++) assert_true((others[i] = dup(0)) >= 0);
+    for (size_t i = 0; i < ARRAY_COUNT(others); i++) close(others[i]);
+}
+
 TEST_WITH(closed_and_rejected_streams_leave_files_for_others, net_test_begin, net_test_finish)
 {
     struct rlimit before, small;
@@ -365,8 +372,7 @@ TEST_WITH(closed_and_rejected_streams_leave_files_for_others, net_test_begin, ne
     net_stop_listening(test.net, test.listener);
     assert_int_equal(net_listen(test.net, "127.0.0.1", test.port, &handler, &test, &test.listener), ERR_OK);
 
-    /* Only 10 connections fit. Closing them at once doesn't help, because the peers keep their ends open. */
-    test.accepting = CLOSE_WHEN_ACCEPTED;
+    /* Only 10 open connections fit. */
     for (size_t i = 0; i < ARRAY_COUNT(fds); i++) fds[i] = connect_plain();
     run_until(warned);
     run_iterations(20);
@@ -375,15 +381,18 @@ TEST_WITH(closed_and_rejected_streams_leave_files_for_others, net_test_begin, ne
     snprintf(warning, sizeof warning, "too many open files, rejecting connections limit=%d reserved=20 remedy=\"%s\"",
              (int)small.rlim_cur, OS_OPEN_FILES_REMEDY);
     assert_string_equal(test.warning, warning);
-    int others[20];
-    for (size_t i = 0; i < ARRAY_COUNT(others); i++) assert_true((others[i] = dup(0)) >= 0);
-    for (size_t i = 0; i < ARRAY_COUNT(others); i++) close(others[i]);
-
+    assert_20_files_are_free();
     for (size_t i = 0; i < ARRAY_COUNT(fds); i++) close(fds[i]);
     run_until(nothing_is_open);
-    fds[0] = connect_plain();
-    while (test.server_count < 11) run_iterations(1);
-    close(fds[0]);
+
+    /* Closed ones give way to new ones, although the peers keep their ends open. */
+    test.accepting = CLOSE_WHEN_ACCEPTED;
+    test.warnings = 0;
+    for (size_t i = 0; i < ARRAY_COUNT(fds); i++) fds[i] = connect_plain();
+    while (test.server_count < 70 && !warned()) run_iterations(1);
+    assert_int_equal(test.server_count, 70);
+    assert_20_files_are_free();
+    for (size_t i = 0; i < ARRAY_COUNT(fds); i++) close(fds[i]);
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &before), 0);
 }
 

@@ -560,7 +560,7 @@ static void respond_and_close(struct end *end)
 
 TEST_WITH(closing_sends_the_queue_first, net_test_begin, net_test_finish)
 {
-    uint8_t *data = random_bytes(LARGE_BYTES, 6), *got = mem_alloc(LARGE_BYTES + 1);
+    uint8_t *data = random_bytes(LARGE_BYTES, 6), *got = mem_alloc_zero(LARGE_BYTES + 1);
     large = data;
     test.on_accepted = respond_and_close;
     int fd = connect_plain();

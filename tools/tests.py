@@ -32,6 +32,8 @@ COMPUTING_TESTS = re.compile(r"(?!unit/(backup|cli|node|os)/)(unit|sim|explore)/
 COMPUTING_NICENESS = 5
 # Finds reads of uninitialized memory, which the sanitizers don't. ASan already finds the leaks.
 VALGRIND = ("valgrind", "--quiet", "--error-exitcode=1", "--leak-check=no", "--fair-sched=yes")
+# Valgrind only emulates the resource limits that growth_limit and net_connect test. It is too slow for the others.
+NOT_UNDER_VALGRIND = re.compile(r"unit/(os/(growth_limit|net_connect|net_random|tls)|(explore|sim)/.*)")
 # The directories in build/ that a test can depend on, but that aren't Meson's.
 PACKAGING_COMMANDS = {"dist": ["./dev", "release", "--keep"], "package": ["./dev", "package"]}
 
@@ -56,8 +58,8 @@ def select(build_dir, parts):
     names = [test["name"] for test in introspect(build_dir, "tests")]
     if build_dir.endswith("tsan"):  # TSan finds nothing in single-threaded programs
         names = [name for name in names if name.startswith(("unit/", "e2e/", "compat/clients/"))]
-    if build_dir.endswith("valgrind"):  # real processes would miss their deadlines, and the tests of the simulator and the explorer take too long
-        names = [name for name in names if name.startswith(("unit/", "fuzz/")) and not name.startswith(("unit/sim/", "unit/explore/"))]
+    if build_dir.endswith("valgrind"):  # real processes would miss their deadlines
+        names = [name for name in names if name.startswith(("unit/", "fuzz/")) and not NOT_UNDER_VALGRIND.fullmatch(name)]
     if build_dir.endswith(("tsan", "coverage", "valgrind")):  # the layering checks inspect object files, and run none of their code
         names = [name for name in names if not name.startswith("unit/layers/")]
     return [name for name in names if any(part in name for part in parts) or not (parts or NOT_IN_CI.match(name))]

@@ -33,7 +33,7 @@ COMPUTING_NICENESS = 5
 # Finds reads of uninitialized memory, which the sanitizers don't. ASan already finds the leaks.
 VALGRIND = ("valgrind", "--quiet", "--error-exitcode=1", "--leak-check=no", "--fair-sched=yes")
 # Valgrind only emulates the resource limits that growth_limit and net_connect test. It is too slow for the others.
-NOT_UNDER_VALGRIND = re.compile(r"unit/(os/(growth_limit|net_connect|net_random|tls)|(explore|sim)/.*)")
+NOT_UNDER_VALGRIND = re.compile(r"unit/(os/(growth_limit|net|net_connect|net_random|tls)|(explore|sim)/.*)")
 # The directories in build/ that a test can depend on, but that aren't Meson's.
 PACKAGING_COMMANDS = {"dist": ["./dev", "release", "--keep"], "package": ["./dev", "package"]}
 

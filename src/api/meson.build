@@ -31,6 +31,7 @@ api_sources = files(
     'rest/rest_txn.c',
     'rest/rest_watch.c',
     'routes.c',
+    'status/backup_diagnostics.c',
     'status/backup_status.c',
     'status/client_diagnostics.c',
     'status/cluster_status.c',

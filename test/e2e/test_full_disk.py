@@ -154,25 +154,6 @@ class FullDiskTest(e2e.TestCase):
             self.assertIn(f"keys {count} ", e2e.coracle("backup", "--check", directory / command[0]).stdout)
         self.assertEqual(node.stop(), 0)
 
-    def test_the_repair_of_deleted_files_waits_for_space(self):
-        cluster = self.start(64)
-        node, disk = cluster.nodes[0], self.disks[0]
-        self.assertEqual(put(node, "kept").status, 200)
-        (disk.path / "state").unlink()
-        e2e.wait_until(lambda: "repaired corruption" in node.log(), "the disk is idle")  # a new segment would end the node
-
-        node.pause()
-        for path in list(disk.path.glob("log/*")):
-            path.unlink()
-        disk.fill()
-        node.resume()
-        e2e.wait_until(lambda: node.assert_alive() or "run `coracle backup FILE` now" in node.log(), "the node notices")
-
-        (disk.path / "filler").unlink()
-        self.assertEqual(node.stop(), 0)
-        cluster.start().wait_until_writable()
-        self.assertEqual(node.request("GET", "/v1/data/kept").status, 200)
-
     @unittest.skipUnless(btrfs_works(), "btrfs can't be mounted")
     def test_a_file_system_that_needs_space_to_overwrite(self):
         cluster = self.start(128, btrfs=True)

@@ -156,7 +156,8 @@ static void sim_cluster_server_ended(void *user, int exit_code, const char *text
 
     report_exit(node, exit_code, text);
     bool removed = was_removed(node, text);
-    bool may_fail = node->may_fail || load_was_corrupted(node, text);
+    bool needs_deleted_file = node->deleted_path[0] != '\0' && strstr(text, node->deleted_path) != NULL;
+    bool may_fail = node->may_fail || needs_deleted_file || load_was_corrupted(node, text);
     if (exit_code != 0 && !may_fail && !node->disk.dead && !sim_node_is_clone(node)) {
         sim_checker_violated(&cluster->checker, "node-%u exited unexpectedly with code %d: %s", node->number + 1,
                              exit_code, text);
@@ -286,6 +287,7 @@ static void node_start(struct sim_node *node)
     node->power_lost = false;
     const struct sim_disk *disk = &node->disk;
     if (disk->fail_at == 0 && disk->fail_read_at == 0 && disk->capacity_bytes == 0) node->may_fail = false;
+    node->deleted_path[0] = '\0';
     struct server_config config = cluster->config;
     snprintf(config.member.node_id, sizeof config.member.node_id, "%s", node->settings.name);
     build_member_list(node, &config.member.members);

@@ -39,6 +39,8 @@ struct sim_node {
     unsigned number; /* of its process */
     unsigned member; /* the node whose identity it uses: itself, unless it is a clone */
     enum sim_node_state state;
+    /* The file that was deleted under the current process, or "". */
+    char deleted_path[SIM_PATH_BYTES];
     bool was_corrupted;       /* corruption was injected into its files or reads */
     bool may_fail;            /* an injected fault may make it exit or fail to start */
     bool power_lost;          /* the pending exit is a power loss, not just a process kill */

@@ -175,6 +175,7 @@ static struct member_report build_own_report(const struct api *api)
         .audit_level = audit.level,
         .is_recovering = host->log.raft.recovering,
         .is_disk_full = host->log.disk_full,
+        .lacks_files = host->member.lacks_files,
         .is_unavailable = api->caught_up && api_is_unavailable(api),
         .write_age_ns = (uint64_t)host->slow.write_age,
         .slow_cause = slow.verdict.cause,

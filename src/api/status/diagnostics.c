@@ -225,6 +225,19 @@ static void check_role(const struct member_state *state, struct diagnostics *out
     if (name != NULL) COMMAND(diagnostic, "coracle member promote %s", name);
 }
 
+static void check_deleted_files(const struct cluster_state *cluster, const struct member_state *state,
+                                struct diagnostics *out)
+{
+    static const struct symptom deleted = {DIAGNOSTIC_BAD, "Files of ", .after = " were deleted or replaced"};
+    if (state->report->lacks_files == 0) return;
+    struct diagnostic *diagnostic =
+        symptom_add(out, &deleted, state, 0, "Files of %s were deleted or replaced", member_label(state));
+    WHY(diagnostic,
+        "The data is still in memory, so make a backup before any node stops. Then read 'Files were deleted' "
+        "in docs/guides/troubleshooting.md.");
+    if (!is_kubernetes(cluster)) COMMAND(diagnostic, "coracle backup last.snap");
+}
+
 #define DISKS_OF_A_MAJORITY "Writes wait for a slow disk only if the other members aren't a majority. "
 
 static void check_disk(const struct cluster_state *cluster, const struct member_state *state, struct diagnostics *out)
@@ -854,6 +867,7 @@ void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostic
         const struct member_state *state = &cluster->members[i];
         check_role(state, out);
         if (state->report == NULL) continue;
+        check_deleted_files(cluster, state, out);
         check_disk(cluster, state, out);
         check_audit_losses(cluster, state, out);
         check_audit_level(cluster, state, out);

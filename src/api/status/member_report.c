@@ -28,6 +28,7 @@
     FIELD(early_bound)                                                                                                 \
     FIELD(is_recovering)                                                                                               \
     FIELD(is_disk_full)                                                                                                \
+    FIELD(lacks_files)                                                                                                 \
     FIELD(durable_index)                                                                                               \
     FIELD(unguarded_ports)                                                                                             \
     FIELD(audit_lines_missing)                                                                                         \

@@ -288,6 +288,9 @@ static void write_corruption(struct buffer *out, const struct api_host *host)
     metric_counter(out, "coracle_damage_repaired_total",
                    "Corrupt metadata slots, WAL segments and snapshots that were repaired.",
                    host->member.corruption.repaired);
+    metric_gauge(out, "coracle_files_missing",
+                 "1 if a file that this member needs for its next start was deleted or replaced.",
+                 host->member.lacks_files);
     metric_counter(out, "coracle_scrub_passes_total", "Completed scrub passes over all files.",
                    host->member.scrub_passes);
     metric_counter(out, "coracle_scrub_bytes_total",

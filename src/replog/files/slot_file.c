@@ -100,34 +100,26 @@ static enum error write_slot(const struct slot_save *save, struct disk *disk, st
     return error == ERR_OK ? disk_sync(disk, file) : error;
 }
 
-static enum error write_slots(const struct slot_save *save, struct disk *disk, bool create)
+enum error slot_save_run(const struct slot_save *save, struct disk *disk)
 {
     struct buffer temporary = {0};
     const char *path = save->path;
-    if (create) {
+    if (save->create) {
         buffer_append_format(&temporary, "%s.tmp", save->path);
         path = buffer_string(&temporary);
     }
     struct disk_file *file;
-    enum error error = disk_open(disk, path, DISK_WRITE | (create ? DISK_CREATE : 0), &file);
+    enum error error = disk_open(disk, path, DISK_WRITE | (save->create ? DISK_CREATE : 0), &file);
     if (error == ERR_OK) {
-        if (save->sync_directory && !create) error = disk_sync(disk, file);
+        if (save->sync_directory && !save->create) error = disk_sync(disk, file);
         if (error == ERR_OK) error = write_slot(save, disk, file, save->first_slot);
         if (error == ERR_OK) error = write_slot(save, disk, file, 1 - save->first_slot);
         disk_close(disk, file);
     }
-    if (error == ERR_OK && create) error = disk_rename(disk, path, save->path);
-    if (error == ERR_OK && (create || save->sync_directory)) error = disk_sync_directory(disk, save->directory);
+    if (error == ERR_OK && save->create) error = disk_rename(disk, path, save->path);
+    if (error == ERR_OK && (save->create || save->sync_directory)) error = disk_sync_directory(disk, save->directory);
     buffer_free(&temporary);
     return error;
-}
-
-enum error slot_save_run(const struct slot_save *save, struct disk *disk)
-{
-    enum error error = write_slots(save, disk, save->create);
-    if (error != ERR_NO_FILE) return error;
-    error = disk_make_directory(disk, save->directory); /* somebody has deleted the file */
-    return error == ERR_OK ? write_slots(save, disk, true) : error;
 }
 
 void slot_file_saved(struct slot_file *file)

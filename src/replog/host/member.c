@@ -628,7 +628,7 @@ void member_free(struct member *member)
     startup_verification_free(&member->verification);
     buffer_free(&member->report);
     scrub_free(member->scrub);
-    deleted_files_free(&member->file_check);
+    needed_files_free(&member->file_check.files);
     snapshot_store_free(member->snapshots);
     replog_effects_free(&member->effects);
     replog_effects_free(&member->executing);
@@ -716,11 +716,11 @@ void member_close(struct member *member)
 static bool member_disk_is_idle(const struct member *member)
 {
     return wal_idle(member->wal) && state_file_idle(member->startup.state_file) &&
-           snapshot_store_idle(member->snapshots) && scrub_idle(member->scrub) && member->file_check.count == 0 &&
+           snapshot_store_idle(member->snapshots) && scrub_idle(member->scrub) && member->file_check.files.count == 0 &&
            disk_reserve_idle(&member->reserve) && !member->recover.has_job;
 }
 
-/* Memory may have the last copy of what a missing file held. Each step is tried only once, so that the stop ends. */
+/* Memory may have the last copy of what a corrupt file held. Each step is tried only once, so that the stop ends. */
 static void member_take_close_step(struct member *member)
 {
     if (member->close_step == CLOSE_CHECK_FILES) {

@@ -111,8 +111,8 @@ bool member_reaches_quorum(const struct member *member);
 uint32_t member_ask_peers(struct member *member, uint64_t number, struct bytes question, member_id *asked);
 /* Begins a clean shutdown: sends PEER_GOODBYE to the peers, and starts no new work. */
 void member_close(struct member *member);
-/* Returns true once the clean shutdown is durably recorded. Poll it after member_close. If files were deleted or are
-   corrupt, a snapshot is created first. */
+/* Returns true once the clean shutdown is durably recorded. Poll it after member_close. If files are corrupt, a
+   snapshot is created first. If files were deleted, the member fails instead. */
 bool member_is_closed(struct member *member);
 
 /* For metrics and status. */
@@ -129,6 +129,7 @@ struct member_stats {
     uint64_t scrub_passes, scrub_bytes;
     time_ns last_scrub; /* wall-clock time at which the last scrub pass finished; 0 if none has */
     struct corruption_counts corruption;
+    bool lacks_files; /* somebody has deleted or replaced a file that the next start needs */
     struct duration_histogram log_sync, state_sync;
     struct recent_durations recent_log_syncs;
     time_ns log_sync_recent_mean; /* the mean of recent_log_syncs */

@@ -82,20 +82,22 @@ struct obstacle_log {
     struct timer repeat;
 };
 
-/* The job of deleted_files.c. It is in flight while `count` isn't 0. */
+/* The files without which the member couldn't start again. */
+struct needed_files {
+    struct needed_file {
+        char *path;
+        uint64_t identity; /* the disk_identity that it must have, or 0 */
+        bool is_missing;
+    } * items;
+    uint32_t count, capacity;
+};
+
+/* The job of deleted_files.c. It is in flight while it has files. */
 struct file_check {
     struct disk_job job;
-    struct checked_file {
-        enum corrupt_file kind;
-        uint64_t number;   /* of a segment, or the epoch of a snapshot */
-        uint64_t identity; /* the disk_identity that it must have, or 0 */
-        char *path;
-        bool is_missing;
-    } * files;
-    uint32_t count, capacity;
+    struct needed_files files;
     bool lacks_lock;
-    bool is_denied;          /* a missing file can't be created again */
-    uint64_t state_identity; /* disk_identity of the Raft state: first the known one, and then the one found */
+    uint64_t state_identity; /* the known disk_identity of the Raft state file */
     uint64_t log_id;         /* in that file, if it may be a new one; otherwise 0 */
 };
 
@@ -209,7 +211,7 @@ time_ns recover_request_deadline(const struct member *member);
 
 /* Starts a check, unless one is in flight. The member must have a log. */
 void deleted_files_check(struct member *member);
-void deleted_files_free(struct file_check *check);
+void needed_files_free(struct needed_files *files);
 
 /* ---- member_peers.c ---- */
 

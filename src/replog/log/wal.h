@@ -207,9 +207,6 @@ uint32_t wal_corrupt_segments(const struct wal *wal, raft_index *until);
 /* Marks segment `number` corrupt because the scrub found a bad block at `offset`. Does nothing if the segment has been
    removed. */
 void wal_mark_corrupt(struct wal *wal, uint64_t number, uint64_t offset, const char *why);
-/* Reports that the file of a segment, or of the spare, was deleted. Does nothing if the WAL has removed it itself. */
-#define WAL_MISSING_TEXT "the file is missing; never delete or replace the files of a node"
-void wal_mark_missing(struct wal *wal, uint64_t number);
 /* Returns the spare's file, whose number is 0 if none is ready. */
 struct wal_file wal_ready_spare(const struct wal *wal);
 /* Repairs the WAL metadata file by rewriting both of its slots (slots.h), starting with `bad_slot`. */

@@ -74,10 +74,7 @@ static enum error open_segment(struct wal_write *write, struct disk *disk)
 {
     if (write->target.file != NULL) disk_close(disk, write->target.file);
     write->target.file = NULL;
-    const char *directory = CONTAINER_OF(write, struct wal, write)->config.directory;
-    enum error error =
-        write->begins_segment ? wal_restore_spare(disk, directory, write->path, write->header.size_bytes) : ERR_OK;
-    if (error == ERR_OK) error = disk_open(disk, write->path, DISK_WRITE | DISK_UNCACHED, &write->target.file);
+    enum error error = disk_open(disk, write->path, DISK_WRITE | DISK_UNCACHED, &write->target.file);
     /* Not earlier, because overlayfs copies a file when it is opened for writing. */
     if (error == ERR_OK) write->file_identity = disk_identity(disk, write->path);
     return error;
@@ -114,13 +111,6 @@ static void wal_append_done(struct disk_job *job)
     mem_free(write->path);
     write->path = NULL;
     if (wal->failed) return;
-    /* Somebody has deleted the segment before this first append could open it. Use the next one. */
-    if (write->target.outcome.error == ERR_NO_FILE && write->target.file == NULL && !write->begins_segment) {
-        wal_mark_missing(wal, write->file_number);
-        wal->roll = true;
-        wal_submit_batch(wal);
-        return;
-    }
     if (write->target.outcome.error != ERR_OK) {
         wal_fail(wal, write->target.outcome.text);
         return;

@@ -52,7 +52,6 @@ struct wal_spare {
     uint64_t filled_bytes; /* bytes preallocated so far; durable once `ready` is set */
     uint64_t target_bytes; /* 0 if preallocation hasn't started */
     bool ready;            /* the file durably exists, and the metadata durably lists it */
-    bool was_deleted;      /* the metadata must not list it until it is ready again, which a full disk may prevent */
 };
 
 /* An obsolete segment whose file is waiting to be recycled or deleted. */
@@ -172,8 +171,7 @@ struct wal {
     /* Points to wal_submit_batch, so that wal_segments.c doesn't depend on wal_append.c. */
     void (*begin_batch)(struct wal *wal);
 
-    uint64_t last_missing; /* the newest segment whose file was found deleted, or 0 */
-    bool resave;           /* the metadata must be rewritten, for example because a slot is corrupt */
+    bool resave; /* the metadata must be rewritten, for example because a slot is corrupt */
 
     bool resetting;
     void (*reset_done)(void *user);
@@ -193,8 +191,6 @@ static inline uint32_t wal_tag_bit(uint64_t number)
 }
 /* Returns the header for a new segment. The caller fills in first_index, previous_term and previous_chain. */
 struct wal_segment_header wal_next_header(const struct wal *wal, struct wal_file file, uint64_t size_bytes);
-/* Creates a spare of `size_bytes` again if somebody has deleted it. It had no entries. Blocks the calling thread. */
-enum error wal_restore_spare(struct disk *disk, const char *directory, const char *path, uint64_t size_bytes);
 /* Writes and syncs an encoded header block at the start of an existing file. Blocks the calling thread. */
 enum error wal_write_segment_header(struct disk *disk, const char *path, const uint8_t *block);
 /* Adds a batch to the segment's in-memory batch index. */

@@ -184,24 +184,9 @@ bool wal_spare_suffices(const struct wal *wal)
     return wal->spare.ready && wal->spare.filled_bytes >= spare_bytes_needed(wal);
 }
 
-enum error wal_restore_spare(struct disk *disk, const char *directory, const char *path, uint64_t size_bytes)
-{
-    if (disk_check_exists(disk, path) != ERR_NO_FILE) return ERR_OK;
-    struct disk_file *file;
-    enum error error = disk_make_directory(disk, directory);
-    if (error == ERR_OK) error = disk_open(disk, path, DISK_WRITE | DISK_CREATE, &file);
-    if (error != ERR_OK) return error;
-
-    error = disk_allocate(disk, file, 0, size_bytes);
-    if (error == ERR_OK) error = disk_sync(disk, file);
-    disk_close(disk, file);
-    return error == ERR_OK ? disk_sync_directory(disk, directory) : error;
-}
-
 static enum error preallocate_step(struct wal_maintenance *task, struct disk *disk)
 {
     enum error error = disk_check_free_space(disk, task->directory, task->space_needed, "the WAL");
-    if (error == ERR_OK && !task->begins) error = wal_restore_spare(disk, task->directory, task->path, task->offset);
     if (error != ERR_OK) return error;
     struct disk_file *file;
     error = disk_open(disk, task->path, DISK_WRITE | DISK_UNCACHED | (task->begins ? DISK_CREATE : 0), &file);
@@ -278,9 +263,7 @@ static void maintenance_run(struct disk_job *job, struct disk *disk)
 {
     struct wal_maintenance *task = CONTAINER_OF(job, struct wal_maintenance, job);
     task->out_of_space = task->gone = false;
-    enum error error = disk_make_directory(disk, task->directory); /* somebody may have deleted it */
-    if (disk_outcome_set(&task->outcome, error, disk) != ERR_OK) return;
-
+    enum error error = ERR_OK;
     switch (task->kind) {
     case WAL_PREALLOCATE:
         if (disk_outcome_set(&task->outcome, preallocate_step(task, disk), disk) == ERR_NO_SPACE) {
@@ -307,8 +290,7 @@ static void maintenance_run(struct disk_job *job, struct disk *disk)
         break;
     case WAL_RESET:
     case WAL_SWITCH_SEGMENT: /* saves nothing, since the metadata already lists the spare */
-        error = wal_restore_spare(disk, task->directory, task->path, task->offset);
-        if (error == ERR_OK) error = wal_write_segment_header(disk, task->path, task->header);
+        error = wal_write_segment_header(disk, task->path, task->header);
         if (error == ERR_OK && task->saves) error = slot_save_run(&task->save, disk);
         break;
     }
@@ -507,10 +489,9 @@ static struct wal_retired pop_retired(struct wal *wal, uint32_t at)
 }
 
 /* Returns true if obsolete files must stay because another process may be copying the directory ('Live copies' in
-   wal.h). A full disk overrides this, and so does a missing file that the metadata still lists. */
+   wal.h). A full disk overrides this. */
 static bool must_keep_files(const struct wal *wal)
 {
-    if (wal->last_missing >= MAX(wal->metadata.first_segment, 1)) return false;
     return !wal->full && disk_is_being_copied(wal->config.disk, wal->config.directory);
 }
 
@@ -532,8 +513,6 @@ static void submit_clean_up(struct wal *wal, bool outdated)
     CHECK(wal->segment_count > 0);
     task->metadata = wal->metadata;
     if (outdated) task->metadata.first_segment = wal->segments[0].file.number;
-    if (wal->spare.was_deleted && !wal->spare.ready)
-        task->metadata.last_segment = wal->segments[wal->segment_count - 1].file.number;
     task->saves = wal->resave || task->metadata.first_segment != wal->metadata.first_segment;
     wal->resave = false;
     submit_maintenance(wal, WAL_CLEAN_UP);
@@ -672,7 +651,7 @@ static uint64_t activate_spare(struct wal *wal)
     wal_segment_header_encode(&header, task->header);
     struct wal_segment *segment = wal_add_segment(wal, spare.file);
     segment->tags = spare.tags;
-    segment->size_bytes = task->offset = spare.filled_bytes;
+    segment->size_bytes = spare.filled_bytes;
     task->path = wal_segment_path(wal, spare.file);
     return spare.file.number;
 }
@@ -851,17 +830,4 @@ void wal_mark_corrupt(struct wal *wal, uint64_t number, uint64_t offset, const c
 struct wal_file wal_ready_spare(const struct wal *wal)
 {
     return wal->spare.ready ? wal->spare.file : (struct wal_file){0};
-}
-
-void wal_mark_missing(struct wal *wal, uint64_t number)
-{
-    if (number == wal_ready_spare(wal).number) {
-        if (wal->task.active && wal->task.kind == WAL_PREALLOCATE) return; /* that job restores it */
-        wal->spare = (struct wal_spare){.file = wal->spare.file, .was_deleted = true};
-        wal->resave = true;
-        wal_tick(wal);
-    } else {
-        wal->last_missing = MAX(wal->last_missing, number);
-        wal_mark_corrupt(wal, number, 0, WAL_MISSING_TEXT);
-    }
 }

@@ -78,7 +78,6 @@ static void snapshot_removal_run(struct disk_job *job, struct disk *disk)
     }
     removal->size_bytes = 0;
     if (error == ERR_OK || error == ERR_NO_FILE) error = disk_sync_directory(disk, removal->directory);
-    if (error == ERR_NO_FILE) error = ERR_OK; /* somebody has deleted the directory */
     disk_outcome_set(&removal->outcome, error, disk);
 }
 
@@ -258,8 +257,7 @@ static enum error discard_snapshot_file(struct snapshot_task *task, struct disk 
 static void snapshot_task_run(struct disk_job *job, struct disk *disk)
 {
     struct snapshot_task *task = CONTAINER_OF(job, struct snapshot_task, job);
-    enum error error = disk_make_directory(disk, task->directory); /* somebody may have deleted it */
-    if (disk_outcome_set(&task->outcome, error, disk) != ERR_OK) return;
+    enum error error = ERR_OK;
     switch (task->action) {
     case SNAPSHOT_WRITE:
         error = write_snapshot_data(task, disk);

@@ -378,6 +378,15 @@ class AlertsTest(e2e.TestCase):
             recording.minute()
         self.assert_fire(recording, "CoracleCertificateEnds")
 
+    def test_a_file_that_was_deleted(self):
+        node = self.started(1).nodes[0]
+        (node.data / "log/log-0000000000000001.seg").unlink()
+        e2e.wait_until(lambda: metrics_of(node)["coracle_files_missing"] == 1, "it has noticed", interval=0.5)
+        recording = Recording([node])
+        for _ in range(2):
+            recording.minute()
+        self.assert_fire(recording, "CoracleFilesMissing")
+
     def test_a_log_that_is_corrupt(self):
         """The member needs its peers to report what it lost, but one of them is down."""
         cluster = self.started(3)

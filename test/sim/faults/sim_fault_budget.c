@@ -361,18 +361,20 @@ bool sim_budget_corrupt(struct sim_fault_budget *budget, unsigned node, enum sim
     return done;
 }
 
-bool sim_budget_delete_file(struct sim_fault_budget *budget, unsigned number, struct sim_location *out)
+bool sim_budget_delete_file(struct sim_fault_budget *budget, unsigned number)
 {
     struct sim_node *node = &budget->cluster->nodes[number];
     if (node->state != SIM_NODE_UP || node->stopping || budget->nodes[number].suspect) return false;
     if (!has_been_member(budget, number) || !may_be_suspect(budget, number)) return false;
     enum sim_file_kind kind = random_chance(&budget->random, 750) ? SIM_FILE_LOG : SIM_FILE_SNAPSHOT;
-    if (!pick_location_in(budget, number, kind, out)) return false;
+    struct sim_location location;
+    if (!pick_location_in(budget, number, kind, &location)) return false;
 
     set_suspect(budget, number);
     node->was_corrupted = true;
-    sim_world_note(budget->cluster->world, number, "disk: %s is deleted", out->path);
-    sim_disk_unlink(&node->disk, out->path);
+    sim_world_note(budget->cluster->world, number, "disk: %s is deleted", location.path);
+    sim_disk_unlink(&node->disk, location.path);
+    text_format(node->deleted_path, sizeof node->deleted_path, "%s", location.path);
     return true;
 }
 

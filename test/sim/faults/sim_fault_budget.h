@@ -120,8 +120,8 @@ void sim_budget_free(struct sim_fault_budget *budget);
 /* Corrupts the node's disk: immediately, or at a later operation for LOST, MISREAD and READ_ERROR. Returns false if the
    budget doesn't allow it now. Must not be called from within an event of the node's process. */
 bool sim_budget_corrupt(struct sim_fault_budget *budget, unsigned node, enum sim_corruption kind);
-/* Deletes a segment or a snapshot of a running node, and returns which. Returns false if that isn't allowed now. */
-bool sim_budget_delete_file(struct sim_fault_budget *budget, unsigned node, struct sim_location *out);
+/* Deletes a segment or a snapshot of a running node. Returns false if that isn't allowed now. */
+bool sim_budget_delete_file(struct sim_fault_budget *budget, unsigned node);
 /* Wipes the node's disk by the safe procedure: one node at a time, while all others are healthy. Returns false if that
    isn't possible now. */
 bool sim_budget_wipe(struct sim_fault_budget *budget, unsigned node, time_ns down_for);

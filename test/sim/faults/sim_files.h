@@ -11,7 +11,6 @@
 
 #define SIM_LOG_DIRECTORY "/data/log/"
 #define SIM_STATE_FILE "/data/state"
-#define SIM_PATH_BYTES 128
 #define SIM_SLOT_SECTORS (SLOT_BYTES / SIM_SECTOR_BYTES)
 
 struct sim_location {

@@ -266,9 +266,7 @@ static void inject_full_at_step(struct sim_nemesis *nemesis, unsigned number)
 /* Stops the node in half of the cases, before its periodic check. */
 static void inject_deletion(struct sim_nemesis *nemesis, unsigned number)
 {
-    struct sim_location location;
-    if (!sim_budget_delete_file(&nemesis->budget, number, &location)) return;
-    nemesis->deleted[number] = (struct sim_deleted_file){location, nemesis->cluster->nodes[number].starts};
+    if (!sim_budget_delete_file(&nemesis->budget, number)) return;
     if (random_chance(&nemesis->random, 500)) sim_cluster_stop(nemesis->cluster, number, up_to(nemesis, DOWN_NS_MAX));
 }
 
@@ -276,13 +274,12 @@ static void inject_deletion(struct sim_nemesis *nemesis, unsigned number)
 static void check_deletion(struct sim_nemesis *nemesis, unsigned number)
 {
     const struct sim_node *node = &nemesis->cluster->nodes[number];
-    const struct sim_deleted_file *deleted = &nemesis->deleted[number];
-    if (node->state != SIM_NODE_EXITING || deleted->start != node->starts) return;
+    if (node->state != SIM_NODE_EXITING || node->deleted_path[0] == '\0') return;
     struct raft_state state;
     if (!sim_files_read_state(&node->disk, &state) || !state.stopped || state.removed) return;
-    if (sim_files_is_missing(&node->disk, deleted->location.path)) {
+    if (sim_files_is_missing(&node->disk, node->deleted_path)) {
         sim_checker_violated(&nemesis->cluster->checker, "node-%u has stopped without noticing that it lacks %s",
-                             number + 1, deleted->location.path);
+                             number + 1, node->deleted_path);
     }
 }
 
@@ -601,7 +598,11 @@ static void sim_nemesis_logged(void *user, unsigned node, enum logger_level leve
         nemesis->full_at_event = NULL;
         fill_disk(nemesis, node, 1);
     }
-    if (strstr(event, "stopping with missing") != NULL) nemesis->deleted[node].start = 0;
+    if (strstr(event, "stopping with missing") != NULL) nemesis->cluster->nodes[node].deleted_path[0] = '\0';
+    const struct sim_node *host = &nemesis->cluster->nodes[node];
+    if (strstr(event, "were deleted or replaced") != NULL && host->deleted_path[0] == '\0')
+        sim_checker_violated(&nemesis->cluster->checker, "node-%u misses a file that nobody has deleted: %s", node + 1,
+                             fields);
     sim_crash_points_on_log(&nemesis->crash_points, node, event);
     sim_scenario_on_log(&nemesis->scenario, node, event, fields);
 }

@@ -28,10 +28,6 @@ struct sim_nemesis {
     struct sim_slowness slowness;
     struct sim_backup backup;  /* the run initializes and frees it */
     const char *full_at_event; /* the disk of the node that next logs this becomes full; may be NULL */
-    struct sim_deleted_file {
-        struct sim_location location;
-        uint64_t start; /* the node's start in which it was deleted; 0 if there is nothing to check */
-    } deleted[SIM_NODES_MAX];
     struct random random;
     struct sim_event next, second_outage, heal, disks_heal, versions_heal;
     sim_fault_set allowed;

@@ -24,6 +24,7 @@
 #include "port/disk.h"
 #include "test/sim/sim_world.h"
 
+#define SIM_PATH_BYTES 128
 #define SIM_SECTOR_BYTES 512u
 #define SIM_PAGE_BYTES 4096u
 #define SIM_PAGE_SECTORS (SIM_PAGE_BYTES / SIM_SECTOR_BYTES)

@@ -155,6 +155,7 @@ TEST(test_one_problem_each)
         CASE(thread_headroom, 9, NOTE, ""),
         CASE(early_compactions, 2, NOTE, "node-2 has compacted the history early 2 times"),
         CASE(is_recovering, 1, WARNING, "node-2 is recovering and doesn't vote"),
+        CASE(lacks_files, 1, BAD, "Files of node-2 were deleted or replaced"),
         CASE(is_disk_full, 1, BAD, "The disk of node-2 is full"),
         CASE(is_memory_full, 1, BAD, "The memory of node-2 is full"),
 #undef CASE
@@ -494,6 +495,7 @@ TEST(test_reports)
     report.serves_as_learner = report.requires_auth = report.is_unavailable = report.lost_leadership = report.sheds = 1;
     report.slow_cause = report.slow_hold = report.audit_level = report.exposed_ports = report.unguarded_ports = 127;
     report.staying_returned = report.staying_unchecked = report.staying_other = report.priority = UINT32_MAX;
+    report.lacks_files = 1;
     report.early_bound = 127;
     report.missing_links = (1u << MEMBERS_MAX) - 1;
     report.slow_time_ns = report.slow_reference_ns = HEALTH_DOWN;

@@ -514,38 +514,3 @@ TEST(test_a_large_snapshot_is_deleted_in_steps)
     assert_state(&a, 6);
     node_free(&a);
 }
-
-/* The member must keep running, because its memory now has the only copy of the state. */
-TEST(test_the_directory_is_deleted_first)
-{
-    start(&a, LEADER, 1);
-    make(&a, 5, 1000);
-    supersede(6);
-    sim_disk_delete_directory(&a.disk_fixture.disk, DIRECTORY);
-    disk_fixture_run(&a.disk_fixture);
-    assert_int_equal(a.failed_count, 0);
-
-    make(&a, 7, 1000);
-    node_restart(&a, true);
-    assert_int_equal(recover(&a), ERR_OK);
-    assert_state(&a, 7);
-    node_free(&a);
-}
-
-TEST(test_the_directory_is_deleted_while_a_snapshot_is_made)
-{
-    for (unsigned jobs = 0; jobs < 10; jobs++) {
-        start(&a, LEADER, jobs);
-        begin_make(&a, 5, 500 * KIB);
-        for (unsigned i = 0; i < jobs; i++) disk_fixture_run_one(&a.disk_fixture);
-        sim_disk_delete_directory(&a.disk_fixture.disk, DIRECTORY);
-        disk_fixture_run(&a.disk_fixture);
-        assert_int_equal(a.failed_count, 0);
-
-        make(&a, 6, 1000);
-        node_restart(&a, true);
-        assert_int_equal(recover(&a), ERR_OK);
-        assert_state(&a, 6);
-        node_free(&a);
-    }
-}

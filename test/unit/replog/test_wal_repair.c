@@ -136,28 +136,27 @@ TEST(test_uncertainty_is_cleared_during_a_write)
     }
 }
 
-TEST(test_a_segment_deleted_before_the_first_append)
+TEST(test_an_append_to_a_deleted_segment_fails)
 {
     start(64 * KIB);
     wal_fixture_append(&fixture, 3, 100);
     restart(WAL_CLEAN);
     disk_fixture_remove(&fixture.disk_fixture, wal_fixture_segment(1));
 
-    wal_fixture_append(&fixture, 2, 100);
-    raft_index until;
-    assert_int_equal(wal_corrupt_segments(fixture.manager, &until), 1);
-    assert_int_equal(until, 3);
-    assert_int_equal(wal_fixture_read(&fixture, 4, 5, UINT64_MAX), 2);
+    wal_fixture_begin_write(&fixture, 3, 2, 100);
+    disk_fixture_run(&fixture.disk_fixture);
+    assert_int_equal(fixture.log.last_index, 3);
+    assert_non_null(strstr(fixture.failed_text, wal_fixture_segment(1)));
     wal_fixture_free(&fixture);
 }
 
-/* The check for deleted files may report the spare when it has just become the current segment. */
+/* The segment that replaces a corrupt one is reported, too, before its header is written. */
 TEST(test_no_append_overwrites_the_header_during_a_second_switch)
 {
     start(64 * KIB);
     wal_fixture_append(&fixture, 3, 100);
-    wal_mark_missing(fixture.manager, 1);
-    wal_mark_missing(fixture.manager, 2);
+    wal_mark_corrupt(fixture.manager, 1, 0, "unreadable");
+    wal_mark_corrupt(fixture.manager, 2, 0, "unreadable");
     while (wal_segment_count(fixture.manager) < 3) assert_true(disk_fixture_run_one(&fixture.disk_fixture));
 
     wal_fixture_append(&fixture, 2, 100);

@@ -656,24 +656,42 @@ TEST(test_a_failed_node_finishes_no_snapshot)
 
 /* ---- files that are deleted or replaced while the node runs ---- */
 
-/* The node has the only copy, in its memory. It writes all files again, whether it is idle, serves, or stops. */
+#define DELETION_EVENT "files of this node were deleted or replaced"
+
+/* The node has the only copy, in its memory. It says so, and keeps serving it. */
 TEST(test_all_files_are_deleted)
 {
-    enum { IDLES, SERVES, STOPS };
-    for (int next = IDLES; next <= STOPS; next++) {
-        snapshot_log_bytes = 64 * 1024;
-        begin(1, 1, 0);
-        write_more(100);
-        run_for(TIME_NS_PER_S);
-        assert_int_equal(count_files(0, SNAPSHOT_METADATA, ""), 1);
-        sim_checker_corrupt(&scene->cluster.checker, 0, 1, true);
-        sim_disk_delete_directory(&node(0)->disk, "/data");
+    begin(1, 1, 0);
+    write_more(100);
+    run_for(2 * DELETED_FILES_INTERVAL);
+    assert_int_equal(count_logged(DELETION_EVENT), 0);
 
-        if (next == SERVES) write_more(50);
-        if (next == STOPS) sim_cluster_stop(&scene->cluster, 0, 0);
-        run_for(3 * DELETED_FILES_INTERVAL);
-        assert_int_equal(count_files(0, STATE, ""), 1);
-        take_down(0);
+    sim_checker_corrupt(&scene->cluster.checker, 0, 1, true);
+    sim_disk_delete_directory(&node(0)->disk, "/data");
+    run_for(3 * DELETED_FILES_INTERVAL);
+    assert_int_equal(count_logged(DELETION_EVENT), 1);
+    assert_int_equal(count_files(0, "/data/", ""), 0);
+    assert_nothing_is_lost();
+    end();
+}
+
+/* Whichever disk job the deletion interrupts, the member gets everything back from the others at its next start. */
+TEST(test_a_directory_is_deleted_during_writes)
+{
+    static const char *const directories[] = {"/data/log", "/data/snapshot"};
+    for (unsigned round = 0; round < 60; round += (unsigned)quick_step(31)) {
+        snapshot_log_bytes = 64 * 1024;
+        begin(1 + round, 3, 0);
+        write_more(100);
+        sim_workload_run(&scene->workload);
+        run_for((20 + round) * TIME_NS_PER_MS);
+
+        node(0)->may_fail = node(0)->stay_down = true;
+        sim_checker_corrupt(&scene->cluster.checker, 0, 1, true);
+        sim_disk_delete_directory(&node(0)->disk, directories[round % 2]);
+        assert_true(run_until(has_failed, 60 * TIME_NS_PER_S));
+        write_more(20);
+
         sim_cluster_start(&scene->cluster, 0);
         assert_healthy();
         end();

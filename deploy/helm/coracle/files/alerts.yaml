@@ -206,6 +206,13 @@ groups:
           summary: "Files of {{ $labels.instance }} are corrupt, and haven't been repaired."
           description: "The other members have the missing data: make sure that this member can reach them. Then check the disk, which may be failing."
 
+      - alert: CoracleFilesMissing
+        expr: coracle_files_missing == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Files of {{ $labels.instance }} were deleted or replaced."
+          description: "The data is still in memory: run `coracle backup FILE` before any node stops. Then see docs/guides/troubleshooting.md."
+
       # Every member reports on archives and backups, and the worst report counts. The cluster tracks them until
       # `coracle archive forget`.
       - alert: CoracleArchiveBehind

@@ -97,7 +97,6 @@ struct wal_maintenance {
     /* Nonzero if the job is enlarging a spare segment that was already usable: the spare's size before this job. If the
        disk fills up, the file is truncated back to this size. */
     uint64_t ready_bytes;
-    bool is_listed; /* the metadata on disk already lists the spare that the job preallocates */
     bool out_of_space;
     uint8_t header[WAL_BLOCK_BYTES];
     bool removes, corrupt; /* delete the file at `path`, or quarantine it if it is corrupt */

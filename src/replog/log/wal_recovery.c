@@ -252,6 +252,14 @@ static uint32_t first_needed(struct wal_recovery *recovery)
     return 0;
 }
 
+/* Returns true if a file that looks unwritten may really be so. The metadata lists a spare only once it is preallocated,
+   and lists the next one only once this one is written. A live copy's metadata may be newer than its segments. */
+static bool may_be_spare(const struct wal *wal, const struct found_file *found)
+{
+    if (wal->expects_gap || found->file.number > wal->metadata.last_segment) return true;
+    return found->file.number == wal->metadata.last_segment && found->size_bytes > 0;
+}
+
 static enum error scan_files(struct wal_recovery *recovery)
 {
     recovery->first_needed = first_needed(recovery);
@@ -278,6 +286,8 @@ static enum error scan_files(struct wal_recovery *recovery)
         wal_scan_segment(recovery->scan, found->file, found->size_bytes);
         error = read_segment_file(recovery, found, scan_buffer);
         if (error != ERR_OK) return error;
+        if (wal_scan_segment_unwritten(recovery->scan) && !may_be_spare(recovery->wal, found))
+            wal_scan_segment_erased(recovery->scan);
         found->unwritten = wal_scan_segment_unwritten(recovery->scan);
         segment->headless = wal_scan_segment_headless(recovery->scan);
     }
@@ -642,8 +652,10 @@ static enum error prepare_for_appends(struct wal_recovery *recovery, const struc
     if (wal->spare.filled_bytes >= WAL_SEGMENT_BYTES_MIN) {
         if (metadata.last_segment < wal->spare.file.number) metadata.last_segment = wal->spare.file.number;
         wal->spare.ready = true;
-    } else if (wal->spare.filled_bytes == 0) {
-        wal->spare.ready = false; /* the file is created again, and its name is durable only once it is complete */
+    } else if (wal->spare.filled_bytes == 0 && wal->spare.ready) {
+        /* A live copy has caught the spare while it was empty. It is listed again once it is complete. */
+        wal->spare.ready = false;
+        if (metadata.last_segment == wal->spare.file.number) metadata.last_segment--;
     }
     wal_copy_identity(wal, &metadata);
     bool same = metadata.first_segment == wal->metadata.first_segment &&

@@ -612,6 +612,15 @@ bool wal_scan_segment_unwritten(const struct wal_scan *scan)
     return scan->segment_unwritten;
 }
 
+void wal_scan_segment_erased(struct wal_scan *scan)
+{
+    DIAGNOSE(scan, 0, "the segment was emptied or erased");
+    scan->segment_unwritten = false;
+    scan->touched = true;
+    scan->number_slack += MISSING_SEGMENT_BATCHES;
+    lose_extent(scan);
+}
+
 bool wal_scan_segment_headless(const struct wal_scan *scan)
 {
     return scan->header_state == HEADER_UNWRITTEN || scan->header_state == HEADER_PARTIAL;

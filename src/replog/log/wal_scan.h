@@ -143,6 +143,10 @@ void wal_scan_feed(struct wal_scan *scan, const uint8_t *data, size_t size);
    means that the segment is a spare: preallocated, but never used. */
 bool wal_scan_segment_unwritten(const struct wal_scan *scan);
 
+/* Declares that the current segment, which was fed and is unwritten, can't be a spare. It is treated like a segment
+   whose blocks are all corrupt. */
+void wal_scan_segment_erased(struct wal_scan *scan);
+
 /* Returns true if the current segment's header is unwritten or partial, as after a crash during its first write. */
 bool wal_scan_segment_headless(const struct wal_scan *scan);
 

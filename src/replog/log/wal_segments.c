@@ -207,8 +207,7 @@ static enum error preallocate_step(struct wal_maintenance *task, struct disk *di
    usable. */
 static void undo_preallocation(struct wal_maintenance *task, struct disk *disk)
 {
-    /* The next start would take a listed file that is missing for lost entries. */
-    if (!task->is_listed) {
+    if (task->ready_bytes == 0) {
         disk_remove(disk, task->path);
         return;
     }
@@ -604,7 +603,6 @@ static void submit_preallocate(struct wal *wal)
     task->syncs = task->ends || spare->ready || task->offset / DISK_UNSYNCED_BYTES_MAX != end / DISK_UNSYNCED_BYTES_MAX;
     task->space_needed = check_space ? left : 0;
     task->ready_bytes = spare->ready ? spare->filled_bytes : 0;
-    task->is_listed = spare->ready || spare->file.number <= wal->metadata.last_segment;
     task->metadata = wal->metadata;
     uint64_t number = spare->file.number;
     if (number > task->metadata.last_segment) task->metadata.last_segment = number;

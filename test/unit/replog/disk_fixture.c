@@ -157,6 +157,16 @@ void disk_fixture_flip(struct disk_fixture *fixture, const char *path, uint64_t 
     disk_fixture_write(fixture, path, offset, &byte, 1);
 }
 
+void disk_fixture_truncate(struct disk_fixture *fixture, const char *path, uint64_t size)
+{
+    struct disk *disk = &fixture->disk.disk;
+    struct disk_file *file;
+    assert_int_equal(disk_open(disk, path, DISK_WRITE, &file), ERR_OK);
+    assert_int_equal(disk_truncate(disk, file, size), ERR_OK);
+    assert_int_equal(disk_sync(disk, file), ERR_OK);
+    disk_close(disk, file);
+}
+
 void disk_fixture_remove(struct disk_fixture *fixture, const char *path)
 {
     assert_int_equal(disk_remove(&fixture->disk.disk, path), ERR_OK);

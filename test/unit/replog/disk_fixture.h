@@ -54,6 +54,7 @@ void disk_fixture_read(struct disk_fixture *fixture, const char *path, uint64_t 
 /* These functions change a file durably. */
 void disk_fixture_write(struct disk_fixture *fixture, const char *path, uint64_t offset, const void *data, size_t size);
 void disk_fixture_flip(struct disk_fixture *fixture, const char *path, uint64_t offset, uint8_t mask);
+void disk_fixture_truncate(struct disk_fixture *fixture, const char *path, uint64_t size);
 void disk_fixture_remove(struct disk_fixture *fixture, const char *path);
 /* Makes reads of these bytes fail with ERR_IO, in files that are opened after this call. */
 void disk_fixture_unreadable(struct disk_fixture *fixture, const char *path, uint64_t offset, uint64_t size);

@@ -446,24 +446,20 @@ TEST(test_disk_full_from_the_start)
     wal_fixture_free(&fixture);
 }
 
-/* An empty file remains if a deleted spare is created again on a full disk. The next failure removes it, so its name
-   isn't durable until it is complete. */
+/* A live copy may have the spare from before its preallocation, and the metadata from afterward. */
 TEST(test_an_empty_spare_is_not_ready)
 {
     start(64 * KIB);
     wal_fixture_append(&fixture, 1, 10);
     struct disk *disk = &fixture.disk_fixture.disk.disk;
-    struct disk_file *file;
-    assert_int_equal(disk_open(disk, wal_fixture_segment(2), DISK_WRITE, &file), ERR_OK);
-    assert_int_equal(disk_truncate(disk, file, 0), ERR_OK);
-    assert_int_equal(disk_sync(disk, file), ERR_OK);
-    disk_close(disk, file);
+    disk_fixture_truncate(&fixture.disk_fixture, wal_fixture_segment(2), 0);
 
     wal_fixture_restart(&fixture, true);
+    wal_expect_gap(fixture.manager);
     assert_int_equal(wal_fixture_recover(&fixture), ERR_OK);
     assert_int_equal(wal_ready_spare(fixture.manager).number, 0);
 
-    /* The metadata lists the file, so it must remain even if there is no space to fill it. */
+    /* There is no space to fill the file, so it is removed. The next start must not miss it. */
     uint64_t capacity_bytes = fixture.disk_fixture.disk.capacity_bytes;
     fixture.disk_fixture.disk.capacity_bytes = sim_disk_used_bytes(&fixture.disk_fixture.disk) + 20 * KIB;
     wal_tick(fixture.manager);

@@ -217,6 +217,51 @@ TEST(test_a_missing_segment)
     }
 }
 
+/* The loss is reported at each start, until the member has fetched its entries again. */
+static void assert_uncertain_until_cleared(void)
+{
+    for (unsigned starts = 0; starts < 3; starts++) {
+        recover_uncertain();
+        wal_tick(fixture.manager);
+        disk_fixture_run(&fixture.disk_fixture);
+    }
+    wal_fixture_append(&fixture, 1, 10);
+    recover_uncertain();
+    wal_clear_uncertainty(fixture.manager);
+    wal_fixture_append(&fixture, 1, 10);
+    restart(WAL_CLEAN);
+}
+
+TEST(test_an_erased_segment_is_not_taken_for_a_spare)
+{
+    for (uint64_t current = 1; current <= 3; current++) {
+        for (int keeps_size = 0; keeps_size <= 1; keeps_size++) {
+            start(64 * KIB);
+            while (metadata().last_segment <= current) wal_fixture_append(&fixture, 1, 3000);
+            disk_fixture_truncate(&fixture.disk_fixture, wal_fixture_segment(current), 0);
+            if (keeps_size) disk_fixture_truncate(&fixture.disk_fixture, wal_fixture_segment(current), 64 * KIB);
+
+            assert_uncertain_until_cleared();
+            wal_fixture_free(&fixture);
+        }
+    }
+}
+
+/* The disk is so full that there is no spare, and somebody empties the current segment to free space. */
+TEST(test_the_last_listed_segment_is_emptied)
+{
+    start(64 * KIB);
+    wal_fixture_append(&fixture, 1, 10);
+    fixture.disk_fixture.disk.capacity_bytes = sim_disk_used_bytes(&fixture.disk_fixture.disk);
+    while (fixture.full_count == 0) wal_fixture_append(&fixture, 1, 3000);
+    assert_int_equal(metadata().last_segment, 2);
+    disk_fixture_truncate(&fixture.disk_fixture, wal_fixture_segment(2), 0);
+    fixture.disk_fixture.disk.capacity_bytes = 0;
+
+    assert_uncertain_until_cleared();
+    wal_fixture_free(&fixture);
+}
+
 static void lose_metadata(bool corruption)
 {
     if (corruption) {

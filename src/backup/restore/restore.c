@@ -416,7 +416,8 @@ enum error restore_run(const struct restore_request *request, struct restore_res
     error = data_dir_create(request->config, &disk.port);
     if (error == ERR_OK) error = disk_lock(&disk.port, request->config->lock_file, &lock);
     if (error == ERR_OK) {
-        error = write_node_files(&restore, text);
+        error = restore_check_destination(request->config, text); /* again, now that nobody else writes */
+        if (error == ERR_OK) error = write_node_files(&restore, text);
         disk_unlock(&disk.port, lock);
     } else {
         disk_text_copy(text, disk.port.error_text);

@@ -299,6 +299,7 @@ class PowerCutTest(e2e.TestCase):
                     self.assertIn("restore", self.log())
                 self.guest.run(restore)
                 self.start()
+            self.assertNotIn("the raft state is missing or corrupt", self.log())
             self.assert_has(self.node, writes)
 
         self.try_cuts("a restore", recording, recording.cuts(), check, decisive=[reported])

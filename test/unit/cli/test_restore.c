@@ -500,10 +500,11 @@ TEST(a_failed_restore_can_be_repeated)
     write_file("h.snap", file.data, file.size);
     buffer_free(&file);
     assert_int_equal(mkdir("half", 0700), 0);
-    assert_int_equal(symlink("nowhere/state", "half/state"), 0);
+    assert_int_equal(mkdir("half/state.tmp", 0700), 0);
     assert_int_equal(run(restore_command, "h.snap --id=x --data-dir=half --raft-state-path=half/state"), CLI_FAILED);
     assert_int_not_equal(access("half/member/log/metadata", F_OK), 0);
     assert_int_not_equal(access("half/member/snapshot/metadata", F_OK), 0);
+    assert_int_equal(rmdir("half/state.tmp"), 0);
     assert_int_equal(run(restore_command, "h.snap --id=x --data-dir=half --raft-state-path=half/state"), CLI_OK);
     assert_int_not_equal(access("half/member/snapshot/unfinished", F_OK), 0);
 }

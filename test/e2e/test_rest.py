@@ -14,6 +14,7 @@ import socket
 import threading
 
 from support import cluster as e2e
+from support import peer_tls
 
 VALUE_BYTES_MAX = 1536 * 1024
 KEY_BYTES_MAX = 64 * 1024
@@ -781,21 +782,36 @@ class BrowserTest(e2e.TestCase):
 
 
 class OpenFilesTest(e2e.TestCase):
-    LIMIT = 300
-
-    def test_clients_leave_files_to_the_log(self):
-        """Clients keep more sockets open than the node has descriptors, although it has closed them. The log and new clients need some, too."""
+    def start(self, files_max, settings):
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 4096), hard))
         self.addCleanup(resource.setrlimit, resource.RLIMIT_NOFILE, (soft, hard))
-        cluster = self.cluster(1, {"log-segment-bytes": 4 << 20})
+        cluster = self.cluster(1, {"log-segment-bytes": 4 << 20} | settings)
         (node,) = cluster.nodes
-        node.prefix = ["sh", "-c", f'ulimit -n {self.LIMIT}; exec "$@"', "sh"]
+        node.prefix = ["sh", "-c", f'ulimit -n {files_max}; exec "$@"', "sh"]
         cluster.start()
         cluster.wait_until_writable()
+        return node
+
+    def test_strangers_on_the_peer_port_leave_files_to_the_log(self):
+        """They complete the TLS handshake, for which any certificate suffices, and then stay silent."""
+        node = self.start(128, {"rpc-timeout": 60_000})
+        with node.client() as client, contextlib.ExitStack() as streams:
+            self.assertEqual(client.put("first", "1").status, 200)
+            with self.assertRaises(OSError):
+                for _ in range(128):
+                    streams.enter_context(peer_tls.connect(node))
+            for i in range(15):
+                self.assertEqual(client.put(f"large-{i}", e2e.incompressible(400_000)).status, 200, node.tail())
+        self.assertIn("too many open files, rejecting connections", node.log())
+        self.assertNotIn("writes are blocked", node.log())
+
+    def test_clients_leave_files_to_the_log(self):
+        """Clients keep more sockets open than the node has descriptors, although it has closed them. The log and new clients need some, too."""
+        node = self.start(300, {})
         with node.client() as client, contextlib.ExitStack() as streams:
             for i in range(60):
-                for _ in range(self.LIMIT // 10):
+                for _ in range(30):
                     with contextlib.suppress(ConnectionResetError, BrokenPipeError):
                         stream = socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S)
                         streams.enter_context(stream)
@@ -803,7 +819,7 @@ class OpenFilesTest(e2e.TestCase):
                 self.assertEqual(client.put(f"large-{i}", e2e.incompressible(400_000)).status, 200, node.tail())
                 self.assertEqual(node.request("GET", "/livez").status, 200, "on a new connection")
         node.assert_alive()
-        cluster.wait_until_writable()
+        e2e.wait_until_writable(node)
 
 
 if __name__ == "__main__":

@@ -230,7 +230,12 @@ static void peers_on_accepted(void *user, struct net_stream *stream, const char 
     peers_on_connected(connection);
 }
 
-static const struct net_listener_handler listener_handler = {.accepted = peers_on_accepted};
+/* File descriptors that inbound connections must leave for the WAL and snapshots. The client port leaves more, so peers
+   still get in when clients have taken their share. */
+#define DISK_FILES_COUNT 32u
+
+static const struct net_listener_handler listener_handler = {.accepted = peers_on_accepted,
+                                                             .reserved_fds = DISK_FILES_COUNT};
 
 /* Each attempt dials the next of the member's listed addresses. */
 static void dial_peer(struct peers *peers, struct peer *peer)

@@ -355,9 +355,9 @@ static void scrub_job_done(struct disk_job *disk_job)
     scrub->bytes += job->got;
     bool good = job->error == ERR_OK;
     if (job->error == ERR_NO_FILE) job->bad_offset = 0;
-    if (job->error == ERR_CORRUPT_FILE || job->error == ERR_NO_FILE) {
+    if (job->error == ERR_CORRUPT_FILE || (job->error == ERR_NO_FILE && scrub->checking)) {
         report_scrub_failure(scrub);
-    } else if (!good) {
+    } else if (!good && job->error != ERR_NO_FILE) {
         logger_warn(scrub->config.logger, "cannot scrub a file", "%s", job->text);
     }
     switch (job->file) {

@@ -17,8 +17,10 @@
  * SCRUB_READ_BYTES, and pauses between jobs enforce `bytes_per_second`. An interval of 0 disables the passes, but not
  * on-demand scrubs of the snapshot.
  *
- * Missing files and unreadable sectors (ERR_IO) count as corrupt. A file that can't be opened for another reason is
- * skipped with a warning. Reading and verifying run on the writer thread, and everything else on the core thread.
+ * Unreadable sectors (ERR_IO) count as corrupt. So does a missing snapshot that a peer needs. Other missing files are
+ * left to host/deleted_files.c, because a repair that fails would end the member. A file that can't be opened for
+ * another reason is skipped with a warning. Reading and verifying run on the writer thread, and everything else on the
+ * core thread.
  */
 #ifndef CORACLE_REPLOG_RECOVERY_FILE_SCRUB_H
 #define CORACLE_REPLOG_RECOVERY_FILE_SCRUB_H

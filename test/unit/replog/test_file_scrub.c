@@ -448,6 +448,9 @@ TEST(test_every_offset_of_the_snapshot)
     disk_fixture_remove(&n.disk_fixture, path);
     forget_found();
     one_pass();
+    assert_int_equal(found_count(), 0);
+    scrub_suspect_snapshot(scrub, now);
+    one_pass();
     assert_int_equal(snapshots_found, 1);
     tear_down();
 }

@@ -661,7 +661,7 @@ TEST(test_a_failed_node_finishes_no_snapshot)
 /* The node has the only copy, in its memory. It says so, and keeps serving it. */
 TEST(test_all_files_are_deleted)
 {
-    begin(1, 1, 0);
+    begin(1, 1, TIME_NS_PER_S);
     write_more(100);
     run_for(2 * DELETED_FILES_INTERVAL);
     assert_int_equal(count_logged(DELETION_EVENT), 0);

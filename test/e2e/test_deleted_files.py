@@ -72,6 +72,13 @@ class DeletedFilesTest(e2e.TestCase):
         keys = int(re.search(r"keys (\d+) ", e2e.coracle("backup", "--check", backup).stdout)[1])
         self.assertGreaterEqual(keys, self.count)
 
+    def test_an_emptied_log_file_is_reported(self):
+        node = self.start().nodes[0]
+        current = sorted(node.data.glob("log/*.seg"))[-2]
+        current.write_bytes(b"")
+        self.assertEqual(node.stop(), 1)
+        self.assertIn(f"{current.name} was deleted or replaced", node.log())
+
     def test_a_restart_repairs_one_member_of_three(self):
         cluster = self.start(3)
         node = cluster.nodes[0]

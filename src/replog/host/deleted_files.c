@@ -2,7 +2,7 @@
  * deleted_files.c - reports that files of a running member were deleted, while memory still has their content.
  *
  * A disk job opens each file that a start would need, every DELETED_FILES_INTERVAL and when the member stops. A segment
- * also counts as missing if a copy has taken its name, because appends still go to the file that is open.
+ * also counts as missing if it was truncated, or if a copy has taken its name while appends go to the open file.
  *
  * The member doesn't create the files again: whoever deletes them may still be at work, and the disk may be full. It
  * keeps serving, so that the operator can make a backup. A later write that needs a missing file is a disk failure.
@@ -16,15 +16,16 @@
 /* ---- the files that a start needs ---- */
 
 /* Takes ownership of `path`. */
-static void needed_files_add(struct needed_files *files, char *path, uint64_t identity)
+static struct needed_file *needed_files_add(struct needed_files *files, char *path)
 {
     MEM_GROW(files->items, files->count, files->capacity);
-    files->items[files->count++] = (struct needed_file){.path = path, .identity = identity};
+    files->items[files->count] = (struct needed_file){.path = path};
+    return &files->items[files->count++];
 }
 
 static void needed_files_add_slots(struct needed_files *files, const struct slot_file *slots)
 {
-    if (slots->exists) needed_files_add(files, mem_copy_string(slots->path), 0);
+    if (slots->exists) needed_files_add(files, mem_copy_string(slots->path));
 }
 
 static struct needed_files needed_files_list(const struct member *member)
@@ -33,13 +34,16 @@ static struct needed_files needed_files_list(const struct member *member)
     needed_files_add_slots(&files, state_file_slots(member->startup.state_file));
 
     needed_files_add_slots(&files, wal_metadata_file(member->wal));
-    for (struct wal_segment_view view = {0}; wal_next_segment(member->wal, view.file.number, &view);)
-        needed_files_add(&files, wal_segment_path(member->wal, view.file), view.identity);
+    for (struct wal_segment_view view = {0}; wal_next_segment(member->wal, view.file.number, &view);) {
+        struct needed_file *segment = needed_files_add(&files, wal_segment_path(member->wal, view.file));
+        segment->identity = view.identity;
+        segment->size_bytes = view.size_bytes;
+    }
     struct wal_file spare = wal_ready_spare(member->wal);
-    if (spare.number != 0) needed_files_add(&files, wal_segment_path(member->wal, spare), 0);
+    if (spare.number != 0) needed_files_add(&files, wal_segment_path(member->wal, spare));
 
     if (snapshot_store_current(member->snapshots)->epoch != 0 && !snapshot_store_needs_replacement(member->snapshots)) {
-        needed_files_add(&files, snapshot_store_current_path(member->snapshots), 0);
+        needed_files_add(&files, snapshot_store_current_path(member->snapshots));
         needed_files_add_slots(&files, snapshot_store_metadata_file(member->snapshots));
     }
     return files;
@@ -75,16 +79,26 @@ static uint64_t read_log_id(struct disk *disk, const char *path)
     return raft_state_decode(bytes_of(data, got), &state, &generation, corruption) == ERR_OK ? state.log_id : 0;
 }
 
+static bool needed_file_is_missing(struct disk *disk, const struct needed_file *needed)
+{
+    uint64_t identity = needed->identity != 0 ? disk_identity(disk, needed->path) : 0;
+    if (identity != 0 && identity != needed->identity) return true;
+
+    struct disk_file *file;
+    enum error error = disk_open(disk, needed->path, DISK_READ, &file);
+    if (error != ERR_OK) return error == ERR_NO_FILE;
+    uint64_t size_bytes;
+    bool is_truncated = disk_size(disk, file, &size_bytes) == ERR_OK && size_bytes < needed->size_bytes;
+    disk_close(disk, file);
+    return is_truncated;
+}
+
 static void file_check_run(struct disk_job *job, struct disk *disk)
 {
     struct member *member = CONTAINER_OF(job, struct member, file_check.job);
     struct file_check *check = &member->file_check;
-    for (uint32_t i = 0; i < check->files.count; i++) {
-        struct needed_file *file = &check->files.items[i];
-        uint64_t found = file->identity != 0 ? disk_identity(disk, file->path) : 0;
-        bool is_replaced = found != 0 && found != file->identity;
-        file->is_missing = is_replaced || disk_check_exists(disk, file->path) == ERR_NO_FILE;
-    }
+    for (uint32_t i = 0; i < check->files.count; i++)
+        check->files.items[i].is_missing = needed_file_is_missing(disk, &check->files.items[i]);
     check->lacks_lock = disk_check_exists(disk, member->config->lock_file) == ERR_NO_FILE;
 
     uint64_t identity = disk_identity(disk, member->config->raft_state_file);

@@ -86,7 +86,8 @@ struct obstacle_log {
 struct needed_files {
     struct needed_file {
         char *path;
-        uint64_t identity; /* the disk_identity that it must have, or 0 */
+        uint64_t identity;   /* the disk_identity that it must have, or 0 */
+        uint64_t size_bytes; /* the least size that it must have */
         bool is_missing;
     } * items;
     uint32_t count, capacity;

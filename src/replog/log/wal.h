@@ -220,6 +220,7 @@ bool wal_resaving_metadata(const struct wal *wal);
 struct wal_segment_view {
     uint64_t log_id;
     struct wal_file file;
+    uint64_t size_bytes; /* of the file */
     uint64_t used_bytes; /* written and synced; a multiple of WAL_BATCH_ALIGNMENT */
     uint64_t identity;   /* disk_identity of the file to which this process has appended; otherwise 0 */
     bool corrupt;        /* already known to be corrupt */

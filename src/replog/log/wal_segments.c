@@ -75,6 +75,7 @@ bool wal_next_segment(const struct wal *wal, uint64_t after, struct wal_segment_
         if (segment->file.number <= after) continue;
         *out = (struct wal_segment_view){.log_id = wal->log_id,
                                          .file = segment->file,
+                                         .size_bytes = segment->size_bytes,
                                          .used_bytes = segment->used_bytes,
                                          .identity = segment->identity,
                                          .corrupt = segment->corrupt,

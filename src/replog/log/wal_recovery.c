@@ -252,12 +252,12 @@ static uint32_t first_needed(struct wal_recovery *recovery)
     return 0;
 }
 
-/* Returns true if a file that looks unwritten may really be so. The metadata lists a spare only once it is preallocated,
-   and lists the next one only once this one is written. A live copy's metadata may be newer than its segments. */
+/* Returns true if a file that looks unwritten may really be so. The metadata lists a spare only once it is
+   preallocated, and lists the next one only once this one is written. A live copy may have caught its spare earlier. */
 static bool may_be_spare(const struct wal *wal, const struct found_file *found)
 {
-    if (wal->expects_gap || found->file.number > wal->metadata.last_segment) return true;
-    return found->file.number == wal->metadata.last_segment && found->size_bytes > 0;
+    if (found->file.number != wal->metadata.last_segment) return found->file.number > wal->metadata.last_segment;
+    return found->size_bytes > 0 || wal->expects_gap;
 }
 
 static enum error scan_files(struct wal_recovery *recovery)

@@ -93,6 +93,17 @@ static unsigned files_aside(void)
     return disk_fixture_count(&fixture.disk_fixture, LOG_DIRECTORY, ".incomplete-");
 }
 
+/* The spare existed when the copy began, so the segment before it was already written. */
+TEST(test_copying_does_not_explain_an_emptied_segment)
+{
+    begin(1, 3);
+    disk_fixture_truncate(&fixture.disk_fixture, wal_fixture_segment(1), 0);
+    copy_the_rest();
+    assert_int_equal(start_copy(true), ERR_OK);
+    assert_int_equal(fixture.result.outcome, WAL_UNCERTAIN);
+    end();
+}
+
 /* The next batch's offset is copied before the batch is written, and the offsets after it are copied later. */
 TEST(test_a_batch_is_missing)
 {

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import pathlib
 
 from support import cluster as e2e
@@ -108,6 +109,17 @@ class SalvageTest(e2e.TestCase):
             self.assertEqual(e2e.coracle(*command).returncode, 0)
         result = e2e.coracle("backup", self.node.data.parent / "again.snap", "--damaged", f"--data-dir={restored}")
         self.assertIn("nothing is known to be missing", result.stdout)
+
+    def test_the_last_segment_is_truncated(self):
+        for size in 0, 4096:
+            self.begin("off")
+            self.put(["early"])
+            self.snapshot()
+            self.put(["late"])
+            self.node.stop()
+            os.truncate(self.segment("value-late"), size)
+            self.assertRegex(str(self.salvage()["missing"]), r"log: entries after \d+, if there were any")
+            self.assertEqual(self.lost(["early", "late"]), ["late"])
 
     def test_one_record_of_the_log(self):
         names = [f"k{i:02}" for i in range(60)]

@@ -447,6 +447,8 @@ struct node_data_reader {
     uint64_t log_id; /* 0 if unknown */
     struct segment_file *segments;
     size_t segment_count, segment_capacity;
+    uint64_t last_segment; /* the last one that the metadata lists; 0 if unknown */
+    bool lacks_tail;       /* the last segment in use was truncated or erased */
     struct wal_salvage *salvage;
     struct offline_log log; /* replays the salvaged entries, renumbered to skip the lost ones */
     uint64_t placeholder_count;
@@ -532,6 +534,7 @@ static void find_segments(struct node_data_reader *reading)
         reading->log_id = metadata.log_id;
     }
     buffer_free(&file);
+    reading->last_segment = metadata.last_segment;
     uint64_t next = reading->segment_count > 0 ? reading->segments[0].name.number : metadata.last_segment;
     for (size_t i = 0; i < reading->segment_count; i++) {
         report_missing_segments(next, reading->segments[i].name.number, missing);
@@ -558,6 +561,29 @@ static enum error read_segment(struct disk *disk, const char *path, struct buffe
     return error;
 }
 
+static bool has_only_zero_blocks(struct bytes file)
+{
+    for (size_t at = 0; at + WAL_BLOCK_BYTES <= file.size; at += WAL_BLOCK_BYTES) {
+        if (!wal_block_is_zero(file.data + at)) return false;
+    }
+    return true;
+}
+
+/* Updates `lacks_tail` for the next segment. What an earlier segment has lost shows as a gap in the entries instead. */
+static void check_segment_tail(struct node_data_reader *reading, struct wal_file name, struct bytes file)
+{
+    if (name.number > reading->last_segment) return;
+    struct wal_segment_header header;
+    if (file.size < WAL_BLOCK_BYTES) {
+        reading->lacks_tail = true;
+    } else if (wal_segment_header_decode(file.data, &header) != ERR_OK) {
+        bool may_be_spare = name.number == reading->last_segment;
+        reading->lacks_tail |= !may_be_spare && has_only_zero_blocks(file);
+    } else if (!wal_segment_header_is_stale(&header, reading->log_id, name)) {
+        reading->lacks_tail = file.size < header.size_bytes || (reading->lacks_tail && header.uncertain);
+    }
+}
+
 /* Salvages all entries after the snapshot's index. */
 static void salvage_log(struct node_data_reader *reading, raft_index base_index)
 {
@@ -580,6 +606,7 @@ static void salvage_log(struct node_data_reader *reading, raft_index base_index)
             if (reading->salvage == NULL) reading->salvage = wal_salvage_new(reading->log_id, base_index);
             wal_salvage_segment(reading->salvage, segment->name, buffer_bytes(&file));
         }
+        check_segment_tail(reading, segment->name, buffer_bytes(&file));
         read_bytes += file.size;
         mem_free(file.data);
     }
@@ -748,7 +775,7 @@ static void replay_salvaged_log(struct node_data_reader *reading)
         report_lost_entries(reading, index, last, item->entry);
         index = last;
     }
-    if (wal_salvage_lost_tail_blocks(salvage) > 0) {
+    if (reading->lacks_tail || wal_salvage_lost_tail_blocks(salvage) > 0) {
         buffer_append_format(&report->missing, "log: entries after %" PRIu64 ", if there were any\n",
                              report->last_index);
     }

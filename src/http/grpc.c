@@ -293,6 +293,7 @@ static void deliver_grpc_messages(struct grpc_call *call, struct bytes bytes)
         }
         if (stream->grant_state != GRANT_NONE) http2_stream_expect(stream, 0);
         http2_stream_consume(stream, GRPC_PREFIX_BYTES + message.size);
+        work_add(WORK_HTTP2_FRAME); /* one frame can have thousands of empty messages */
         http2->grpc_handler->message(http2->user, stream, message);
     }
     call->delivering = false;

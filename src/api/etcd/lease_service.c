@@ -148,6 +148,8 @@ static void lease_leases_finish(struct etcd_call *call, const struct kv_result *
 
 /* The maximum number of renewals in flight per stream, and so per round trip among the members. */
 #define RENEWALS_MAX 4095u
+/* About what a renewal in flight takes, here and in the server. */
+#define RENEWAL_BYTES 256
 
 struct renewal {
     uint64_t lease;
@@ -180,6 +182,7 @@ static void keep_alive_resize(struct keep_alive *keep_alive, uint64_t capacity)
     for (uint64_t i = keep_alive->first; i < keep_alive->next; i++) renewals[i % capacity] = *renewal_of(keep_alive, i);
     mem_free(keep_alive->renewals);
     keep_alive->renewals = renewals;
+    etcd_stream_count_memory(&keep_alive->stream, ((int64_t)capacity - (int64_t)keep_alive->capacity) * RENEWAL_BYTES);
     keep_alive->capacity = capacity;
 }
 
@@ -205,6 +208,14 @@ static void keep_alive_on_request(struct etcd_stream *stream, const void *reques
     uint64_t lease = (uint64_t)((const Etcdserverpb__LeaseKeepAliveRequest *)request)->id;
     load_count_request(stream->caller.load);
     load_count(stream->caller.load, LOAD_LEASES, 1);
+
+    /* The renewal would fail, too, but only after thousands more could be queued behind it. */
+    enum error error = permissions_identify(kv_users(stream->api->kv), &stream->caller);
+    if (error != ERR_OK) {
+        etcd_stream_fail(stream, etcd_error_of(permissions_error_for(&stream->caller, error)));
+        return;
+    }
+
     if (keep_alive->next - keep_alive->first == keep_alive->capacity)
         keep_alive_resize(keep_alive, 2 * keep_alive->capacity + 1);
 
@@ -272,7 +283,9 @@ static void keep_alive_on_half_closed(struct etcd_stream *stream)
 
 static void keep_alive_on_close(struct etcd_stream *stream)
 {
-    mem_free(CONTAINER_OF(stream, struct keep_alive, stream)->renewals);
+    struct keep_alive *keep_alive = CONTAINER_OF(stream, struct keep_alive, stream);
+    etcd_stream_count_memory(stream, -(int64_t)keep_alive->capacity * RENEWAL_BYTES);
+    mem_free(keep_alive->renewals);
 }
 
 static const struct etcd_stream_kind etcd_keep_alive = {.bytes = sizeof(struct keep_alive),

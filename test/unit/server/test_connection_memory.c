@@ -267,6 +267,30 @@ TEST_WITH(test_guests_give_way_and_delay_no_watch, open_node, close_fixture)
     assert_int_equal(fixture.node.host.rejections.totals[LIMIT_WATCHES], 0);
 }
 
+/* Sends 3,000 empty requests at once. Returns how much more is allocated before any of them has its result. */
+static uint64_t flood_with_renewals(struct client_socket *socket)
+{
+    static const uint8_t messages[3000 * GRPC_PREFIX_BYTES];
+    struct buffer frames = {0};
+    frame_append_call(&frames, 1, "/etcdserverpb.Lease/LeaseKeepAlive", NULL);
+    frame_append_data(&frames, 1, bytes_of(messages, sizeof messages), false);
+    uint64_t before_bytes = mem_used_bytes();
+    socket->handler->received(socket->user, buffer_bytes(&frames));
+    uint64_t grown_bytes = mem_used_bytes() - before_bytes;
+    buffer_free(&frames);
+    return grown_bytes;
+}
+
+TEST_WITH(test_a_guest_queues_no_renewals_and_those_of_a_user_count, open_node, close_fixture)
+{
+    assert_in_range(flood_with_renewals(connect_silent()), 0, 64 * KIB);
+
+    uint64_t grown_bytes = flood_with_renewals(connect_grpc_user());
+    assert_true(grown_bytes > 256 * KIB);
+    assert_true(fixture.node.api.memory.held_bytes > grown_bytes / 2);
+    clients_settle(&fixture);
+}
+
 TEST_WITH(test_probes_get_through_while_users_have_all_memory, open_node, close_fixture)
 {
     while (closed_count() == 0) connect_crowd(1);

@@ -108,7 +108,7 @@ struct os_net {
     struct resolver resolver;
     struct listeners *sockets;
     LIST_HEAD(, net_listener) listeners;
-    size_t stream_count;
+    size_t stream_count, closing_count;
     size_t references;         /* held by the creator, by libuv's handles, and by each stream */
     uv_timer_t deadline_timer; /* fires at the earliest deadline of any stream */
     uint8_t received[NET_RECEIVE_BYTES];
@@ -199,6 +199,7 @@ static void stream_teardown(struct net_stream *stream)
     stream->deadline_ms = 0;
     LIST_REMOVE(stream, in_net);
     if (stream->closing) TAILQ_REMOVE(&stream->net->closing, stream, in_closing);
+    stream->net->closing_count -= stream->closing;
     stream->net->stream_count--;
     buffer_free(&stream->queue);
     stream->queue_sent = 0;
@@ -220,7 +221,11 @@ static void stream_reset(struct net_stream *stream)
 
 static void mark_closing(struct net_stream *stream)
 {
-    if (!stream->closing) TAILQ_INSERT_TAIL(&stream->net->closing, stream, in_closing);
+    struct os_net *net = stream->net;
+    if (stream->closing) return;
+    if (net->closing_count == NET_CLOSING_MAX) stream_teardown(TAILQ_FIRST(&net->closing));
+    TAILQ_INSERT_TAIL(&net->closing, stream, in_closing);
+    net->closing_count++;
     stream->closing = true;
 }
 

@@ -36,6 +36,8 @@
 #define NET_CLOSE_DROP_MS 2000            /* idle timeout */
 #define NET_CLOSE_DROP_ALL_MS 30000       /* total duration */
 #define NET_CLOSE_DROP_BYTES (256u << 20) /* total bytes discarded */
+/* Each lingering stream takes kernel memory. Above this number, the oldest is closed at once. */
+#define NET_CLOSING_MAX 1024u
 
 struct os_net;
 

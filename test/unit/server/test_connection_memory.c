@@ -291,6 +291,20 @@ TEST_WITH(test_a_guest_queues_no_renewals_and_those_of_a_user_count, open_node, 
     clients_settle(&fixture);
 }
 
+TEST_WITH(test_a_guest_counts_until_the_kernel_has_sent_its_response, open_node, close_fixture)
+{
+    struct client_socket *guest = clients_connect(&fixture);
+    guest->kernel_bytes = 60 * KIB;
+    socket_say_text(guest, "GET /livez HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
+    clients_wait(&fixture, 3);
+    assert_true(guest->open);
+    assert_true(fixture.node.api.memory.held_bytes > 60 * KIB);
+
+    guest->kernel_bytes = 0;
+    clients_wait(&fixture, 2);
+    assert_false(guest->open);
+}
+
 TEST_WITH(test_probes_get_through_while_users_have_all_memory, open_node, close_fixture)
 {
     while (closed_count() == 0) connect_crowd(1);

@@ -93,6 +93,11 @@ static bool is_large_guest(const struct client_connection *client)
     return rank_of(client) >= LARGE_GUEST_BYTES;
 }
 
+static bool is_above_guest_allowance(const struct client_connection *client)
+{
+    return rank_of(client) >= SMALL_CONNECTION_BYTES;
+}
+
 static bool has_stopped_reading(const struct client_connection *client)
 {
     return client->is_stalled || (client->http2 != NULL && http2_has_unread_stream(client->http2->grpc));
@@ -184,6 +189,11 @@ static int64_t close_guests(struct connections *clients, int64_t excess)
     struct ranking ranking = {.queue = &clients->guests, .is_member = is_large_guest};
     struct client_connection *guest;
     while (guests_must_give_way(clients, excess, -margin_of(clients)) && (guest = ranking_next(&ranking)) != NULL)
+        excess = close_for_memory(guest);
+
+    /* Each guest adds an allowance to the guests' limit. Closing one that holds less would only raise that excess. */
+    ranking = (struct ranking){.queue = &clients->guests, .is_member = is_above_guest_allowance};
+    while (guest_excess_of(clients) > -margin_of(clients) && (guest = ranking_next(&ranking)) != NULL)
         excess = close_for_memory(guest);
 
     /* Among the other guests, size says nothing: a silent socket is smaller than a login or a scrape. */

@@ -3,6 +3,7 @@
 #include "base/work.h"
 #include "connection_steps.h"
 #include "http/grpc.h"
+#include "server/connection.h"
 
 #define KIB ((size_t)1024)
 #define GET_K "GET /v1/data/k HTTP/1.1\r\nHost: h\r\n\r\n"
@@ -303,6 +304,18 @@ TEST_WITH(test_a_guest_counts_until_the_kernel_has_sent_its_response, open_node,
     guest->kernel_bytes = 0;
     clients_wait(&fixture, 2);
     assert_false(guest->open);
+}
+
+TEST_WITH(test_guests_of_medium_size_displace_no_login, open_node, close_fixture)
+{
+    struct client_socket *login = clients_connect(&fixture);
+    for (unsigned i = 0; i < 30; i++) {
+        struct client_socket *guest = clients_connect(&fixture);
+        connection_count_stream_memory(guest->user, 400 * KIB);
+        clients_settle(&fixture);
+    }
+    assert_true(closed_count() > 10);
+    assert_true(login->open);
 }
 
 TEST_WITH(test_probes_get_through_while_users_have_all_memory, open_node, close_fixture)

@@ -63,7 +63,9 @@ static void recover_explain_logs(struct member *member, const struct log_survey 
 /* Warns if a fork would change this member's address, because the old members would then never hear of it. */
 static void recover_explain_address(struct member *member, const struct log_survey *survey)
 {
-    if (membership_is_rejected_for(&member->membership, 0) && member->membership.rejected.reason == ERR_WRONG_ADDRESS) {
+    bool is_rejected =
+        membership_is_rejected_for(&member->membership, 0) && member->membership.rejected.reason == ERR_WRONG_ADDRESS;
+    if (is_rejected && !member->state.removed) {
         struct obstacle advice = {.remedy = REMEDY_MEMBER_UPDATE};
         member_write_command(member, &advice);
         recover_explain(member,

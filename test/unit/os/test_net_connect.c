@@ -432,6 +432,19 @@ static bool all_servers_are_closed(void)
     return true;
 }
 
+TEST_WITH(only_so_many_closed_streams_linger, net_test_begin, net_test_finish)
+{
+    int fds[MANY];
+    test.accepting = CLOSE_WHEN_ACCEPTED;
+    for (int i = 0; i < MANY; i++) {
+        fds[i] = connect_plain();
+        while (test.server_count <= (size_t)i) run_iterations(1);
+        assert_in_range(open_count(), 0, NET_CLOSING_MAX);
+    }
+    for (int i = 0; i < MANY; i++) close(fds[i]);
+    run_until(nothing_is_open);
+}
+
 TEST_WITH(many_connections_are_served, net_test_begin, net_test_finish)
 {
     test.on_accepted = echo_all;

@@ -274,7 +274,7 @@ static uint64_t flood_with_renewals(struct client_socket *socket)
     static const uint8_t messages[3000 * GRPC_PREFIX_BYTES];
     struct buffer frames = {0};
     frame_append_call(&frames, 1, "/etcdserverpb.Lease/LeaseKeepAlive", NULL);
-    frame_append_data(&frames, 1, bytes_of(messages, sizeof messages), false);
+    frame_append(&frames, FRAME_DATA, 0, 1, bytes_of(messages, sizeof messages));
     uint64_t before_bytes = mem_used_bytes();
     socket->handler->received(socket->user, buffer_bytes(&frames));
     uint64_t grown_bytes = mem_used_bytes() - before_bytes;

@@ -106,6 +106,9 @@ unit_tests = get_option('unit_tests') and cmocka.found()
 # "directory/header.h" from src/; "test/sim/header.h" and the generated "proto/*.pb-c.h" from the root.
 include_roots = include_directories('.', 'src')
 
+# With sanitizers, optimizing doubles the time to compile. That pays off only for the code in which tests spend their time.
+unoptimized = get_option('b_sanitize') == 'none' or get_option('fuzz') ? [] : ['optimization=0']
+
 subdir('proto')
 subdir('test/sim')
 subdir('src')

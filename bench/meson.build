@@ -20,6 +20,7 @@ foreach name : bench_programs
         ['bench_' + name + '.c', get_variable('bench_' + name + '_sources', [])],
         include_directories: '../test/unit/api',
         dependencies: cli_dep,
+        override_options: unoptimized,
         build_by_default: unit_tests,
     )
 endforeach

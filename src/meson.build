@@ -51,6 +51,7 @@ foreach name, row : libraries
         include_directories: include_roots,
         dependencies: dependencies,
         gnu_symbol_visibility: 'hidden',
+        override_options: name in ['node', 'blocking', 'backup', 'cli', 'simulator'] ? unoptimized : [],
     )
     set_variable(name + '_library', archive)
     set_variable(name + '_dep', declare_dependency(include_directories: include_roots, link_with: archive, dependencies: dependencies))

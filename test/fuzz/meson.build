@@ -70,10 +70,11 @@ fuzz_sources = {
     'txn_format': files('../sim/checks/sim_check_store.c'),
 }
 
+fuzz_main = get_option('fuzz') ? [] : static_library('replay', 'replay.c', dependencies: base_dep)
+
 foreach name, fuzz_dependencies : fuzz_targets
     fuzz_corpus = 'corpus' / name
     if get_option('fuzz')
-        fuzz_main = []
         fuzz_suite = 'libfuzzer'
         # libFuzzer writes inputs that reach new code to the first directory, so it must not be the one in the repository.
         fuzz_arguments = [
@@ -85,7 +86,6 @@ foreach name, fuzz_dependencies : fuzz_targets
             meson.project_build_root() / 'corpus' / name,
         ]
     else
-        fuzz_main = ['replay.c']
         fuzz_suite = 'fuzz'
         fuzz_arguments = ['3']
     endif
@@ -101,8 +101,10 @@ foreach name, fuzz_dependencies : fuzz_targets
     endif
     fuzzer = executable(
         'fuzz_' + name,
-        ['fuzz_@0@.c'.format(name), fuzz_sources.get(name, []), fuzz_main],
+        ['fuzz_@0@.c'.format(name), fuzz_sources.get(name, [])],
+        link_whole: fuzz_main,
         dependencies: fuzz_dependencies,
+        override_options: unoptimized,
         link_args: [fast_link_args, get_option('fuzz') ? '-fsanitize=fuzzer' : []],
     )
     test(

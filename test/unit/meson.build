@@ -37,9 +37,6 @@ subdir('backup')
 subdir('cli')
 subdir('sim')
 
-# Tests spend their time in the code that they test. Optimizing them, too, would be much of the build with sanitizers.
-unoptimized = get_option('b_sanitize') == 'none' ? [] : ['optimization=0']
-
 test_support_library = static_library(
     'test_support',
     test_support,

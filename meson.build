@@ -124,10 +124,11 @@ if filesystem.exists('src/cli/main.c')
         ],
         install: true,
     )
+    coracle_next = []
     if not get_option('simulation') # never installed
         subdir('deploy')
         # For the upgrade tests. Its own version object takes precedence over the one in the base library.
-        executable('coracle-next', 'src/cli/main.c', next_version_source, dependencies: cli_dep, build_by_default: false)
+        coracle_next = executable('coracle-next', 'src/cli/main.c', next_version_source, dependencies: cli_dep, build_by_default: false)
     endif
 endif
 subdir('bench')

@@ -225,7 +225,7 @@ class SkippedRelease(Fixture):
     def test_a_release_that_would_skip_one_rejects_the_data_directories(self):
         node = self.with_data_directories().nodes[0]
         is_too_old = numbers(self.RELEASE) < numbers(OLDEST_UPGRADE)
-        node.binary = e2e.BINARY if is_too_old else e2e.BINARY_NEXT
+        node.binary = e2e.BINARY if is_too_old else e2e.BINARY_CHECKED_NEXT
         self.assert_rejects(node, self.RELEASE, OLDEST_UPGRADE if is_too_old else THIS_RELEASE)
 
 

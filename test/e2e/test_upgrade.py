@@ -11,12 +11,12 @@ from support.upgrades import NEXT_RELEASE, THIS_RELEASE, TestCase, release_of
 
 class UpgradeTest(TestCase):
     def test_upgrade_downgrade_and_final_upgrade(self):
-        self.assertEqual(release_of(e2e.BINARY_NEXT), NEXT_RELEASE)
-        self.upgrade_downgrade_and_upgrade(e2e.BINARY, e2e.BINARY_NEXT)
+        self.assertEqual(release_of(e2e.BINARY_CHECKED_NEXT), NEXT_RELEASE)
+        self.upgrade_downgrade_and_upgrade(e2e.BINARY, e2e.BINARY_CHECKED_NEXT)
 
     def test_a_node_of_the_old_release_comes_too_late(self):
         machines = Machines(self, 2)
-        machines.nodes[0].binary = e2e.BINARY_NEXT
+        machines.nodes[0].binary = e2e.BINARY_CHECKED_NEXT
         (member,), late = machines.bootstrap(1), machines.nodes[1]
         token = e2e.coracle("member", "add", peer_address(late), "--force", f"--endpoints={member.endpoint()}").stdout.split()[-1]
         machines.join(late, "late", [member], token)
@@ -37,7 +37,7 @@ class UpgradeTest(TestCase):
 
     def test_a_new_cluster_of_two_releases(self):
         """The cluster begins with the old format. Once the last node is upgraded, it switches to the new one automatically."""
-        old, new = e2e.BINARY, e2e.BINARY_NEXT
+        old, new = e2e.BINARY, e2e.BINARY_CHECKED_NEXT
         machines = Machines(self, 3)
         for node in machines.nodes:
             node.environment["CORACLE_UPGRADE_WAIT"] = "1000"
@@ -56,7 +56,7 @@ class UpgradeTest(TestCase):
         nodes = machines.bootstrap(3)
         for node in nodes:
             node.environment["CORACLE_UPGRADE_WAIT"] = "4000"
-            self.set_binary(node, e2e.BINARY_NEXT)
+            self.set_binary(node, e2e.BINARY_CHECKED_NEXT)
 
         def is_finished_before_the_next_kill():
             time.sleep(2.5)

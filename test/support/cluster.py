@@ -38,6 +38,7 @@ from support import builds, header_blocks
 REPOSITORY, BINARY = builds.REPOSITORY, builds.BINARY
 BINARY_NEXT = f"{BINARY}-next"  # the same objects, linked with the next release number
 BINARY_CHECKED = os.environ.get("CORACLE_BINARY_CHECKED", BINARY)
+BINARY_CHECKED_NEXT = f"{BINARY_CHECKED}-next"  # without LTO, it links in seconds instead of minutes
 QUICK = os.environ.get("CORACLE_TEST_QUICK", "") not in ("", "0")
 KEEP = os.environ.get("CORACLE_TEST_KEEP", "") not in ("", "0")
 COVERAGE = bool(os.environ.get("CORACLE_TEST_COVERAGE"))  # a process writes its coverage counters only if it exits normally

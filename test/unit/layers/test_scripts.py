@@ -66,15 +66,16 @@ class Dependencies(unittest.TestCase):
 
     def test_the_needs_of_several_tests_are_merged(self):
         self.assertEqual(
-            self.builds("e2e/upgrade", "compat/s3/target"),
+            self.builds("e2e/endurance", "compat/s3/target"),
             {"checked": ["coracle", "test/compat/s3/target_tool"], "binary": ["coracle", "coracle-next"]},
         )
 
     def test_tests_that_run_the_next_release_declare_it(self):
-        paths = [path for path in ROOT.glob("test/**/test_*.py") if re.search(r"e2e\.BINARY_NEXT\b", path.read_text())]
-        self.assertTrue(paths)
-        for path in paths:
-            self.assertIn("coracle-next", self.builds(f"{path.parent.relative_to(ROOT / 'test')}/{path.stem.removeprefix('test_')}")["binary"], path)
+        for constant, build in ("BINARY_NEXT", "binary"), ("BINARY_CHECKED_NEXT", "checked"):
+            paths = [path for path in ROOT.glob("test/**/test_*.py") if f"e2e.{constant}" in path.read_text()]
+            self.assertTrue(paths)
+            for path in paths:
+                self.assertIn("coracle-next", self.builds(f"{path.parent.relative_to(ROOT / 'test')}/{path.stem.removeprefix('test_')}")[build], path)
 
 
 if __name__ == "__main__":

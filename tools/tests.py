@@ -25,7 +25,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 CORES = len(os.sched_getaffinity(0))
 
 # The tests that ./dev test runs without arguments, as parts of their names, and those that --all leaves out.
-DEFAULT_TESTS = ("unit/", "fuzz/", "sim/archive", "sim/seeds", "e2e/cli", "e2e/hardening", "e2e/kill", "e2e/rest")
+DEFAULT_TESTS = ("unit/", "fuzz/", "sim/archive", "sim/sanitizers", "sim/seeds", "e2e/cli", "e2e/hardening", "e2e/kill", "e2e/rest")
 NOT_IN_CI = re.compile(r"compat/(apps/(?!.*/quick$)|etcd/robustness|(clients-built|etcd-releases|kubernetes|s3-servers)/)|machines/|packaging/(fresh|release)/")
 # The tests that never wait for a clock, a disk or a socket.
 COMPUTING_TESTS = re.compile(r"(?!unit/(backup|cli|node|os)/)(unit|sim|explore)/")

@@ -1,38 +1,17 @@
-"""A short run of ./dev chaos, and a test that its checks find a server that doesn't sync.
+"""A short run of ./dev chaos.
 
 CORACLE_TEST_QUICK=1 makes it even shorter. For long runs, use ./dev chaos --minutes N.
 """
 
 import collections
-import json
-import os
-import shutil
 import subprocess
 import sys
 import unittest
 
+from command import REASON, RUN, report
 from support import cluster as e2e
-from support import lossy
 
-RUN = e2e.REPOSITORY / "test/chaos/run.py"
-REASON = lossy.why_not() or (None if e2e.namespaces_work() else "no network namespaces here")
 RUNS_MAX = 5
-
-
-def chaos(*arguments, environment=None):
-    done = subprocess.run(
-        [sys.executable, "-B", str(RUN), *map(str, arguments)],
-        env={**os.environ, **(environment or {})},
-        stdout=subprocess.PIPE,
-        stderr=None,  # progress goes to the test's log
-        text=True,
-    )
-    return done.returncode, done.stdout
-
-
-def report(*arguments, **named):
-    code, text = chaos(*arguments, "--json", **named)
-    return code, json.loads(text)
 
 
 @unittest.skipIf(REASON, REASON)
@@ -57,21 +36,6 @@ class RunTest(unittest.TestCase):
     def test_two_data_members_and_a_witness(self):
         self.run_until_exercised(["--witness", "--rounds", 4 if e2e.QUICK else 64], {"wiped while another was down": 1, "witness led": 1})
 
-    def test_a_server_that_does_not_sync_is_caught(self):
-        """With the same faults, a server that syncs must pass."""
-        arguments = ("--seed", 1, "--faults", "kill,loss")
-        code, found = report(*arguments, "--rounds", 8)
-        self.assertEqual(code, 0, found)
-        # The first checkpoint nearly always fails, which ends the run. But timing decides what a power loss hits.
-        code, found = report(*arguments, "--rounds", 24, "--mutant", "LOG_WITHOUT_SYNC", environment={"CORACLE_TEST_WAIT_S": "30"})
-        # Either acknowledged writes are lost, or all members detect that some may be lost, and then they must not serve.
-        self.assertIn((code, found["result"]), ((3, "correctness"), (4, "liveness")), found)
-        self.assertIn("--seed 1", found["failure"]["command"])
-        where = found["failure"]["where"]
-        self.addCleanup(shutil.rmtree, where)
-        for name in ("what", "story", "history.json", "node-1/server.log", "node-1/disk.trace"):
-            self.assertTrue(os.path.exists(f"{where}/{name}"), name)
-
 
 class UsageTest(unittest.TestCase):
     def test_invalid_options_are_rejected(self):
@@ -82,7 +46,6 @@ class UsageTest(unittest.TestCase):
             ["--minutes", "-1"],
             ["--minutes", "soon"],
             ["--seed", "-1"],
-            ["--mutant", "NOBODY"],
             ["--what"],
         ):
             done = subprocess.run([sys.executable, "-B", str(RUN), *arguments], capture_output=True, text=True)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the seeds that every change must pass: some of all kinds, and three replicas, each twice. test_scenarios.py has more.
+"""Runs seeds of all kinds, and some with three replicas, each twice. test_scenarios.py has more.
 
 A long run has a thousand seeds, which must reach every probe.
 """
@@ -29,11 +29,6 @@ class Seeds(unittest.TestCase):
         )
         self.assert_clean(outcome)
         self.assertGreaterEqual(outcome.json()["writes"], seeds * 10000)
-
-    def test_with_sanitizers(self):
-        seeds = 2 if simulator.QUICK else 12
-        outcome = sim(f"--seeds={seeds}", "--first=700001", "--seconds=15", binary=simulator.CHECKED)
-        self.assert_clean(outcome)
 
 
 if __name__ == "__main__":

@@ -137,7 +137,7 @@ if unit_tests
         'packaging/release': ['arm64', 'baseline', 'packages', 'publish', 'reproducible', 'static'],
         'machines': ['confinement', 'docker', 'memory', 'power_cuts', 'three_machines'],
     }
-    # test/compat/apps/APPLICATION/test_NAME.py. CI runs only those whose NAME is `quick`.
+    # test/compat/apps/APPLICATION/test_NAME.py. Unless NAME is `quick`, they run only if they are named.
     application_tests = {
         'apisix': ['long', 'quick'],
         'cilium': ['suite'],
@@ -237,7 +237,7 @@ if unit_tests
         without_timeout += ['machines' / name]
     endforeach
     # The longest tests would otherwise still run when all others have finished.
-    first = ['packaging/install/package', 'chaos/run', 'e2e/members', 'e2e/old_releases', 'e2e/recover', 'sim/archive']
+    first = ['packaging/install/package', 'chaos/run', 'e2e/lifecycle', 'e2e/members', 'e2e/old_releases', 'e2e/recover', 'sim/archive']
     python = find_program('/usr/bin/python3', 'python3') # the modules that ./dev installs belong to the system's Python
     test_environment.set('CORACLE_BUILD_DIR', meson.project_build_root())
     test_environment.prepend('PYTHONPATH', meson.current_source_dir(), meson.project_source_root())

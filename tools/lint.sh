@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # lint.sh - ./dev lint and ./dev analyze. ./dev sources it.
 
-readonly LINTERS=(clang-format clang-tidy shellcheck ruff actionlint codespell vocabulary)
+readonly LINTERS=(clang-format clang-tidy shellcheck ruff actionlint codespell vocabulary mutants)
 
 # scripts sh|py: lists all files in that language, by their extension or first line.
 scripts() {
@@ -35,6 +35,11 @@ lint_codespell() {
 
 lint_vocabulary() {
     python3 -B tools/vocabulary.py
+}
+
+# Only nightly tests build the planted bugs, but the change that breaks a patch should renew it.
+lint_mutants() {
+    python3 -B tools/plant_mutants.py
 }
 
 # analyze [FILE]...: runs Clang's static analyzer, and fails if it reports something that isn't known to be false.

@@ -8,7 +8,7 @@ readonly TEST_PACKAGES=(libcmocka-dev binutils curl python3 iproute2 sanitizers 
 readonly FUZZ_PACKAGES=(clang lld llvm libclang-rt-dev xz-utils)
 readonly CHAOS_PACKAGES=(libfuse3-dev python3 iproute2 util-linux)
 readonly FAULT_PACKAGES=(e2fsprogs iproute2 mount util-linux)
-readonly LINT_PACKAGES=(clang-format clang-tidy codespell python3 python3-venv shellcheck)
+readonly LINT_PACKAGES=(clang-format clang-tidy codespell patch python3 python3-venv shellcheck)
 readonly STATIC_PACKAGES=(aarch64-linux-gnu-gcc:gcc-aarch64-linux-gnu x86_64-linux-gnu-gcc:gcc-x86-64-linux-gnu cmake dpkg-dev make
     nasm python3 qemu-user)
 readonly RELEASE_PACKAGES=(binutils ca-certificates debhelper lintian rpm)

@@ -24,9 +24,30 @@ from tools import test_report
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 CORES = len(os.sched_getaffinity(0))
 
-# The tests that ./dev test runs without arguments, as parts of their names, and those that --all leaves out.
-DEFAULT_TESTS = ("unit/", "fuzz/", "sim/archive", "sim/sanitizers", "sim/seeds", "e2e/cli", "e2e/hardening", "e2e/kill", "e2e/rest")
-NOT_IN_CI = re.compile(r"compat/(apps/(?!.*/quick$)|etcd/robustness|(clients-built|etcd-releases|kubernetes|s3-servers)/)|machines/|packaging/(fresh|release)/")
+# The tests that don't fit into CI's time budget, by the beginnings of their names. ./dev test --nightly runs them.
+NIGHTLY_TESTS = (
+    # Tests of the test tools. Most need a further build, with planted bugs.
+    "chaos/mutants", "chaos/replays/planted", "explore/mutants", "sim/mutants", "sim/runner", "unit/explore/digests", "unit/sim/fault_budget",
+    # More seeds and faults.
+    "chaos/replays/etcd35", "chaos/replays/redis", "chaos/replays/tigerbeetle", "chaos/slow_members", "sim/archive", "sim/seeds", "sim/sweeps",
+    "unit/server/repair",
+    # Tests that install or compile large programs.
+    "compat/apps/patroni/quick", "compat/apps/tooz/quick", "compat/clients/etcdctl", "compat/clients/manual", "compat/clients/node",
+    "compat/clients/prometheus", "compat/etcd/suite", "compat/openapi/", "compat/s3/requests", "compat/s3/target", "e2e/archive_s3", "e2e/console",
+    "e2e/embed", "e2e/recipes/", "packaging/install/chart", "packaging/install/dev", "packaging/install/image", "packaging/install/package",
+    "packaging/install/texts",
+    # Tests with much data or load.
+    "compat/etcd/fleet", "e2e/budgets", "e2e/endurance", "e2e/full_disk", "e2e/memory", "e2e/overflow", "e2e/progress", "e2e/request_cost",
+    "e2e/retention", "e2e/slow_disks", "e2e/slow_member_reports", "e2e/snapshot",
+    # Tests that start very many processes.
+    "compat/etcd/archive", "compat/etcd/beside", "compat/etcd/etcdctl", "e2e/archive_safety", "e2e/audit", "e2e/config", "e2e/drill",
+    "e2e/guides_data", "e2e/hostile_server", "e2e/k8s", "e2e/members", "e2e/mirror", "e2e/obstacles", "e2e/removal", "e2e/second_site", "e2e/witness",
+)
+# These take even longer, and run only if they are named.
+LONGEST_TESTS = r"compat/(apps/(?!.*/quick$)|etcd/robustness|(clients-built|etcd-releases|kubernetes|s3-servers)/)|machines/|packaging/(fresh|release)/"
+NOT_IN_CI = re.compile("|".join([*NIGHTLY_TESTS, LONGEST_TESTS]))
+# The part of CI's tests that ./dev test runs without arguments.
+DEFAULT_TESTS = ("unit/", "fuzz/", "sim/sanitizers", "e2e/cli", "e2e/hardening", "e2e/kill", "e2e/rest")
 # The tests that never wait for a clock, a disk or a socket.
 COMPUTING_TESTS = re.compile(r"(?!unit/(backup|cli|node|os)/)(unit|sim|explore)/")
 COMPUTING_NICENESS = 5
@@ -37,13 +58,11 @@ NOT_UNDER_VALGRIND = re.compile(r"unit/(os/(growth_limit|net|net_connect|net_ran
 # The directories in build/ that a test can depend on, but that aren't Meson's.
 PACKAGING_COMMANDS = {"dist": ["./dev", "release", "--keep"], "package": ["./dev", "package"]}
 
-# Fills Go's cache with etcd and the S3 server. Tests that run at the same time would each compile the same packages.
+# Fills Go's cache with etcd. Tests that run at the same time would each compile the same packages.
 # With its default GOGC, the compiler spends much of its time on collecting garbage.
-COMPILE_GO_PEERS = """export GOGC=400
-go -C test/compat/etcd build go.etcd.io/etcd/{server,etcdctl,etcdutl}/v3 ./...
-go -C test/compat/s3 tool -n versitygw"""
-# Vet would analyze all of etcd from its sources, and no test needs DWARF. Neither flag changes what Go's cache holds.
-GO_FLAGS = "-vet=off -ldflags=-w"
+COMPILE_GO_PEERS = "GOGC=400 go -C test/compat/etcd build go.etcd.io/etcd/{server,etcdctl,etcdutl}/v3 ./..."
+# Vet would analyze all of etcd from its sources, and no test needs DWARF. Without that and inlining, compiling takes a third less time.
+GO_FLAGS = "-vet=off -ldflags=-w '-gcflags=all=-l -dwarf=false'"
 
 
 # ---- What Meson knows ----
@@ -259,11 +278,12 @@ def fuzz(phases, options):
 # ---- ./dev test ----
 
 
-def choose_builds(options, is_default):
+def choose_builds(options, parts):
     """Returns the builds behind the names in test/meson.build. Real processes run the release binary, unless a flag selects another."""
     checked = options.checked or "debug"
     binary = options.checked or "release"
-    return {"checked": checked, "binary": binary, "simulator": binary if is_default else "sim"}  # without planted bugs, this saves a build
+    simulator = "sim" if parts else "release"  # CI's tests need neither probes nor planted bugs, which saves a build
+    return {"checked": checked, "binary": binary, "simulator": simulator}
 
 
 def build_targets(phases, builds, names):
@@ -307,12 +327,11 @@ def run_tests(phases, options, builds, names):
 def test(phases, options):
     began = time.monotonic()
     options.long |= options.etcd
-    parts = options.parts + ["etcd/suite", "etcd/robustness"] * options.etcd
+    parts = options.parts + ["etcd/suite", "etcd/robustness"] * options.etcd + list(NIGHTLY_TESTS) * options.nightly
     is_default = not parts and not options.all
     if is_default:
         print("the tests for every change: up to 10 minutes on two cores, and less once everything is built")
-        parts = DEFAULT_TESTS
-    builds = choose_builds(options, is_default)
+    builds = choose_builds(options, parts)
 
     # All tests read this variable to decide how much to do.
     os.environ.pop("CORACLE_TEST_QUICK", None)
@@ -322,16 +341,18 @@ def test(phases, options):
         os.environ |= {"CORACLE_TEST_COVERAGE": "1", "GCOV_ERROR_FILE": "/dev/null"}
 
     in_idle_time = []
-    if options.all:
+    if options.all or options.nightly:
         need(phases, "go")
         os.environ["GOFLAGS"] = f"{GO_FLAGS} {subprocess.check_output(['go', 'env', 'GOFLAGS'], text=True).strip()}"
         in_idle_time.append(phases.start_in_idle_time("go-peers", shell(COMPILE_GO_PEERS)))
         need(phases, '"${CHAOS_PACKAGES[@]}"')
     phases.require("set-up", shell(f"need_llhttp; build {builds['checked']} build.ninja"))  # after this, Meson knows the tests
     names = select(f"build/{builds['checked']}", parts)
+    if is_default:
+        names = [name for name in names if name.startswith(DEFAULT_TESTS)]
     need(phases, " ".join(packages_of(names)))
 
-    if options.all or is_default:  # includes targets that no test runs, so that they keep compiling
+    if options.all:  # includes targets that no test runs, so that they keep compiling
         phases.require(f"build/{builds['checked']}", shell(f"build {builds['checked']}"))
     build_targets(phases, builds, names)
     phases.wait(*in_idle_time)
@@ -348,7 +369,10 @@ def parse_arguments():
     of_test = argparse.ArgumentParser(prog="./dev test", allow_abbrev=False, epilog="./dev help explains these.")
     of_test.set_defaults(run=test)
     of_test.add_argument("parts", nargs="*", metavar="NAME")
-    for flag in "--all", "--long", "--etcd":
+    groups = of_test.add_mutually_exclusive_group()
+    for flag in "--all", "--nightly":
+        groups.add_argument(flag, action="store_true")
+    for flag in "--long", "--etcd":
         of_test.add_argument(flag, action="store_true")
     of_test.add_argument("--only", metavar="CASE")
     of_test.add_argument("--jobs", type=int, metavar="N")

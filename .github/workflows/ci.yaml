@@ -16,7 +16,7 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    timeout-minutes: 75 # a new container first installs all packages, and compiles etcd
+    timeout-minutes: ${{ github.ref_type == 'tag' && 180 || 75 }} # a new container first installs all packages, and compiles etcd
     container:
       image: debian:12
       # The tests create network namespaces, mount FUSE file systems, and boot systemd. An init process reaps the nodes that detach.
@@ -31,6 +31,9 @@ jobs:
       - name: Trust the checkout, which belongs to another user
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
+      - name: Before a release, also run the slower tests
+        if: github.ref_type == 'tag'
+        run: ./dev test --nightly
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: failure()
         with:

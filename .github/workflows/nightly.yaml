@@ -1,4 +1,4 @@
-# Searches for bugs each night. The log of a failed job ends with the commands that replay its failures.
+# Searches for bugs each night, and runs the tests that are too slow for CI. The log of a failed search ends with the commands that replay its failures.
 name: Nightly
 
 on:
@@ -67,7 +67,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tests: [etcd/robustness, kubernetes/integration, kubernetes/storage, kubernetes/etcd_archive, machines/]
+        tests: [--nightly, etcd/robustness, kubernetes/integration, kubernetes/storage, kubernetes/etcd_archive, machines/]
     runs-on: ubuntu-24.04
     container:
       image: debian:12

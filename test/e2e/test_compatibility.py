@@ -11,7 +11,7 @@ from support import baseline
 from support import cluster as e2e
 from support.upgrades import THIS_RELEASE
 from tools import evidence
-from tools.tests import NOT_IN_CI
+from tools.tests import NIGHTLY_TESTS, NOT_IN_CI
 
 DEBIAN = {"bullseye": "11", "bookworm": "12", "trixie": "13"}
 ETCD_MODULES = "test/compat/etcd/go.mod"
@@ -23,7 +23,8 @@ PINS = {
     "Kubernetes' storage tests (k8s.io/apiserver)": ("test/compat/kubernetes/go.mod", r"=> k8s\.io/apiserver v(\S+)"),
     "Kubernetes, running the Helm chart": ("test/compat/kubernetes/real_cluster.py", r"kubernetes-server ==([\d.]+)"),
     "Helm, unless another one is installed": ("tools/setup.sh", r"HELM_VERSION=(\S+)"),
-    "etcd: same responses, import, export, archive and mirror": (ETCD_MODULES, r"etcd/server/v3 v(\S+)"),
+    "etcd: same responses, import and export": (ETCD_MODULES, r"etcd/server/v3 v(\S+)"),
+    "etcd: archive and mirror": (ETCD_MODULES, r"etcd/server/v3 v(\S+)"),
     "etcd: import, export, archive, mirror and etcdctl": ("test/compat/etcd-releases/test_newest.py", r'RELEASES = "(.+?)"'),
     "etcd: import into the Helm chart": ("test/compat/kubernetes/real_cluster.py", r'"etcd ==([\d.]+)'),
     "etcdctl": (ETCD_MODULES, r"etcd/etcdctl/v3 v(\S+)"),
@@ -88,13 +89,16 @@ class PageTest(unittest.TestCase):
                 path, pattern = PINS[what]
                 self.assertEqual({DEBIAN.get(found, found) for found in re.findall(pattern, read(path))}, {versions[what]})
 
-    def test_each_version_is_tested_by_ci_or_by_its_row_of_evidence(self):
+    def test_each_version_is_tested_by_ci_nightly_or_by_its_row_of_evidence(self):
         commands = {f"[{row.name}](../design/evidence.md)": evidence.words_of(row.command) for row in evidence.rows_of(read(evidence.PAGE))}
         for what, _, tests, run in rows("what"):
             with self.subTest(what):
                 for name in self.full_names(tests):
                     if not NOT_IN_CI.match(name):
                         self.assertEqual(run, "CI")
+                        continue
+                    if name.startswith(NIGHTLY_TESTS):
+                        self.assertEqual(run, "nightly")
                         continue
                     command, *parts = commands.get(run, [None])
                     self.assertTrue(command == "test" and any(part in name for part in parts), f"{run} is no row that runs {name}")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the shell scripts for pipelines that fail by chance, and that tests declare the binaries that they run.
+"""Checks the shell scripts for pipelines that fail by chance, that tests declare the binaries that they run, and the list of nightly tests.
 
 A reader that exits early, such as `head` or `grep -q`, kills its writer with SIGPIPE, and under `pipefail` the pipeline then fails.
 Whether it does depends on the scheduler. Give such a reader a file or a here-string, or use one that reads to the end.
@@ -76,6 +76,15 @@ class Dependencies(unittest.TestCase):
             self.assertTrue(paths)
             for path in paths:
                 self.assertIn("coracle-next", self.builds(f"{path.parent.relative_to(ROOT / 'test')}/{path.stem.removeprefix('test_')}")[build], path)
+
+
+class Selection(unittest.TestCase):
+    def test_each_nightly_entry_selects_tests_that_ci_leaves_out(self):
+        in_ci = set(tests.select(str(BUILD_DIR), []))
+        for entry in tests.NIGHTLY_TESTS:
+            selected = set(tests.select(str(BUILD_DIR), [entry]))
+            self.assertTrue(selected, entry)
+            self.assertEqual(selected & in_ci, set())
 
 
 if __name__ == "__main__":

@@ -67,7 +67,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tests: [--nightly, etcd/robustness, kubernetes/integration, kubernetes/storage, kubernetes/etcd_archive, machines/]
+        tests: [--nightly, --long unit/, etcd/robustness, kubernetes/integration, kubernetes/storage, kubernetes/etcd_archive, machines/]
     runs-on: ubuntu-24.04
     container:
       image: debian:12

@@ -7,13 +7,19 @@
 #ifndef CORACLE_TEST_QUICK_H
 #define CORACLE_TEST_QUICK_H
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
+
+static inline bool is_quick_run(void)
+{
+    return getenv("CORACLE_TEST_QUICK") != NULL;
+}
 
 /* Returns the distance from one case to the next: `step` in a quick run, otherwise 1. */
 static inline uint64_t quick_step(uint64_t step)
 {
-    return getenv("CORACLE_TEST_QUICK") != NULL ? step : 1;
+    return is_quick_run() ? step : 1;
 }
 
 #endif

@@ -2,6 +2,7 @@
 
 #include <jansson.h>
 
+#include "../quick.h"
 #include "../unit.h"
 #include "base/random.h"
 #include "codec/base64.h"
@@ -242,6 +243,24 @@ static const char *put_of(struct buffer *request, const char *key_name, size_t k
     return fixture_send(&fixture, buffer_bytes(request));
 }
 
+/* A limit above the maximum size of an entry must not cause a failed assertion. */
+static void check_the_limit_of_an_entry(void)
+{
+    struct buffer request = {0};
+    fixture.host.value_bytes_max = UINT64_MAX;
+    http1_parser_free(fixture.parser);
+    fixture.parser = http1_parser_new(80u << 20);
+    put_of(&request, "k", STORE_KEY_BYTES_MAX, "v", ENTRY_PAYLOAD_BYTES_MAX);
+    assert_int_equal(fixture_status(&fixture), 413);
+    put_of(&request, "k", STORE_KEY_BYTES_MAX, "v",
+           ENTRY_PAYLOAD_BYTES_MAX - COMMAND_HEADER_BYTES - STORE_KEY_BYTES_MAX);
+    assert_int_equal(fixture_status(&fixture), 200);
+    put_of(&request, "k", STORE_KEY_BYTES_MAX, "v",
+           ENTRY_PAYLOAD_BYTES_MAX - COMMAND_HEADER_BYTES - STORE_KEY_BYTES_MAX + 1);
+    assert_int_equal(fixture_status(&fixture), 413);
+    buffer_free(&request);
+}
+
 TEST_WITH(test_limits, setup, teardown)
 {
     struct buffer request = {0};
@@ -266,19 +285,9 @@ TEST_WITH(test_limits, setup, teardown)
     assert_int_equal(fixture_status(&fixture), 200);
     put_of(&request, "k", 1, "v", 11);
     assert_int_equal(fixture_status(&fixture), 413);
-    /* A limit above the maximum size of an entry must not cause a failed assertion. */
-    fixture.host.value_bytes_max = UINT64_MAX;
-    http1_parser_free(fixture.parser);
-    fixture.parser = http1_parser_new(80u << 20);
-    put_of(&request, "k", STORE_KEY_BYTES_MAX, "v", ENTRY_PAYLOAD_BYTES_MAX);
-    assert_int_equal(fixture_status(&fixture), 413);
-    put_of(&request, "k", STORE_KEY_BYTES_MAX, "v",
-           ENTRY_PAYLOAD_BYTES_MAX - COMMAND_HEADER_BYTES - STORE_KEY_BYTES_MAX);
-    assert_int_equal(fixture_status(&fixture), 200);
-    put_of(&request, "k", STORE_KEY_BYTES_MAX, "v",
-           ENTRY_PAYLOAD_BYTES_MAX - COMMAND_HEADER_BYTES - STORE_KEY_BYTES_MAX + 1);
-    assert_int_equal(fixture_status(&fixture), 413);
     buffer_free(&request);
+
+    if (!is_quick_run()) check_the_limit_of_an_entry(); /* its huge requests take seconds each */
 }
 
 /* ---- errors of the log and the host ---- */

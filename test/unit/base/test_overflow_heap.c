@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/mman.h>
 
+#include "../quick.h"
 #include "../unit.h"
 #include "base/mem.h"
 #include "base/overflow_heap.h"
@@ -139,7 +140,7 @@ TEST_WITH(blocks_keep_their_content_and_are_counted_wherever_they_move, begin, e
     random_seed(&random, 1);
     set_overflow();
     uint64_t before_bytes = mem_used_bytes();
-    for (unsigned step = 0; step < 30000; step++) {
+    for (unsigned step = 0; step < 30000 / quick_step(3); step++) {
         if (step % 100 == 0) shortage = (enum mem_shortage)random_below(&random, MEM_EXHAUSTED + 1);
         if (step % 1000 == 0) committed_bytes_max = random_below(&random, RANGE_BYTES);
         size_t i = random_below(&random, BLOCK_COUNT), size = random_below(&random, 2u << random_below(&random, 21));

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "../quick.h"
 #include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
@@ -170,7 +171,7 @@ TEST(test_corruption)
     struct random random;
     random_seed(&random, 7);
     struct buffer file = file_of(samples, 3);
-    for (unsigned round = 0; round < 3000; round++) {
+    for (unsigned round = 0; round < 3000; round += quick_step(5)) {
         uint8_t *copy = mem_alloc(file.size); /* exactly this size, so that the sanitizer notices a read past the end */
         memcpy(copy, file.data, file.size);
         for (unsigned flips = 1 + round % 4; flips > 0; flips--) {

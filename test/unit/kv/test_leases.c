@@ -1,5 +1,6 @@
 /* Leases under one leader: expiry, renewals, and requests that travel between members. */
 
+#include "../quick.h"
 #include "../unit.h"
 #include "base/mem.h"
 #include "kv/lessor.h"
@@ -507,7 +508,7 @@ static void random_run(uint64_t seed)
 
 TEST(test_random)
 {
-    for (uint64_t seed = 1; seed <= 30; seed++) random_run(seed);
+    for (uint64_t seed = 1; seed <= 30; seed += quick_step(5)) random_run(seed);
 }
 
 /* An attacker who knows the seed could choose keys that collide. Also, no ID may be used twice. */

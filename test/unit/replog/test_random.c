@@ -309,7 +309,7 @@ TEST(test_random_runs)
         return;
     }
     const char *runs_text = getenv("CORACLE_LOG_RUNS");
-    uint64_t runs = runs_text == NULL ? RUNS / quick_step(2) : strtoull(runs_text, NULL, 10);
+    uint64_t runs = runs_text == NULL ? RUNS / quick_step(5) : strtoull(runs_text, NULL, 10);
     struct totals totals = {0};
     for (uint64_t seed = 1; seed <= runs; seed++) {
         char problem[512];

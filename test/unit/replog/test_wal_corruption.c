@@ -56,7 +56,7 @@ TEST(a_flipped_bit_in_any_byte_is_detected)
         fixture_add_segment(&fixture, 16 * 1024);
         fixture_write_batch(&fixture, fixture.log.count + 1, 2, 700);
         for (uint32_t s = 0; s < fixture.segment_count; s++) {
-            for (size_t at = 0; at < fixture.segments[s].size; at += quick_step(7)) {
+            for (size_t at = 0; at < fixture.segments[s].size; at += quick_step(23)) {
                 uint8_t bit = (uint8_t)(1u << random_below(&fixture.random, 8));
                 fixture.segments[s].data[at] ^= bit;
                 expect_detected(&fixture, "flip at", s * 1000000 + at);

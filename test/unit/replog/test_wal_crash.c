@@ -348,7 +348,7 @@ TEST(crashes_alone_lose_nothing_and_leave_nothing_uncertain)
 
 TEST(corruption_is_never_taken_for_absence)
 {
-    for (uint64_t seed = 1000; seed < 1800; seed += quick_step(5)) {
+    for (uint64_t seed = 1000; seed < 1800; seed += quick_step(11)) {
         fixture_reuses = seed % 2 == 0;
         run(seed, 25, true);
     }

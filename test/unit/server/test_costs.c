@@ -384,7 +384,7 @@ TEST(no_request_keeps_others_waiting)
     static struct found best[BEST_COUNT];
     struct random random;
     random_seed(&random, setting("COSTS_SEED", 1));
-    uint64_t cases = setting("COSTS_CASES", CASES_DEFAULT / quick_step(2)), shown_ns = 0;
+    uint64_t cases = setting("COSTS_CASES", CASES_DEFAULT / quick_step(6)), shown_ns = 0;
     struct client_socket *light = NULL;
     for (uint64_t i = 0; i < cases; i++) {
         if (i % CASES_IN_STORE == 0) {

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "../quick.h"
 #include "../unit.h"
 #include "base/random.h"
 #include "base/work.h"
@@ -414,7 +415,7 @@ TEST(a_well_formed_block_decompresses)
     base->refs++;
     struct buffer block = {0};
     unsigned accepted_count = 0;
-    for (uint64_t seed = 0; seed < 200000; seed++) {
+    for (uint64_t seed = 0; seed < 200000; seed += quick_step(7)) {
         assert_true(value_compress(&compressor, object(1, 1 + seed % 500, VALUE_COMPRESSED_MIN), base, &block));
         struct compressed_value value = {VALUE_COMPRESSED_MIN, value_base_bytes(base), buffer_bytes(&block)};
         assert_true(value_is_well_formed(&value));

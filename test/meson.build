@@ -32,6 +32,14 @@ if unit_tests
     subdir('compat/grpc')
     subdir('compat/s3')
 
+    # Nightly tests compile these files themselves. With this target, CI already notices if that would fail.
+    static_library(
+        'nightly_sources',
+        ['../examples/counter.c', 'e2e/embed_limits.c', 'e2e/embed_snapshot.c', 'e2e/slow_sync.c'],
+        include_directories: '../include',
+        c_args: ['-U_GNU_SOURCE', '-Wno-missing-prototypes'], # those tests don't pass these flags of the project
+    )
+
     # test/DIRECTORY/test_NAME.py. They run the binaries of this build, unless ./dev test selects others.
     python_tests = {
         'unit/layers': ['cycles', 'dependencies', 'imports', 'includes', 'link_maps', 'scripts', 'symbols'],

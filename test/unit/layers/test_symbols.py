@@ -56,7 +56,7 @@ class Checker(unittest.TestCase):
                     [os.environ.get("CC", "cc"), "-w", "-O1", "-fPIE", *flags, "-c", source, "-o", object_file],
                     check=True,
                 )
-                subprocess.run(["ar", "crs", archive, object_file], check=True)
+                subprocess.run(["ar", "crS", "--target=elf64-little", archive, object_file], check=True)  # see layers.nm
             return layers.symbol_violations(layers.archives_of(scratch))
 
     def assert_caught(self, directory, code, symbol, *flags):

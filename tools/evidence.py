@@ -1,13 +1,12 @@
 #!/usr/bin/env python3
 """Runs the commands of docs/design/evidence.md, and writes their results into that page, with date and commit.
 
-Without names, runs all rows that aren't marked as long. That takes about half an hour on two idle cores, after the builds. Some rows
-need root, and measurements need an otherwise idle machine. Each row's full output is kept in build/evidence/NAME.log.
+Name the rows to run. Some need root, and measurements need an otherwise idle machine. Each row's full output is kept in build/evidence/NAME.log.
 
-With --all, runs all rows that haven't passed with the current code and command, also the long ones. That takes many hours. Other changes of the
-docs don't count as changes of the code. After any interruption, the same command continues with the row that was running, and the
-long simulations repeat at most 500 seeds. No other row takes more than 100 minutes on two cores. After a small change, name the
-rows that it can affect: each row has its own commit.
+With --all, runs the rows that a release needs, unless they have passed with the current code and command. That takes many hours, and leaves out the
+page's occasional runs. Other changes of the docs don't count as changes of the code. After any interruption, the same command continues with the
+row that was running, and the long simulations repeat at most 500 seeds. No other row takes more than 100 minutes on two cores. After a small change,
+name the rows that it can affect: each row has its own commit.
 
 A command that fails is written as a failure. If the code has changes that aren't committed, the commit is marked as dirty.
 After Ctrl-C, the page has the results of the rows that were finished. After a crash, the next run writes them. Commit the page
@@ -40,14 +39,15 @@ import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 PAGE = "docs/design/evidence.md"
+OCCASIONAL_HEADING = "\n## Occasional runs\n"  # --all runs only the rows above it
 OWN_DIRECTORY = ROOT / "build/evidence"  # its NAME.json files are the results that aren't in the page yet
 CODE = [":!*.md", ":!docs/images", ":!mkdocs.yml"]  # pathspecs
 SIMULATED = ["meson.build", "include", "proto", "src", "test/sim"]
 PROGRESS_EVERY_S = 20
 RESULT_CHARACTERS_MAX = 400
 
-Row = collections.namedtuple("Row", "name long command claim result when")
-ROW = re.compile(r"^\| ([^|\n]*?) ?\| ([a-z0-9-]+)( \(long\))? \| `([^`]+)` \| (.*?) \| (.*?) ?\|$", re.MULTILINE)
+Row = collections.namedtuple("Row", "name command result when")
+ROW = re.compile(r"^\| ([a-z0-9-]+) \| `([^`]+)` \| (.*?) \| (.*?) ?\|$", re.MULTILINE)
 
 # For each command of ./dev, or section of the benchmarks: patterns of the lines that are its result, and how to write each line.
 # All patterns must be found, except those in OPTIONAL.
@@ -82,8 +82,7 @@ FAILED_TEST = r"^ *\d+/\d+ (?:.* )?(\S+/\S+) +(?:FAIL|TIMEOUT|ERROR) "
 
 
 def rows_of(page):
-    """A row whose claim is empty supports the claim above it."""
-    return [Row(name, bool(long), command, claim, *rest) for claim, name, long, command, *rest in ROW.findall(page)]
+    return [Row(*cells) for cells in ROW.findall(page)]
 
 
 def words_of(command):
@@ -189,8 +188,8 @@ def write(directory):
     results = load(directory)
 
     def renew(line):
-        row = results.get(line[2])
-        return line[0] if row is None or row.command != line[4] else f"{line.string[line.start() : line.start(5)]}{row.result} | {row.when} |"
+        row = results.get(line[1])
+        return line[0] if row is None or row.command != line[2] else f"{line.string[line.start() : line.start(3)]}{row.result} | {row.when} |"
 
     (ROOT / PAGE).write_text(ROW.sub(renew, (ROOT / PAGE).read_text()))
     if directory == OWN_DIRECTORY:
@@ -210,11 +209,12 @@ def lock_clone():
 
 
 def main():
-    rows = {row.name: row for row in rows_of((ROOT / PAGE).read_text())}
-    listing = "rows:\n" + "\n".join(f"  {row.name + ' (long)' * row.long:<24} {row.command}" for row in rows.values())
+    page = (ROOT / PAGE).read_text()
+    rows = {row.name: row for row in rows_of(page)}
+    listing = "rows:\n" + "\n".join(f"  {row.name:<24} {row.command}" for row in rows.values())
     parser = argparse.ArgumentParser("./dev evidence", description=__doc__, epilog=listing, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("names", nargs="*", metavar="NAME", help="run only these rows, also long ones")
-    parser.add_argument("--all", action="store_true", help="run all rows, or the named ones, unless they have passed with the current code")
+    parser.add_argument("names", nargs="*", metavar="NAME", help="run these rows")
+    parser.add_argument("--all", action="store_true", help="run the rows of a release, or the named ones, unless they have passed with the current code")
     parser.add_argument("--dry-run", action="store_true", help="only list the rows that would run")
     parser.add_argument("--results", metavar="DIR", type=pathlib.Path, help="keep results, logs and progress in DIR, and don't change the page")
     parser.add_argument("--write", action="store_true", help="run nothing, and write the results that are kept into the page")
@@ -225,7 +225,9 @@ def main():
             parser.error("--write only goes with --results")
         write(directory)
         return 0
-    names = options.names or [row.name for row in rows.values() if options.all or not row.long]
+    if not options.names and not options.all:
+        parser.error("name some rows, or pass --all for those of a release; --help lists them")
+    names = options.names or [row.name for row in rows_of(page.partition(OCCASIONAL_HEADING)[0])]
     for name in names:
         if name not in rows:
             parser.error(f"there is no row {name}; --help lists them")

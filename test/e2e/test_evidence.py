@@ -23,16 +23,18 @@ def in_one_line(text):
 class PageTest(unittest.TestCase):
     page, readme = read(evidence.PAGE), in_one_line(read("README.md"))
     rows = evidence.rows_of(page)
+    claims_table, _, runs_tables = page.partition("\n## Bugs")[0].partition("\n## Runs for each release\n")
+    claims, short_tests, longer_runs = zip(*re.findall(r"^\| (?!claim |--- )(.*?)\|(.*?)\|(.*?)\|$", claims_table, re.MULTILINE), strict=True)
 
     def test_the_readme_still_says_what_is_quoted(self):
-        quotes = [quote.strip('"') for row in self.rows for quote in re.findall(r'\*\*.*?\*\*|".*?"', row.claim)]
+        quotes = [quote.strip('"') for claim in self.claims for quote in re.findall(r'\*\*.*?\*\*|".*?"', claim)]
         self.assertGreater(len(quotes), 5)
         for quote in quotes:
             self.assertTrue(quote in self.readme, f"the README doesn't say this any more: {quote}")
 
     def test_each_bold_claim_of_the_readme_has_a_row(self):
         introduction = in_one_line(self.page.partition("\n## ")[0])  # repeats the README's warning
-        quoted = introduction + " ".join(row.claim for row in self.rows)
+        quoted = introduction + " ".join(self.claims)
         for claim in re.findall(r"\*\*.*?\*\*", self.readme):
             self.assertTrue(claim in quoted, f"{evidence.PAGE} has no evidence for {claim}")
 
@@ -42,10 +44,13 @@ class PageTest(unittest.TestCase):
         for claim in claims:
             self.assertTrue(in_one_line(claim).replace("](", "](docs/") in self.readme, f"the README doesn't say this: {claim}")
 
-    def test_each_line_of_the_claims_is_a_row_with_its_own_name(self):
-        claims = self.page.partition("\n## Claims\n")[2].partition("\n## ")[0]
-        lines = re.findall(r"^\| (?!claim |--- )", claims, re.MULTILINE)
+    def test_each_line_of_the_runs_is_a_row_with_its_own_name(self):
+        lines = re.findall(r"^\| (?!name |--- )", self.runs_tables, re.MULTILINE)
         self.assertEqual(len({row.name for row in self.rows}), len(lines))
+        self.assertIn(evidence.OCCASIONAL_HEADING, self.runs_tables)
+
+    def test_the_claims_name_exactly_these_rows(self):
+        self.assertEqual(set(re.findall(r"[\w-]+", " ".join(self.longer_runs))), {row.name for row in self.rows})
 
     def test_each_fuzz_target_is_in_one_row(self):
         parts = [evidence.words_of(row.command)[2:] for row in self.rows if evidence.words_of(row.command)[0] == "fuzz"]
@@ -56,6 +61,9 @@ class PageTest(unittest.TestCase):
         programs = [*e2e.REPOSITORY.glob("test/**/test_*.py"), *e2e.REPOSITORY.glob("test/unit/**/test_*.c")]
         tests = " ".join(str(path.relative_to(e2e.REPOSITORY / "test")).replace("/test_", "/") for path in programs)
         tests += " ".join(re.findall(r"'(unit/\S+)'", "".join(map(read, e2e.REPOSITORY.glob("test/*/meson.build")))))
+        for name in re.findall(r"`(.*?)`", " ".join(self.short_tests)):
+            self.assertTrue(name in tests, name)
+
         sections = re.findall(r'"([\w-]+)": (?:Bench|charts|kubernetes)\.', read("bench/run.py")) + ["faults", "fleet", "instructions"]
         parsers = {
             "test": "tools/tests.py",
@@ -87,13 +95,13 @@ class ToolTest(e2e.TestCase):
 
     PAGE = """\
 Some text.
-| a | good | `./dev test good` | old | 2020-01-01 12345678 |
-| | bad | `./dev test bad` | old | |
-| | silent | `./dev chaos` | old | 2020-01-01 12345678 |
-| d | stuck (long) | `./dev sim` | old | 2020-01-01 12345678 |
-| | seeds (long) | `./dev sim --first=$FIRST_SEED --state=$STATE` | no run is on record | |
-| | fuzz (long) | `./dev fuzz a` | no run is on record | |
-| | endless (long) | `./dev test endless` | old | 2020-01-01 12345678 |
+| good | `./dev test good` | old | 2020-01-01 12345678 |
+| bad | `./dev test bad` | old | |
+| silent | `./dev chaos` | old | 2020-01-01 12345678 |
+| stuck | `./dev sim` | old | 2020-01-01 12345678 |
+| seeds | `./dev sim --first=$FIRST_SEED --state=$STATE` | no run is on record | |
+| fuzz | `./dev fuzz a` | no run is on record | |
+| endless | `./dev test endless` | old | 2020-01-01 12345678 |
 """
     DEV = """\
 #!/bin/bash
@@ -135,8 +143,8 @@ esac
         rows = evidence.rows_of((self.root / evidence.PAGE).read_text())
         return {row.name: (row.result, row.when.partition(" ")[2]) for row in rows}
 
-    def test_results_and_failures_are_written_and_long_rows_stay(self):
-        self.assertEqual(self.evidence(), 1)
+    def test_results_and_failures_are_written_and_other_rows_stay(self):
+        self.assertEqual(self.evidence("good", "bad", "silent"), 1)
         expected = {
             "good": ("7 passed, 0 failed; e2e/a left out 2", self.commit),
             "bad": ("**FAILED**, exit code 1; 6 passed, 1 failed; e2e/b", self.commit),
@@ -149,6 +157,11 @@ esac
         self.assertEqual(self.results(), expected)
         self.assertEqual(self.evidence("stuck"), 1)  # the page's own changes don't make the tree dirty
         self.assertEqual(self.results(), expected | {"stuck": ("**FAILED**, exit code 4; seed 7 stuck: no leader", self.commit)})
+
+    def test_an_occasional_row_runs_only_if_it_is_named(self):
+        (self.root / evidence.PAGE).write_text(self.PAGE.replace("| fuzz |", evidence.OCCASIONAL_HEADING + "| fuzz |"))
+        self.assertEqual(self.left(), ["good", "bad", "silent", "stuck", "seeds"])
+        self.assertEqual(self.evidence("fuzz"), 0)
 
     def test_changed_sources_are_marked(self):
         (self.root / "tools/a").write_text("changed")

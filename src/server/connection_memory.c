@@ -93,7 +93,7 @@ static bool is_large_guest(const struct client_connection *client)
     return rank_of(client) >= LARGE_GUEST_BYTES;
 }
 
-static bool is_above_guest_allowance(const struct client_connection *client)
+static bool is_not_small(const struct client_connection *client)
 {
     return rank_of(client) >= SMALL_CONNECTION_BYTES;
 }
@@ -191,8 +191,8 @@ static int64_t close_guests(struct connections *clients, int64_t excess)
     while (guests_must_give_way(clients, excess, -margin_of(clients)) && (guest = ranking_next(&ranking)) != NULL)
         excess = close_for_memory(guest);
 
-    /* Each guest adds an allowance to the guests' limit. Closing one that holds less would only raise that excess. */
-    ranking = (struct ranking){.queue = &clients->guests, .is_member = is_above_guest_allowance};
+    /* Each guest adds SMALL_CONNECTION_BYTES to the guests' limit, so closing a smaller one raises that excess. */
+    ranking = (struct ranking){.queue = &clients->guests, .is_member = is_not_small};
     while (guest_excess_of(clients) > -margin_of(clients) && (guest = ranking_next(&ranking)) != NULL)
         excess = close_for_memory(guest);
 

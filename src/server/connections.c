@@ -355,7 +355,7 @@ static void close_when_sent(struct client_connection *client)
         return;
     }
     if (client->flow.owner == 0 && !clients->stopped) {
-        /* The kernel also keeps what it can't send, for minutes. A stranger must not pile that up uncounted, so its
+        /* The kernel also keeps what it can't send, for minutes. A guest must not pile that up uncounted, so its
            connection stays until a sweep finds it sent. While it is paused, its unread input would count, too. */
         connection_pause(client, false);
         if (net_kernel_bytes(clients->ports->net, client->stream) > 0) {

@@ -793,7 +793,7 @@ class OpenFilesTest(e2e.TestCase):
         cluster.wait_until_writable()
         return node
 
-    def test_strangers_on_the_peer_port_leave_files_to_the_log(self):
+    def test_unauthenticated_peers_leave_files_to_the_log(self):
         """They complete the TLS handshake, for which any certificate suffices, and then stay silent."""
         node = self.start(128, {"rpc-timeout": 60_000})
         with node.client() as client, contextlib.ExitStack() as streams:

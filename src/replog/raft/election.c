@@ -9,7 +9,7 @@
 /* After the leader's process has crashed, a member waits at most this long before it campaigns. */
 #define QUICK_WAIT_MAX (20 * TIME_NS_PER_MS)
 /* At startup and after a leader's crash, a failed campaign is retried quickly, but no sooner than this. A member that
-   has granted a pre-vote also waits at least this long before it campaigns itself. */
+   gives way to a candidate also waits at least this long before it campaigns itself. */
 #define QUICK_RETRY (30 * TIME_NS_PER_MS)
 #define QUICK_TRIES_MAX 10u
 /* The waits of an election double with each term from the third that has no leader, this many times at most. */
@@ -315,6 +315,13 @@ static void witness_check_candidate(struct raft *raft, const struct peer_message
     if (soon < raft->election_timer.at) timer_set(&raft->election_timer, soon);
 }
 
+/* Delays this member's own campaign if it is imminent, so that it doesn't compete with one that is likely to win. */
+static void give_way_to_candidate(struct raft *raft)
+{
+    if (raft->election_timer.at >= raft->now + QUICK_RETRY) return;
+    timer_set(&raft->election_timer, raft->now + raft_random_time(raft, QUICK_RETRY, 2 * QUICK_RETRY));
+}
+
 void election_on_prevote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
     if (election_is_paused(raft)) return; /* the response would have to wait for the save, and be outdated by then */
@@ -323,11 +330,7 @@ void election_on_prevote(struct raft *raft, const struct peer_message *message, 
     bool granted = decision == VOTE_GRANTED;
     if (!granted) raft_trace_vote_denial(raft, message, decision);
     if (!granted && raft_has_active_leader(raft)) PROBE(PREVOTE_DENIED_LEADER_ALIVE);
-    if (granted && raft->leader_crashed && raft->election_timer.at < raft->now + QUICK_RETRY) {
-        /* Delay this member's own campaign, so that it doesn't compete with the candidate that just got its
-           pre-vote. */
-        timer_set(&raft->election_timer, raft->now + raft_random_time(raft, QUICK_RETRY, 2 * QUICK_RETRY));
-    }
+    if (granted && raft->leader_crashed) give_way_to_candidate(raft);
     election_reply(raft, message, PEER_PREVOTE_REPLY, granted ? message->term : raft->term, decision, effects);
 }
 
@@ -350,7 +353,12 @@ void election_on_vote(struct raft *raft, const struct peer_message *message, str
     enum vote_decision decision = decide_vote(raft, message);
     bool granted = decision == VOTE_GRANTED;
     if (!granted) raft_trace_vote_denial(raft, message, decision);
-    if (decision == VOTE_DENIED_LOG_BEHIND) PROBE(VOTE_DENIED_OLDER_LOG);
+    if (decision == VOTE_DENIED_LOG_BEHIND) {
+        PROBE(VOTE_DENIED_OLDER_LOG);
+        /* The candidate can win without this member. Until its voters know that, they would grant a pre-vote for the
+           next term. That term would depose the new leader, and leave none for an election timeout. */
+        give_way_to_candidate(raft);
+    }
     if (granted) {
         cast_vote(raft, raft->term, message->from);
         raft_reset_election_timer(raft);

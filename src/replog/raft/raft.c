@@ -227,8 +227,9 @@ static void raft_on_installed(struct raft *raft, const struct raft_event *event)
 static void raft_on_tick(struct raft *raft, struct raft_effects *effects)
 {
     if (!raft->election_timer.is_set) election_start_timer(raft);
-    if (raft_members(raft)->count == 1 && raft->role == RAFT_FOLLOWER && !raft->recovering) {
-        election_campaign(raft, false, effects); /* there is no other member to wait for */
+    /* The only member has nobody to wait for, except a leader that is still committing its own removal. */
+    if (raft_members(raft)->count == 1 && raft->role == RAFT_FOLLOWER && raft->leader == 0 && !raft->recovering) {
+        election_campaign(raft, false, effects);
     }
     election_tick(raft, effects);
     leader_tick(raft, effects);

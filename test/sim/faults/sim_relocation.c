@@ -84,8 +84,6 @@ void sim_relocation_rename(struct sim_relocation *relocation, unsigned node)
     bool renames_all = random_chance(&relocation->random, 500);
     for (unsigned i = 0; i < cluster->node_count; i++) {
         if ((i != node && !renames_all) || !may_relocate(relocation, i)) continue;
-        /* A sole voter with --join takes files of another name for a copy from the cluster that it is to join. */
-        if (cluster->nodes[i].joins && cluster->voters < 3) continue;
 
         struct sim_settings *settings = &cluster->nodes[i].settings;
         text_format(settings->name, sizeof settings->name, "node-%u.%u", i + 1, ++relocation->serial);

@@ -181,7 +181,8 @@ static void find_obstacle_without_log(const struct member *member, struct obstac
         obstacle_set(out, OBSTACLE_NOT_A_MEMBER, REMEDY_MEMBER_ADD);
     } else {
         ADVISE(out, "Start the missing nodes, and open the peer port between the hosts. If the cluster has existed "
-                    "before, and they are lost, the log of a member with data says what to do.");
+                    "before, and they are lost, the log of a member with data says what to do. If other members have "
+                    "replaced them, move this node's data aside, and start it with --join.");
         obstacle_set(out, member->state.bootstrap_nonce == 0 ? OBSTACLE_STATE_LOST : OBSTACLE_BOOTSTRAPPING,
                      REMEDY_START_MEMBERS);
     }

@@ -263,6 +263,16 @@ static void slow_check_latency(struct slow_check *check, uint32_t clients, const
                          check->victim + 1, (unsigned long long)tally.prompt, (unsigned long long)tally.due, kind);
 }
 
+/* Returns true, and counts the exemption, if the victim loses a fifth of its packets, and has fallen behind. Clients
+   that know only this member may then get nothing but timeouts and no_leader. */
+static bool slow_check_exempt_pinned(struct slow_check *check)
+{
+    bool stalls = check->fault.part == SIM_SLOW_LOSS && check->fault.degree >= STALLING_LOSS_DEGREE;
+    if (!stalls || !check->has_fallen_behind) return false;
+    sim_cluster_exempt(check->cluster, SIM_EXEMPT_UNEVEN_LINKS);
+    return true;
+}
+
 static void slow_check_served_after_healing(struct slow_check *check, unsigned client)
 {
     struct sim_world *world = check->cluster->world;
@@ -285,11 +295,7 @@ static void slow_check_pinned_clients(struct slow_check *check)
         struct slow_tally tally = slow_check_tally(check, 1u << client);
         if (2 * tally.done > tally.begun) continue;
 
-        /* From about 20 % packet loss a member may fall behind. Clients that know only this member may then get only
-           timeouts or no_leader. */
-        bool stalls = check->fault.part == SIM_SLOW_LOSS && check->fault.degree >= STALLING_LOSS_DEGREE;
-        if (stalls && check->has_fallen_behind) {
-            sim_cluster_exempt(check->cluster, SIM_EXEMPT_UNEVEN_LINKS);
+        if (slow_check_exempt_pinned(check)) {
             slow_check_served_after_healing(check, client);
             continue;
         }
@@ -320,8 +326,17 @@ static void slow_check_watches(struct slow_check *check)
 static void slow_check_poller(struct slow_check *check)
 {
     struct sim_checker *checker = &check->cluster->checker;
-    time_ns recently = check->cluster->world->now - LOCKOUT_TIME;
-    if (slow_links_carry_log(check) && check->pinned_poller.sent_at < recently)
+    struct sim_world *world = check->cluster->world;
+    const struct poller *poller = &check->pinned_poller;
+    time_ns recently = world->now - LOCKOUT_TIME;
+    if (!slow_links_carry_log(check) || poller->sent_at >= recently) return;
+
+    /* A read without a deadline lasts until the member has caught up. That is no excuse for sending the client away. */
+    if (sim_go_client_is_connected(poller->caller.call.go, 0) && slow_check_exempt_pinned(check)) {
+        time_ns deadline = world->now + HEALING_TIME_MAX;
+        while (poller->sent_at < recently && sim_world_step(world, deadline)) continue;
+    }
+    if (poller->sent_at < recently)
         sim_checker_violated(checker, "a client that polls only the slow node-%u is locked out", check->victim + 1);
 }
 

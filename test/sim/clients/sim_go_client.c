@@ -256,6 +256,11 @@ time_ns sim_go_client_process(struct sim_go_client *client)
     return client->is_due ? now : due_at;
 }
 
+bool sim_go_client_is_connected(const struct sim_go_client *client, uint32_t endpoint)
+{
+    return client->current[endpoint] != NULL && client->current[endpoint]->has_preface;
+}
+
 struct sim_go_call *sim_go_call_open(struct sim_go_client *client, const struct client_request *request,
                                      struct bytes message)
 {

@@ -23,6 +23,8 @@ struct sim_go_client *sim_go_client_new(struct net *net, struct loop *loop, cons
 void sim_go_client_free(struct sim_go_client *client);
 /* Like client_process. */
 time_ns sim_go_client_process(struct sim_go_client *client);
+/* Returns true if the connection to this endpoint is ready for calls. A parked one isn't. */
+bool sim_go_client_is_connected(const struct sim_go_client *client, uint32_t endpoint);
 
 /* Opens a unary call or, if it has no timeout, a stream. Copies its first message. */
 struct sim_go_call *sim_go_call_open(struct sim_go_client *client, const struct client_request *request,

@@ -667,6 +667,19 @@ bool sim_budget_trust_readiness(struct sim_fault_budget *budget, unsigned number
     return true;
 }
 
+/* Returns true if the node has lost its identity, and its settings list only members that have been removed. It must
+   report that it waits for them, since that is where the operator reads the advice to use --join. */
+static bool awaits_removed_members(const struct sim_fault_budget *budget, unsigned number)
+{
+    const struct sim_cluster *cluster = budget->cluster;
+    if (!budget->nodes[number].votes_lost || cluster->nodes[number].joins) return false;
+    for (unsigned i = 0; i < cluster->config.member.members.count; i++) {
+        if (i != number && !is_absent(budget, i)) return false;
+    }
+    enum obstacle_reason reason = sim_node_obstacle(&cluster->nodes[number]).reason;
+    return reason == OBSTACLE_BOOTSTRAPPING || reason == OBSTACLE_STATE_LOST;
+}
+
 static void poll_node(struct sim_fault_budget *budget, unsigned number)
 {
     struct sim_budget_node *tracked = &budget->nodes[number];
@@ -677,6 +690,12 @@ static void poll_node(struct sim_fault_budget *budget, unsigned number)
         sim_cluster_exempt(budget->cluster, SIM_EXEMPT_UNUSABLE_DIRECTORY);
         node->beyond_repair = false;
         wipe_node(budget, number, (time_ns)random_below(&budget->random, (uint64_t)OPERATOR_NS_MAX));
+        return;
+    }
+    if (!budget->all_corrupt && !budget->cluster->operators_wait && awaits_removed_members(budget, number)) {
+        sim_cluster_exempt(budget->cluster, SIM_EXEMPT_MISSED_REPLACEMENT);
+        node->joins = true;
+        wipe_node(budget, number, 0);
         return;
     }
     if (tracked->has_moved && knows_own_address(budget, number)) tracked->has_moved = false;

@@ -701,6 +701,7 @@ static bool fork_has_converged(struct run *run)
 static bool joins_by_itself(const struct sim_node *node)
 {
     if (node->state != SIM_NODE_UP || !node->joins || node->has_token || node->was_corrupted) return false;
+    if (node->has_secret && !node->cluster->forked->has_secret) return false; /* it can't authenticate the fork */
 
     /* If the old cluster had begun to add the node, the fork has removed its key. Only a secret outweighs that. */
     struct raft_state state;
@@ -720,13 +721,11 @@ static bool stranded_nodes_ask_for_help(struct run *run)
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
         const struct sim_node *node = &run->cluster.nodes[i];
         if (!is_stranded(node)) continue;
-        enum obstacle_reason reason = sim_node_obstacle(node).reason;
-        /* A wiped initial member doesn't ask to join, so nobody needs to reject it. */
-        if (!node->joins && reason == OBSTACLE_NOT_A_MEMBER) continue;
-        /* A token that is older than the forked member doesn't list its key. */
-        bool names_add = sim_node_obstacle(node).remedy == REMEDY_MEMBER_ADD;
-        if (node->has_token && reason == OBSTACLE_UNTRUSTED_CLUSTER && names_add) continue;
-        if (reason != OBSTACLE_FORKED && reason != OBSTACLE_NO_CREDENTIAL) return false;
+
+        /* The fork doesn't list the node, so no other command lets it in. */
+        struct obstacle obstacle = sim_node_obstacle(node);
+        if (obstacle.remedy != REMEDY_MEMBER_ADD && strstr(obstacle.advice, "`coracle member add`") == NULL)
+            return false;
     }
     return true;
 }

@@ -102,6 +102,13 @@ static bool advise_repairing_dns(struct obstacle *out)
     return obstacle_set(out, OBSTACLE_UNRESOLVED, REMEDY_INSPECT);
 }
 
+/* A node that the cluster keeps out can't know whether it is listed there, so its advice names both commands. */
+static const char *alternative_command(const struct membership *membership)
+{
+    return membership_is_joining(membership) ? " (or `coracle member replace`, if this node replaces a member)"
+                                             : " (or `coracle member add`, if the cluster no longer lists this node)";
+}
+
 static bool find_rejection(const struct member *member, struct obstacle *out)
 {
     const struct membership *membership = &member->membership;
@@ -130,8 +137,7 @@ static bool find_rejection(const struct member *member, struct obstacle *out)
            reason == ERR_JOIN_TOKEN_EXPIRED ? "The join token has expired"
            : member->config->token != NULL  ? "The join token was already used, or its member was removed"
                                             : "This node's key is unknown, and it has no join token",
-           membership_is_joining(membership) ? " (or `coracle member replace`, if this node replaces a member)"
-                                             : " (or `coracle member add`, if the cluster no longer lists this node)");
+           alternative_command(membership));
     return obstacle_set(out, OBSTACLE_NO_CREDENTIAL,
                         membership_is_joining(membership) ? REMEDY_MEMBER_ADD : REMEDY_MEMBER_REPLACE);
 }
@@ -163,10 +169,11 @@ static void find_obstacle_without_log(const struct member *member, struct obstac
     bool has_contact = membership_has_contact(membership);
     bool distrusts = timer_is_running(membership->distrust, member_now(member));
     if (distrusts && !has_contact && (config->secret != NULL || config->token != NULL)) {
-        ADVISE(out, "%s. Correct that, and restart this node. Or, if the cluster is running, run this command, and %s",
+        ADVISE(out,
+               "%s. Correct that, and restart this node. Or, if the cluster is running, run this command%s, and %s",
                config->token != NULL ? "This node's join token doesn't list their keys"
                                      : "They have a different --cluster-secret-file, or none",
-               REJOIN_ADVICE);
+               alternative_command(membership), REJOIN_ADVICE);
         obstacle_set(out, OBSTACLE_UNTRUSTED_CLUSTER,
                      membership_is_joining(membership) ? REMEDY_MEMBER_ADD : REMEDY_MEMBER_REPLACE);
     } else if (membership_is_joining(membership) && has_contact) {

@@ -4,7 +4,6 @@
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -284,14 +283,6 @@ static void update_stream_poll(struct net_stream *stream)
     }
 }
 
-/* Returns true if the socket's connect(2) has completed or failed. It polls the socket directly, because after a pause
-   of this process the timeout may fire before libuv delivers the result. */
-static bool connect_has_result(const struct net_stream *stream)
-{
-    struct pollfd ready = {.fd = stream->connection.fd, .events = POLLOUT};
-    return poll(&ready, 1, 0) > 0;
-}
-
 static void expire_stream_deadlines(uv_timer_t *timer)
 {
     struct os_net *net = timer->data;
@@ -301,8 +292,9 @@ static void expire_stream_deadlines(uv_timer_t *timer)
         if (stream->deadline_ms == 0) continue;
         if (stream->deadline_ms <= now_ms && stream->state == CONNECTING && !stream->closing) {
             stream->deadline_ms = 0;
-            /* Closing the socket makes stream_poll_closed try the next address. */
-            if (!connect_has_result(stream)) close_socket(stream);
+            /* After a pause of this process, the timeout may fire before libuv delivers the result, so ask the socket.
+               Closing it makes stream_poll_closed try the next address. */
+            if (!socket_connect_is_done(stream->connection.fd)) close_socket(stream);
         } else if (stream->deadline_ms <= now_ms) {
             stream_reset(stream);
             free_stream_if_unused(stream);
@@ -591,17 +583,9 @@ static void record_connect_failure(struct connect_attempt *connect_attempt, int 
 
 static bool try_address(struct net_stream *stream, const struct sockaddr_storage *address)
 {
-    int fd = socket(address->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int fd = socket_connect(address);
     if (fd < 0) {
         record_connect_failure(stream->connect_attempt, errno);
-        return false;
-    }
-    connection_set_options(fd);
-    setsockopt(fd, IPPROTO_TCP, TCP_SYNCNT, &(int){NET_CONNECT_RETRIES}, sizeof(int));
-    if (connect(fd, (const struct sockaddr *)address, os_address_size(address)) != 0 && errno != EINPROGRESS &&
-        errno != EINTR) {
-        record_connect_failure(stream->connect_attempt, errno);
-        close(fd);
         return false;
     }
     record_connect_failure(stream->connect_attempt, ETIMEDOUT); /* recorded in advance, in case the attempt times out */
@@ -677,17 +661,6 @@ static struct net_stream *net_port_connect(struct net *port, const char *host, c
     return stream;
 }
 
-/* Returns true if the socket is connected to itself, which can happen when connecting to an unused local port (RFC 9293
-   §3.5, simultaneous open). */
-static bool is_self_connected(int fd)
-{
-    struct sockaddr_storage own = {0}, peer = {0};
-    socklen_t own_size = sizeof own, peer_size = sizeof peer;
-    if (getsockname(fd, (struct sockaddr *)&own, &own_size) != 0) return false;
-    if (getpeername(fd, (struct sockaddr *)&peer, &peer_size) != 0) return false;
-    return own_size == peer_size && memcmp(&own, &peer, own_size) == 0;
-}
-
 static void stream_connected(struct net_stream *stream);
 
 static void dialed_handshake_done(void *user, const struct handshake_outcome *outcome)
@@ -724,12 +697,9 @@ static void begin_tls_handshake(struct net_stream *stream)
 
 static void connect_ready(struct net_stream *stream)
 {
-    int number = 0;
-    socklen_t size = sizeof number;
-    int fd = stream->connection.fd;
-    if (getsockopt(fd, SOL_SOCKET, SO_ERROR, &number, &size) != 0) number = errno;
-    if (number != 0 || is_self_connected(fd)) {
-        record_connect_failure(stream->connect_attempt, number != 0 ? number : ECONNREFUSED);
+    int number = socket_connect_error(stream->connection.fd);
+    if (number != 0) {
+        record_connect_failure(stream->connect_attempt, number);
         close_socket(stream); /* stream_poll_closed tries the next address */
         return;
     }

@@ -27,9 +27,6 @@
 /* The connect timeout per address. Linux sends SYNs at 0, 1 and 3 s, and this timeout leaves time for a response to the
    third. */
 #define NET_CONNECT_MS 3500
-/* The number of SYN retransmissions. It limits a connect attempt to about 7 s. This matters for a stream that is closed
-   while connecting, since NET_CONNECT_MS no longer applies to it. */
-#define NET_CONNECT_RETRIES 2
 #define NET_CLOSE_SEND_MS 30000 /* time limit for flushing the queue after net_close */
 /* After net_close, input is read and discarded until the peer closes too (a lingering close). The connection is reset
    as soon as any of these three limits is reached. */

@@ -7,6 +7,7 @@
 #include <net/if.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -37,7 +38,7 @@ static void set_socket_option(int fd, int level, int name, int value)
     setsockopt(fd, level, name, &value, sizeof value);
 }
 
-void connection_set_options(int fd)
+static void connection_set_options(int fd)
 {
     set_socket_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
     /* If few packets are in flight, the first six retransmissions come every 200 ms. With doubling pauses, three lost
@@ -47,6 +48,51 @@ void connection_set_options(int fd)
     set_socket_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_S);
     set_socket_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_INTERVAL_S);
     set_socket_option(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_PROBES);
+}
+
+/* The number of SYN retransmissions. It limits a connect attempt to about 7 s. This matters for a stream that is closed
+   while connecting, since NET_CONNECT_MS no longer applies to it. */
+#define CONNECT_RETRIES 2
+
+int socket_connect(const struct sockaddr_storage *address)
+{
+    int fd = socket(address->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0) return -1;
+    connection_set_options(fd);
+    set_socket_option(fd, IPPROTO_TCP, TCP_SYNCNT, CONNECT_RETRIES);
+
+    int status = connect(fd, (const struct sockaddr *)address, os_address_size(address));
+    if (status == 0 || errno == EINPROGRESS || errno == EINTR) return fd;
+
+    int number = errno;
+    close(fd);
+    errno = number;
+    return -1;
+}
+
+bool socket_connect_is_done(int fd)
+{
+    struct pollfd ready = {.fd = fd, .events = POLLOUT};
+    return poll(&ready, 1, 0) > 0;
+}
+
+/* Returns true if the socket is connected to itself, which can happen when connecting to an unused local port (RFC 9293
+   §3.5, simultaneous open). */
+static bool is_self_connected(int fd)
+{
+    struct sockaddr_storage own = {0}, peer = {0};
+    socklen_t own_size = sizeof own, peer_size = sizeof peer;
+    if (getsockname(fd, (struct sockaddr *)&own, &own_size) != 0) return false;
+    if (getpeername(fd, (struct sockaddr *)&peer, &peer_size) != 0) return false;
+    return own_size == peer_size && memcmp(&own, &peer, own_size) == 0;
+}
+
+int socket_connect_error(int fd)
+{
+    int number = 0;
+    socklen_t size = sizeof number;
+    if (getsockopt(fd, SOL_SOCKET, SO_ERROR, &number, &size) != 0) return errno;
+    return number == 0 && is_self_connected(fd) ? ECONNREFUSED : number;
 }
 
 void connection_reset_when_closed(int fd)

@@ -69,8 +69,14 @@ struct connection_operations {
 
 struct os_connection connection_plain(int fd);
 
-/* Enables TCP_NODELAY, TCP_THIN_LINEAR_TIMEOUTS and TCP keep-alive. */
-void connection_set_options(int fd);
+/* Begins to connect, without blocking. Returns a socket that the caller owns, or -1 with errno. Like an accepted
+   socket, it has TCP_NODELAY, TCP_THIN_LINEAR_TIMEOUTS and TCP keep-alive enabled. */
+int socket_connect(const struct sockaddr_storage *address);
+/* Returns true once the attempt to connect has succeeded or failed. */
+bool socket_connect_is_done(int fd);
+/* Returns the result of a finished attempt: 0 if the socket is connected, or an errno value. */
+int socket_connect_error(int fd);
+
 /* Makes close(2) send a TCP reset. */
 void connection_reset_when_closed(int fd);
 

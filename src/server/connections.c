@@ -344,7 +344,7 @@ static void connection_listeners_close(struct connections *clients)
 
 /* ---- sending ---- */
 
-/* Closes the connection once its send queue is empty. The network layer could send the remainder, but the backstop couldn't
+/* Closes the connection once its output is sent. The network layer could send the remainder, but the backstop couldn't
    free it anymore, and during shutdown the process would exit first. */
 static void close_when_sent(struct client_connection *client)
 {

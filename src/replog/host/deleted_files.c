@@ -4,7 +4,7 @@
  * A disk job opens each file that a start would need, every DELETED_FILES_INTERVAL and when the member stops. A segment
  * also counts as missing if it was truncated, or if a copy has taken its name while appends go to the open file.
  *
- * The member doesn't create the files again: whoever deletes them may still be at work, and the disk may be full. It
+ * The member doesn't write its log again: whoever deletes files may still be at work, and the disk may be full. It
  * keeps serving, so that the operator can make a backup. A later write that needs a missing file is a disk failure.
  *
  * The directory may also have been moved away to restore a backup in its place. If it has the Raft state of another

@@ -140,11 +140,11 @@ void wal_scan_segment(struct wal_scan *scan, struct wal_file file, uint64_t size
 void wal_scan_feed(struct wal_scan *scan, const uint8_t *data, size_t size);
 
 /* Returns true if every block fed so far from the current segment was unwritten. Once the whole file has been fed, true
-   means that the segment is a spare: preallocated, but never used. */
+   means that the segment is a spare (preallocated, but never used), or that somebody has erased it. */
 bool wal_scan_segment_unwritten(const struct wal_scan *scan);
 
-/* Declares that the current segment, which was fed and is unwritten, can't be a spare. It is treated like a segment
-   whose blocks are all corrupt. */
+/* Declares that the current segment, which was fed and is unwritten, can't be a spare. The scan then assumes that
+   it held entries, and that their number is unknown. */
 void wal_scan_segment_erased(struct wal_scan *scan);
 
 /* Returns true if the current segment's header is unwritten or partial, as after a crash during its first write. */

@@ -46,6 +46,7 @@ sim_sources = files(
     'ports/sim_corruption.c',
     'ports/sim_disk.c',
     'ports/sim_disk_queue.c',
+    'ports/sim_impairment.c',
     'ports/sim_inode.c',
     'ports/sim_keys.c',
     'ports/sim_loop.c',

@@ -16,15 +16,6 @@
 #define SPIKE_NS_MAX (20 * TIME_NS_PER_MS)
 #define SPLIT_NS_MAX ((time_ns)200 * 1000)
 #define NS_PER_KB 8000 /* a gigabit link */
-/* On impaired links: the largest packet that isn't large; TCP's first retransmission timeout, which then doubles; and
-   its window if the bandwidth is limited. */
-#define SMALL_PACKET_BYTES_MAX 1400u
-#define RETRANSMIT_NS (200 * TIME_NS_PER_MS)
-#define RETRANSMIT_DOUBLINGS_MAX 4u
-/* Nodes set TCP_THIN_LINEAR_TIMEOUTS: with fewer packets in flight than this, the first timeouts don't double. */
-#define THIN_PACKETS_LIMIT 4u
-#define THIN_LINEAR_COUNT 6u
-#define NARROW_WINDOW_BYTES (16u * 1024)
 #define LOOKUP_TIMEOUT_NS (10 * TIME_NS_PER_S)
 
 enum pipe_end { END_NONE, END_ORDERLY, END_RESET };
@@ -104,11 +95,6 @@ static struct net_stream *other_of(struct net_stream *stream)
     return &stream->connection->ends[!side_of(stream)];
 }
 
-static struct sim_link *link_between(struct sim_net *network, unsigned from, unsigned to)
-{
-    return &network->links[from][to];
-}
-
 static bool passes(struct sim_net *network, unsigned from, unsigned to)
 {
     return !network->links[from][to].blocked && network->hosts[to].has_power;
@@ -116,7 +102,7 @@ static bool passes(struct sim_net *network, unsigned from, unsigned to)
 
 static time_ns latency(struct sim_net *network, unsigned from, unsigned to)
 {
-    struct sim_link *link = link_between(network, from, to);
+    struct sim_link *link = &network->links[from][to];
     time_ns result = link->latency + (time_ns)random_below(&network->random, (uint64_t)network->jitter + 1);
     if (random_below(&network->random, SPIKE_ONE_IN) == 0) {
         result += (time_ns)random_below(&network->random, (uint64_t)SPIKE_NS_MAX);
@@ -140,34 +126,19 @@ static struct sim_impairment impairment_at(const struct net_stream *end)
     return applies ? *impairment : (struct sim_impairment){0};
 }
 
-/* Takes a host's bandwidth for `size` bytes, and returns how long it takes until they have passed. */
-static time_ns take_bandwidth(time_ns now, time_ns *taken_until, uint64_t bytes_per_second, size_t size)
-{
-    if (bytes_per_second == 0) return 0;
-    *taken_until = MAX(*taken_until, now) + (time_ns)(size * TIME_NS_PER_S / bytes_per_second);
-    return *taken_until - now;
-}
-
 /* Returns the time that impairments add to the delivery of `size` bytes. The worse end counts. */
 static time_ns impaired_latency(struct net_stream *from, struct net_stream *to, size_t size)
 {
     struct sim_net *network = to->connection->network;
     struct sim_impairment out = impairment_at(from), in = impairment_at(to);
     time_ns now = network->world->now;
-    time_ns sending = take_bandwidth(now, &network->hosts[from->host].sends_until, out.bytes_per_second, size);
-    time_ns receiving = take_bandwidth(now, &network->hosts[to->host].receives_until, in.bytes_per_second, size);
-    time_ns result = MAX(out.delay, in.delay) + MAX(sending, receiving);
-
-    /* On a busy stream, the next packets reveal a loss before the timeout does (RFC 8985). */
-    unsigned loss = MAX(out.loss_per_mille, in.loss_per_mille);
-    unsigned linear = from->host < SIM_NODES_MAX && to->in.segment_count < THIN_PACKETS_LIMIT ? THIN_LINEAR_COUNT : 0;
-    unsigned tries = linear + RETRANSMIT_DOUBLINGS_MAX;
-    for (unsigned i = 0; loss > 0 && i <= tries && random_chance(&network->random, loss); i++) {
-        result +=
-            i == 0 ? MIN(2 * (now - to->in.last_sent), RETRANSMIT_NS) : RETRANSMIT_NS << (MAX(i - 1, linear) - linear);
-    }
+    time_ns sending = sim_impairment_take_bandwidth(&out, size, now, &network->hosts[from->host].sends_until);
+    time_ns receiving = sim_impairment_take_bandwidth(&in, size, now, &network->hosts[to->host].receives_until);
+    time_ns resending =
+        sim_impairment_draw_losses(&network->random, MAX(out.loss_per_mille, in.loss_per_mille),
+                                   from->host < SIM_NODES_MAX, to->in.segment_count, now - to->in.last_sent);
     to->in.last_sent = now;
-    return result;
+    return MAX(out.delay, in.delay) + MAX(sending, receiving) + resending;
 }
 
 /* ---- pipes ---- */
@@ -265,9 +236,9 @@ static void pipe_transmit(struct net_stream *to)
     struct sim_net *network = to->connection->network;
     size_t queued = pipe_queued(pipe);
     struct sim_impairment out = impairment_at(from), in = impairment_at(to);
-    size_t window = out.bytes_per_second + in.bytes_per_second > 0 ? NARROW_WINDOW_BYTES : SIM_NET_WINDOW_BYTES;
+    size_t window = out.bytes_per_second + in.bytes_per_second > 0 ? SIM_NARROW_WINDOW_BYTES : SIM_NET_WINDOW_BYTES;
     if (queued == 0 || pipe->in_flight >= window || !from->connected) return;
-    if (queued > SMALL_PACKET_BYTES_MAX && (out.loses_large_packets || in.loses_large_packets)) return;
+    if (queued > SIM_SMALL_PACKET_BYTES_MAX && (out.loses_large_packets || in.loses_large_packets)) return;
 
     size_t part = MIN(window - pipe->in_flight, queued);
     time_ns at = network->world->now + latency(network, from->host, to->host);
@@ -427,7 +398,7 @@ static void syn_event(struct sim_event *event)
         connection_retire(connection);
         return;
     }
-    bool hangs = link_between(network, client->host, server->host)->hangs_until > world->now;
+    bool hangs = network->links[client->host][server->host].hangs_until > world->now;
     if (hangs) {
         sim_world_schedule(world, &connection->syn, world->now + SYN_RETRY_NS);
         return;
@@ -616,7 +587,7 @@ static void operation_attach(struct net_stream *stream, const struct net_stream_
 static bool box_rules(struct sim_net *network, const struct net_stream *from, const struct net_stream *to,
                       struct sim_box_rules *out)
 {
-    const struct sim_link *link = link_between(network, from->host, to->host);
+    const struct sim_link *link = &network->links[from->host][to->host];
     const struct sim_host *host = &network->hosts[from->host];
     *out = link->box_until > network->world->now ? link->box : (struct sim_box_rules){0};
     out->version_min = host->version_min;

@@ -28,21 +28,13 @@
 
 #include "port/net.h"
 #include "test/sim/faults/sim_middle_box.h"
+#include "test/sim/ports/sim_impairment.h"
 #include "test/sim/sim_world.h"
 
 #define SIM_HOSTS_MAX SIM_PROCESSES_MAX
 #define SIM_NET_WINDOW_BYTES (256u * 1024)
 
 struct sim_connection;
-
-/* What is wrong with all links of a host, in both directions. All zeros if nothing is. */
-struct sim_impairment {
-    time_ns delay;
-    unsigned loss_per_mille;   /* a lost packet is sent again later, and holds up its stream */
-    uint64_t bytes_per_second; /* shared by all streams; 0: no limit */
-    bool loses_large_packets;  /* a stream stops at the first one */
-    bool includes_clients;     /* otherwise only streams to the peer port are affected */
-};
 
 /* A slow resolver takes as long as one that hangs, but then succeeds. */
 enum sim_resolver { SIM_DNS_WORKS, SIM_DNS_FAILS, SIM_DNS_DENIES, SIM_DNS_HANGS, SIM_DNS_SLOW };

@@ -54,6 +54,7 @@ sim_sources = files(
     'ports/sim_overflow.c',
     'ports/sim_passwords.c',
     'sim_cluster.c',
+    'sim_describe.c',
     'sim_draw.c',
     'sim_run.c',
     'sim_settings.c',

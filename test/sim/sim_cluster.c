@@ -705,6 +705,13 @@ bool sim_cluster_missed_replacement(const struct sim_cluster *cluster, unsigned 
            configuration_is_voter(known, cluster->checker.nodes[node].self);
 }
 
+unsigned sim_cluster_node_of(const struct sim_cluster *cluster, member_id id)
+{
+    unsigned node = 0;
+    while (node < cluster->node_count && cluster->checker.nodes[node].self != id) node++;
+    return node;
+}
+
 unsigned sim_cluster_leader(const struct sim_cluster *cluster)
 {
     unsigned leader = UINT_MAX;

@@ -206,6 +206,9 @@ const struct configured_member *sim_cluster_entry(const struct sim_cluster *clus
 bool sim_cluster_lists_address(const struct sim_cluster *cluster, unsigned node);
 /* Returns true if the node runs, and none of the other voters that it knows is still a member with the same key. */
 bool sim_cluster_missed_replacement(const struct sim_cluster *cluster, unsigned node);
+/* Returns the node that runs this member, or the number of nodes if there is none. */
+unsigned sim_cluster_node_of(const struct sim_cluster *cluster, member_id id);
+
 /* Returns the node that may serve as leader, or UINT_MAX if there is none. */
 unsigned sim_cluster_leader(const struct sim_cluster *cluster);
 

@@ -23,6 +23,7 @@
 #include "test/sim/faults/sim_panic.h"
 #include "test/sim/mutant.h"
 #include "test/sim/ports/sim_overflow.h"
+#include "test/sim/sim_describe.h"
 
 /* Liveness deadlines for a healed cluster, in simulated time: to elect a leader, to serve every read, and to converge.
    They are far longer than necessary. A cluster that misses one is reported as stuck. */
@@ -301,13 +302,6 @@ __attribute__((format(printf, 2, 3))) static void report_stuck(struct sim_run_re
     va_end(arguments);
 }
 
-static unsigned node_of(const struct run *run, member_id id)
-{
-    unsigned node = 0;
-    while (node < run->cluster.node_count && run->cluster.checker.nodes[node].self != id) node++;
-    return node;
-}
-
 /* Returns true if the witness has compacted its log to one segment, or if a data member is down and may still need the
    log. */
 static bool witness_has_dropped(struct run *run)
@@ -316,7 +310,7 @@ static bool witness_has_dropped(struct run *run)
     const struct configuration *members = sim_cluster_members(cluster);
     bool is_short = true;
     for (uint32_t i = 0; i < members->count; i++) {
-        unsigned node = node_of(run, members->items[i].id);
+        unsigned node = sim_cluster_node_of(cluster, members->items[i].id);
         bool is_away = node == cluster->node_count || cluster->nodes[node].stay_down;
         if (is_away && !members->items[i].witness) return true;
         if (!is_away && members->items[i].witness)
@@ -331,82 +325,14 @@ static bool has_settled(struct run *run)
     return witness_has_dropped(run) && has_converged(run);
 }
 
-/* Writes, for example, " members 1 2 (3) 4". Learners are in parentheses. 0 is a member that hasn't started yet, or not
-   since its disk was wiped. */
-static size_t describe_members(struct run *run, const struct configuration *members, char *out, size_t size)
-{
-    size_t at = (size_t)snprintf(out, size, " members");
-    for (uint32_t i = 0; i < members->count && at < size; i++) {
-        unsigned node = node_of(run, members->items[i].id), number = node < run->cluster.node_count ? node + 1 : 0;
-        const char *format = members->items[i].role == MEMBER_VOTER ? " %u" : " (%u)";
-        at += (size_t)snprintf(out + at, size - at, format, number);
-    }
-    return at;
-}
-
-/* Writes the hosts that the configuration lists, unless each member is where it is listed. */
-static size_t describe_addresses(struct run *run, const char *label, const struct configuration *members, char *out,
-                                 size_t size)
-{
-    bool is_current = true;
-    for (unsigned i = 0; i < run->cluster.node_count; i++) {
-        const struct configured_member *entry = configuration_find(members, run->cluster.checker.nodes[i].self);
-        is_current &= entry == NULL || sim_settings_match_address(&run->cluster.nodes[i].settings, entry);
-    }
-    if (is_current) return 0;
-
-    size_t at =
-        (size_t)snprintf(out, size, "\n    %s addresses, of index %llu:", label, (unsigned long long)members->index);
-    for (uint32_t i = 0; i < members->count && at < size; i++)
-        at += (size_t)snprintf(out + at, size - at, " %s", members->items[i].peer_urls.items[0].host);
-    return at;
-}
-
-/* Adds a line for each node to the report of a run that is stuck. */
+/* Adds the state of each node to the report of a failure, as far as it fits. */
 static void describe_nodes(struct run *run, struct sim_run_report *report)
 {
+    struct buffer nodes = {0};
+    sim_describe_nodes(&run->cluster, &nodes);
     size_t at = strlen(report->text);
-    for (unsigned i = 0; i < run->cluster.node_count && at < sizeof report->text; i++) {
-        struct replog_status status;
-        if (!sim_cluster_status(&run->cluster, i, &status)) {
-            at += (size_t)snprintf(report->text + at, sizeof report->text - at, "\n  node-%u: %s", i + 1,
-                                   run->cluster.nodes[i].state == SIM_NODE_DOWN
-                                       ? "down"
-                                       : obstacle_code(sim_node_obstacle(&run->cluster.nodes[i]).reason));
-            continue;
-        }
-        const struct raft_status *raft = &status.raft;
-        at += (size_t)snprintf(report->text + at, sizeof report->text - at,
-                               "\n  node-%u: %s%s term %llu first %llu applied %llu commit %llu durable %llu last "
-                               "%llu/%llu hash %016llx%s%s%s",
-                               i + 1, run->cluster.nodes[i].witness ? "witness, " : "", raft_role_name(raft->role),
-                               (unsigned long long)raft->term, (unsigned long long)raft->first_index,
-                               (unsigned long long)raft->applied, (unsigned long long)raft->commit,
-                               (unsigned long long)raft->durable_index, (unsigned long long)raft->last_index,
-                               (unsigned long long)raft->last_term, (unsigned long long)status.apply_hash,
-                               raft->recovering ? " recovering" : "", raft->may_serve ? " serves" : "",
-                               status.disk_full ? " full" : "");
-        enum obstacle_reason reason = sim_node_obstacle(&run->cluster.nodes[i]).reason;
-        if (at < sizeof report->text && reason != OBSTACLE_NONE)
-            at += (size_t)snprintf(report->text + at, sizeof report->text - at, " %s", obstacle_code(reason));
-        if (at < sizeof report->text)
-            at += describe_members(run, status.members, report->text + at, sizeof report->text - at);
-        const struct configuration *latest = replog_members(sim_node_replog(&run->cluster.nodes[i]));
-        if (at < sizeof report->text)
-            at += describe_addresses(run, "committed", status.members, report->text + at, sizeof report->text - at);
-        if (at < sizeof report->text && latest->index != status.members->index)
-            at += describe_addresses(run, "latest", latest, report->text + at, sizeof report->text - at);
-        struct raft_peer_status peers[MEMBERS_MAX];
-        uint32_t peer_count = raft->role == RAFT_LEADER ? sim_cluster_peers(&run->cluster, i, peers) : 0;
-        for (uint32_t j = 0; j < peer_count && at < sizeof report->text; j++) {
-            const struct raft_peer_status *peer = &peers[j];
-            at += (size_t)snprintf(
-                report->text + at, sizeof report->text - at, "\n    sees node-%u: match %llu next %llu%s%s%s",
-                node_of(run, peer->id) + 1, (unsigned long long)peer->match, (unsigned long long)peer->next,
-                peer->recently_active ? " active" : " silent", peer->needs_snapshot ? ", needs the snapshot" : "",
-                peer->recovering ? ", recovering" : "");
-        }
-    }
+    snprintf(report->text + at, sizeof report->text - at, "%.*s", (int)nodes.size, (const char *)nodes.data);
+    buffer_free(&nodes);
 }
 
 static bool violated(struct run *run, struct sim_run_report *report)
@@ -493,26 +419,6 @@ static void run_crowd(const struct sim_run_options *options, struct sim_log_coun
     report->faults[SIM_FAULT_CROWD]++;
     sim_world_free(world);
     mem_free(world);
-}
-
-static void describe_drawn(const struct sim_run_options *options, const struct sim_cluster *cluster,
-                           const char *admission, char *out, size_t size)
-{
-    const struct server_config *config = &cluster->config;
-    snprintf(
-        out, size,
-        "%u node%s%s, %s, %s, %u operations/s for %lld s, election timeout %lld ms, heartbeat %lld ms, segments of "
-        "%llu KiB, "
-        "snapshots from %llu KiB of log, cache of %llu KiB, tail of %llu KiB",
-        options->node_count, options->node_count == 1 ? "" : "s",
-        options->witness == SIM_WITNESS_YES ? " with a witness" : "",
-        cluster->has_etcd_flags ? "coracle etcd" : "coracle serve", admission, options->load,
-        (long long)(options->duration / TIME_NS_PER_S), (long long)(config->member.election_timeout / TIME_NS_PER_MS),
-        (long long)(config->member.heartbeat_interval / TIME_NS_PER_MS),
-        (unsigned long long)config->member.segment_bytes / 1024,
-        (unsigned long long)config->member.snapshot_log_bytes_min / 1024,
-        (unsigned long long)config->member.cache_bytes_max / 1024,
-        (unsigned long long)config->member.log_tail_bytes / 1024);
 }
 
 static void check_history(struct run *run, struct sim_run_report *report)
@@ -939,45 +845,6 @@ static void log_in_as_root(struct run *run)
     if (run->tokens.cluster != NULL) sim_rest_set_user(&run->tokens.rest, "root", password);
 }
 
-static void add_disk(struct sim_disk_counters *sum, const struct sim_disk_counters *one)
-{
-    sum->operations += one->operations;
-    sum->writes += one->writes;
-    sum->syncs += one->syncs;
-    sum->power_losses += one->power_losses;
-    sum->sectors_lost += one->sectors_lost;
-    sum->sectors_kept += one->sectors_kept;
-    sum->sectors_older += one->sectors_older;
-    sum->sectors_cut += one->sectors_cut;
-    sum->directory_changes_lost += one->directory_changes_lost;
-    sum->sizes_lost += one->sizes_lost;
-    sum->failures += one->failures;
-}
-
-void sim_run_report_add(struct sim_run_report *sum, const struct sim_run_report *one)
-{
-    sum->events += one->events;
-    sum->simulated += one->simulated;
-    sum->writes += one->writes;
-    sum->reads += one->reads;
-    sum->unknown += one->unknown;
-    sum->rejected += one->rejected;
-    sum->keys += one->keys;
-    sum->keys_undecided += one->keys_undecided;
-    sum->contents_compared += one->contents_compared;
-    sum->elections += one->elections;
-    sum->checks += one->checks;
-    sum->crashes += one->crashes;
-    sum->power_losses += one->power_losses;
-    sum->stops += one->stops;
-    sum->failed_starts += one->failed_starts;
-    for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) sum->faults[i] += one->faults[i];
-    for (unsigned i = 0; i < SIM_EXEMPTION_COUNT; i++) sum->exemptions[i] += one->exemptions[i];
-    sum->recoveries += one->recoveries;
-    sum->majorities_served += one->majorities_served;
-    add_disk(&sum->disks, &one->disks);
-}
-
 void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged, struct sim_run_report *report)
 {
     *report = (struct sim_run_report){.outcome = SIM_RUN_CLEAN};
@@ -1066,7 +933,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
                         node_count); /* the intruder's unused process */
     if (has_users) log_in_as_root(run);
     options.load = load.rate;
-    describe_drawn(&options, &run->cluster, admission, report->drawn, sizeof report->drawn);
+    sim_describe_drawn(&options, &run->cluster, admission, report->drawn, sizeof report->drawn);
     /* A run that must reach a number of writes can't afford to lose its quorum to corruption. */
     if (options.writes_max != 0) run->nemesis.budget.rule = SIM_BUDGET_MINORITY;
 
@@ -1094,7 +961,8 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     report->faults[SIM_FAULT_MEMBERS] = run->members.joined + run->members.removed;
     report->faults[SIM_FAULT_INSIDER] = run->insider.forgeries;
     report->faults[SIM_FAULT_ATTACKER] = run->attacker.connections;
-    for (unsigned i = 0; i < node_count; i++) add_disk(&report->disks, &run->cluster.nodes[i].disk.counters);
+    for (unsigned i = 0; i < node_count; i++)
+        sim_disk_counters_add(&report->disks, &run->cluster.nodes[i].disk.counters);
 
     sim_members_free(&run->members);
     sim_intruder_free(&run->intruder);

@@ -43,7 +43,4 @@ struct sim_run_report {
 /* `logged` counts the nodes' log events over several seeds. May be NULL. */
 void sim_run(const struct sim_run_options *options, struct sim_log_counts *logged, struct sim_run_report *report);
 
-/* Adds the counters of `one` to `sum`. Leaves the outcome, texts and trace hash unchanged. */
-void sim_run_report_add(struct sim_run_report *sum, const struct sim_run_report *one);
-
 #endif

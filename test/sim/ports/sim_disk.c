@@ -794,3 +794,18 @@ void sim_disk_free(struct sim_disk *disk)
         mem_free(version);
     }
 }
+
+void sim_disk_counters_add(struct sim_disk_counters *sum, const struct sim_disk_counters *one)
+{
+    sum->operations += one->operations;
+    sum->writes += one->writes;
+    sum->syncs += one->syncs;
+    sum->power_losses += one->power_losses;
+    sum->sectors_lost += one->sectors_lost;
+    sum->sectors_kept += one->sectors_kept;
+    sum->sectors_older += one->sectors_older;
+    sum->sectors_cut += one->sectors_cut;
+    sum->directory_changes_lost += one->directory_changes_lost;
+    sum->sizes_lost += one->sizes_lost;
+    sum->failures += one->failures;
+}

@@ -53,6 +53,8 @@ struct sim_disk_counters {
     uint64_t reads, unreadable; /* read-only operations; reads that hit an unreadable sector */
 };
 
+void sim_disk_counters_add(struct sim_disk_counters *sum, const struct sim_disk_counters *one);
+
 /* Called from within an operation, for corruption that happens with a read or a write. Each may be NULL. */
 struct sim_disk_hooks {
     /* An operation is about to fail because of fail_at or fail_read_at. */

@@ -21,10 +21,34 @@ const char *sim_outcome_word(enum sim_run_outcome outcome)
 
 /* ---- stats ---- */
 
+static void add_counters(struct sim_run_report *sum, const struct sim_run_report *one)
+{
+    sum->events += one->events;
+    sum->simulated += one->simulated;
+    sum->writes += one->writes;
+    sum->reads += one->reads;
+    sum->unknown += one->unknown;
+    sum->rejected += one->rejected;
+    sum->keys += one->keys;
+    sum->keys_undecided += one->keys_undecided;
+    sum->contents_compared += one->contents_compared;
+    sum->elections += one->elections;
+    sum->checks += one->checks;
+    sum->crashes += one->crashes;
+    sum->power_losses += one->power_losses;
+    sum->stops += one->stops;
+    sum->failed_starts += one->failed_starts;
+    for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) sum->faults[i] += one->faults[i];
+    for (unsigned i = 0; i < SIM_EXEMPTION_COUNT; i++) sum->exemptions[i] += one->exemptions[i];
+    sum->recoveries += one->recoveries;
+    sum->majorities_served += one->majorities_served;
+    sim_disk_counters_add(&sum->disks, &one->disks);
+}
+
 void sim_totals_add(struct sim_totals *totals, const struct sim_result *result)
 {
     totals->seeds++;
-    sim_run_report_add(&totals->sum, &result->report);
+    add_counters(&totals->sum, &result->report);
     for (unsigned i = 0; i < result->logged.count; i++) {
         sim_log_counts_add(&totals->logged, result->logged.entries[i].event, result->logged.entries[i].count);
     }

@@ -6,7 +6,9 @@ import (
 	"context"
 	"flag"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
@@ -40,6 +42,42 @@ func (r restartingCompactor) RunCompactLoop(ctx context.Context, c *client.Recor
 		}
 	}()
 	r.Traffic.RunCompactLoop(ctx, c, p)
+}
+
+// watchingCompactor replaces etcd's compacting client if a fault kills all members that have data. That client may
+// reconnect before any watcher does, and compact revisions that the checkers need, but that nobody has seen. This one
+// has its own watcher, and compacts only what that has recorded. The members' watchers can still fall behind.
+type watchingCompactor struct {
+	traffic.Traffic
+	t        *testing.T
+	watchers *client.ClientSet
+}
+
+func (w watchingCompactor) RunCompactLoop(ctx context.Context, c *client.RecordingClient, p traffic.RunCompactLoopParam) {
+	watcher, err := w.watchers.NewClient(c.Endpoints())
+	if !assert.NoError(w.t, err) {
+		return
+	}
+	defer watcher.Close()
+
+	seen := int64(1) // the revision of an empty store
+	responses, ticks := watcher.Watch(ctx, "", seen+1, true, false, false), time.Tick(p.Period)
+	for {
+		select {
+		case <-p.Finish:
+			return
+		case response, isOpen := <-responses:
+			if !isOpen || response.Err() != nil {
+				w.t.Errorf("the compactor's watch ended after revision %d: %v", seen, response.Err())
+				return
+			}
+			for _, event := range response.Events {
+				seen = event.Kv.ModRevision
+			}
+		case <-ticks:
+			c.Compact(ctx, seen) // the checkers judge the response
+		}
+	}
 }
 
 // compactions returns the compactions that succeeded, and those whose outcome is unknown. It omits the rejected ones.

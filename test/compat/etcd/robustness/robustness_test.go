@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -124,6 +125,7 @@ func isServing(ctx context.Context, member e2e.EtcdProcess) bool {
 
 func check(t *testing.T, cluster *e2e.EtcdProcessCluster, requests traffic.Traffic, fault failpoint.Failpoint) {
 	log := zaptest.NewLogger(t)
+	defer showLogsIfFailed(t, cluster)
 	seen, watched := run(t, log, cluster, requests, fault)
 	require.NoError(t, client.CheckEndOfTestHashKV(t.Context(), cluster))
 
@@ -145,6 +147,14 @@ func check(t *testing.T, cluster *e2e.EtcdProcessCluster, requests traffic.Traff
 	}
 }
 
+func showLogsIfFailed(t *testing.T, cluster *e2e.EtcdProcessCluster) {
+	for _, member := range cluster.Procs {
+		if t.Failed() && member.IsRunning() {
+			t.Logf("the log of %s since its last start:\n%s", member.Config().Name, strings.Join(member.Logs().Lines(), ""))
+		}
+	}
+}
+
 // run returns the requests and responses of the clients, and the events of the watchers of all keys, one at each member.
 func run(
 	t *testing.T, log *zap.Logger, cluster *e2e.EtcdProcessCluster, requests traffic.Traffic, fault failpoint.Failpoint,
@@ -158,7 +168,10 @@ func run(
 	profile := load
 	if *compact {
 		profile.Compaction = &traffic.CompactionFrequent
-		if fault.Name() == failpoint.KillFailpoint.Name() || fault.Name() == failpoint.MemberReplace.Name() {
+		kills := fault.Name() == failpoint.KillFailpoint.Name() || fault.Name() == lostDisk{}.Name()
+		if hasWitness := len(cluster.Procs) == 2; kills && hasWitness {
+			requests = watchingCompactor{requests, t, watchers}
+		} else if kills || fault.Name() == failpoint.MemberReplace.Name() {
 			requests = restartingCompactor{requests, t}
 		}
 	}
@@ -197,6 +210,9 @@ func changes(t *testing.T, watched []report.ClientReport) []model.EtcdRequest {
 		own := map[int64][]model.EtcdOperation{}
 		for _, watch := range watcher.Watch {
 			for _, response := range watch.Responses {
+				if response.Error != "" {
+					t.Logf("client %d's watch from revision %d ended: %s", watcher.ClientID, watch.Request.Revision, response.Error)
+				}
 				for _, event := range response.Events {
 					own[event.Revision] = append(own[event.Revision], operation(event.Event))
 				}
@@ -211,7 +227,7 @@ func changes(t *testing.T, watched []report.ClientReport) []model.EtcdRequest {
 	}
 	made := []model.EtcdRequest{}
 	for revision := int64(2); len(made) < len(revisions); revision++ {
-		require.Contains(t, revisions, revision, "no watcher saw it")
+		require.NotEmpty(t, revisions[revision], "no watcher saw revision %d", revision)
 		request := model.TxnRequest{OperationsOnSuccess: revisions[revision]}
 		made = append(made, model.EtcdRequest{Type: model.Txn, Txn: &request})
 	}

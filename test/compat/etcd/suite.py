@@ -26,6 +26,8 @@ ENVIRONMENT = {**os.environ, "ETCD_BCRYPT_COST": "4"}
 ATTEMPTS = 3
 BUSY = 0.5  # fraction of the time in which a process waited for a core
 TOO_LATE = re.compile(r"deadline exceeded|timed? ?out|took too long", re.IGNORECASE)
+# This function deletes the data directory without waiting for its node to exit, and a new node creates its next log file in the background.
+CLEANUP_RACE = re.compile(r"=== RUN +TestEtcdUnixPeers\n.*TempDir RemoveAll cleanup: .*directory not empty\n--- FAIL")
 
 
 def own_network():
@@ -107,12 +109,12 @@ class Suite(unittest.TestCase):
             passed = ended and re.search(rf"^--- PASS: {name} ", output, re.MULTILINE) and not skipped
             busy = cores_waited_for() - waited > BUSY * seconds
             print(f"{'passed' if passed else 'FAILED'} {name} {seconds:.0f} s", flush=True)
-            return passed, busy and TOO_LATE.search(output)
+            return passed, (busy and TOO_LATE.search(output)) or CLEANUP_RACE.search(output)
 
         names = names.split()
         with concurrent.futures.ThreadPoolExecutor(os.cpu_count() if OWN_NETWORK else 1) as pool:
             outcomes = dict(zip(names, pool.map(run, names)))
-        # etcd's tests have deadlines. If a function missed one on a busy machine, it is repeated alone.
+        # etcd's tests have deadlines. If a function missed one on a busy machine, or lost the race of its cleanup, it is repeated alone.
         for attempt in range(1, attempts):
             for name, (passed, again) in outcomes.items():
                 if not passed and again:

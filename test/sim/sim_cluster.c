@@ -290,7 +290,8 @@ static void node_start(struct sim_node *node)
     node->deleted_path[0] = '\0';
     struct server_config config = cluster->config;
     snprintf(config.member.node_id, sizeof config.member.node_id, "%s", node->settings.name);
-    build_member_list(node, &config.member.members);
+    build_member_list(node, &node->listed);
+    config.member.members = node->listed;
     config.member.priority = node->priority;
     /* Members differ in whether they compress, and may change that at each restart. */
     config.member.compresses =

@@ -80,6 +80,7 @@ struct sim_node {
     struct sim_seen_fork seen;
 
     /* State of the current process. */
+    struct configuration listed;    /* the member list in its settings */
     bool has_obeyed;                /* it has reported that a fork has removed it */
     bool is_too_corrupt_to_fork;    /* it has logged that as its reason not to fork */
     bool was_address_rejected;      /* it has logged that a peer doesn't find it at its listed address */

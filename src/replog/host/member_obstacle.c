@@ -131,9 +131,8 @@ static bool find_rejection(const struct member *member, struct obstacle *out)
     if (reason != ERR_PEER_UNAUTHENTICATED && reason != ERR_JOIN_TOKEN_EXPIRED && reason != ERR_REMOVED) return false;
 
     ADVISE(out,
-           "%s. If the cluster has no leader, the log of a member with data says what to do. Otherwise run this "
-           "command%s, "
-           "and " REJOIN_ADVICE,
+           "%s. If the log shows that a removed member rejects this node, stop that member. If the cluster has no "
+           "leader, the log of a member with data says what to do. Otherwise run this command%s, and " REJOIN_ADVICE,
            reason == ERR_JOIN_TOKEN_EXPIRED ? "The join token has expired"
            : member->config->token != NULL  ? "The join token was already used, or its member was removed"
                                             : "This node's key is unknown, and it has no join token",

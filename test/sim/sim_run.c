@@ -923,7 +923,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
         sim_attacker_init(&run->attacker, &run->cluster, last);
     if (extra_nodes > 0 && sim_faults_have(options.faults, SIM_FAULT_INSIDER) &&
         random_chance(&own, INSIDER_PER_MILLE)) {
-        sim_insider_init(&run->insider, &run->cluster);
+        sim_insider_init(&run->insider, &run->nemesis.budget);
         run->members.distrusts_learners = true;
     }
     sim_backup_init(&run->nemesis.backup, &run->cluster, endpoints, node_count);

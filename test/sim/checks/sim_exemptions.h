@@ -19,6 +19,7 @@
     X(UNNOTICED_FORK, "unnoticed-fork", "Old members don't hear of a fork")                                            \
     X(CORRUPT_FORK, "corrupt-fork", "A fork's restart finds corrupt files")                                            \
     X(JOIN_BEFORE_FORK, "join-before-fork", "A node joins just before a fork")                                         \
+    X(CLAIMED_FORK, "claimed-fork", "A split hides other problems")                                                    \
     X(UNKNOWN_VOTES, "unknown-votes", "A member can't tell how it has voted")                                          \
     X(HIDDEN_LOSS, "hidden-loss", "A disk loses data and leaves no evidence")                                          \
     X(UNUSABLE_DIRECTORY, "unusable-directory", "A member has lost its key, or can't read its files")                  \

@@ -62,7 +62,8 @@ static void forge_notice(struct sim_insider *insider, const struct sim_stolen_ke
                                         .reject = {.reason = ERR_REMOVED,
                                                    .removed_member = victim->self,
                                                    .members_index = victim->raft.last_index + INDEX_LEAD}};
-    message.reject.fork_id = victim->members->fork_id ^ (uint32_t)random_below(&insider->random, 2);
+    message.reject.fork_id = victim->members->fork_id;
+    if (!insider->is_exposed) message.reject.fork_id ^= (uint32_t)random_below(&insider->random, 2);
     message.reject.sender_url =
         member_urls_of(insider->cluster->nodes[key->node].settings.peer_host, SIM_RPC_PORT).items[0];
     handshake_encode(&message, out);
@@ -110,6 +111,18 @@ static void forge_hello(const struct sim_stolen_key *key, const struct replog_st
 }
 
 /* ---- inside a learner's connections ---- */
+
+/* A member can't tell a learner's claim from a real fork. It reports a split instead of why it has no leader, and
+   advises stopping the learner. Here only these claims stop, and the other forgeries continue. */
+static void check_exposure(struct sim_insider *insider, const struct sim_node *learner, const struct sim_node *victim)
+{
+    if (insider->is_exposed || !insider->budget->ended || replog_current(sim_node_replog(victim))->leader != 0) return;
+    struct obstacle obstacle = sim_node_obstacle(victim);
+    if (obstacle.reason != OBSTACLE_SPLIT || strstr(obstacle.advice, learner->settings.peer_host) == NULL) return;
+
+    sim_cluster_exempt(insider->cluster, SIM_EXEMPT_CLAIMED_FORK);
+    insider->is_exposed = true;
+}
 
 static void forge_as_learner(struct sim_insider *insider, const struct sim_stolen_key *key, unsigned victim)
 {
@@ -221,6 +234,7 @@ static bool attack_with(struct sim_insider *insider, const struct sim_stolen_key
 
     bool learner_runs = is_learner && cluster->checker.nodes[key->node].self == key->member;
     if (learner_runs && random_chance(&insider->random, 700)) {
+        check_exposure(insider, &cluster->nodes[key->node], &cluster->nodes[victim]);
         forge_as_learner(insider, key, victim);
     } else {
         dial_victim(insider, key, victim);
@@ -258,9 +272,10 @@ static void insider_act(struct sim_event *event)
     }
 }
 
-void sim_insider_init(struct sim_insider *insider, struct sim_cluster *cluster)
+void sim_insider_init(struct sim_insider *insider, const struct sim_fault_budget *budget)
 {
-    *insider = (struct sim_insider){.cluster = cluster};
+    struct sim_cluster *cluster = budget->cluster;
+    *insider = (struct sim_insider){.cluster = cluster, .budget = budget};
     insider->net = sim_net_host(cluster->network, SIM_PROCESS_INSIDER, "insider");
     static const struct net_listener_handler listener_handler = {.accepted = insider_accepted};
     struct net_listener *listener; /* freed with the network */

@@ -13,7 +13,7 @@
 #ifndef CORACLE_SIM_FAULTS_SIM_INSIDER_H
 #define CORACLE_SIM_FAULTS_SIM_INSIDER_H
 
-#include "test/sim/sim_cluster.h"
+#include "test/sim/faults/sim_fault_budget.h"
 
 #define SIM_INSIDER_KEYS_MAX 32u
 
@@ -27,6 +27,7 @@ struct sim_stolen_key {
 
 struct sim_insider {
     struct sim_cluster *cluster; /* NULL if there is no insider */
+    const struct sim_fault_budget *budget;
     struct net *net;
     struct random random;
     struct sim_event next;
@@ -34,6 +35,7 @@ struct sim_insider {
     struct sim_stolen_key stolen[SIM_INSIDER_KEYS_MAX];
     unsigned stolen_count;
     uint64_t forgeries;
+    bool is_exposed; /* the operator has ended its claims of a fork */
 
     /* Its own connection. */
     struct net_stream *stream; /* NULL if there is none */
@@ -42,7 +44,7 @@ struct sim_insider {
 };
 
 /* Starts the attacks. The struct must not move until it is freed. */
-void sim_insider_init(struct sim_insider *insider, struct sim_cluster *cluster);
+void sim_insider_init(struct sim_insider *insider, const struct sim_fault_budget *budget);
 void sim_insider_free(struct sim_insider *insider);
 
 #endif

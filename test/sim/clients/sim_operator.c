@@ -15,14 +15,32 @@ static void operator_on_response(void *user, const struct sim_rest_response *res
     sim_world_note(op->cluster->world, op->loop.process, "the operator's command: %s", error_code(response->error));
 }
 
+static struct member_url address_of(const struct sim_cluster *cluster, unsigned node)
+{
+    return member_urls_of(cluster->nodes[node].settings.peer_host, SIM_RPC_PORT).items[0];
+}
+
+/* Returns true if the member's node runs at an address that isn't listed for any member. */
+static bool is_at_free_address(const struct sim_cluster *cluster, member_id id)
+{
+    unsigned node = sim_cluster_node_of(cluster, id);
+    if (node == cluster->node_count || cluster->nodes[node].stay_down) return false;
+
+    struct member_url url = address_of(cluster, node);
+    return configuration_find_address(sim_cluster_members(cluster), &url) == NULL;
+}
+
 static void update_address(struct sim_operator *op, unsigned node)
 {
-    struct member_url url = member_urls_of(op->cluster->nodes[node].settings.peer_host, SIM_RPC_PORT).items[0];
+    struct member_url url = address_of(op->cluster, node);
     member_id id = op->cluster->checker.nodes[node].self;
 
-    /* After a swap, the address is still listed for the other member. That one first gets an unused address. */
+    /* After a swap, the address is still listed for the other member. That one first gets an unused address, unless it
+       can already get its real one. A command to that effect may have timed out and still commit, and the unused
+       address would then undo it. */
     const struct configured_member *holder = configuration_find_address(sim_cluster_members(op->cluster), &url);
     if (holder != NULL) {
+        if (is_at_free_address(op->cluster, holder->id)) return;
         id = holder->id;
         text_format(url.host, sizeof url.host, "unused-%u", node + 1);
     }

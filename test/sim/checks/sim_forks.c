@@ -32,12 +32,22 @@ static void check_new_fork_id(struct sim_node *node, const struct replog_status 
     }
 }
 
+/* Returns true if the log has made this member a fork, but the node doesn't know yet that this is committed. A copy of
+   a fork can start like that, with entries that it rightly shares with its original. */
+static bool has_uncommitted_fork(const struct sim_node *node)
+{
+    const struct configuration *latest = replog_members(sim_node_replog(node));
+    return latest->fork_id != node->seen.fork_id && configuration_count_voters(latest, MEMBERS_ALL) == 1 &&
+           configuration_is_voter(latest, node->seen.self);
+}
+
 static void check_last_entry(const struct sim_node *node, const struct sim_node *other)
 {
     const struct replog *theirs = sim_node_replog(other);
     raft_index index = node->seen.last_index;
     if (theirs == NULL || other->seen.self == 0 || other->seen.fork_id == node->seen.fork_id) return;
     if (index < node->seen.members_index || index < other->seen.members_index) return;
+    if (has_uncommitted_fork(node) || has_uncommitted_fork(other)) return;
 
     raft_term term;
     uint32_t own_chain, their_chain;

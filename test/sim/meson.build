@@ -8,6 +8,7 @@ sim_sources = files(
     'checks/sim_forks.c',
     'checks/sim_history.c',
     'checks/sim_liveness.c',
+    'checks/sim_removal.c',
     'checks/sim_slow_check.c',
     'clients/sim_backup.c',
     'clients/sim_caller.c',

@@ -8,6 +8,7 @@
 #include "test/sim/checks/sim_contents.h"
 #include "test/sim/checks/sim_forks.h"
 #include "test/sim/checks/sim_liveness.h"
+#include "test/sim/checks/sim_removal.h"
 #include "test/sim/checks/sim_slow_check.h"
 #include "test/sim/clients/sim_holders.h"
 #include "test/sim/clients/sim_intruder.h"
@@ -529,23 +530,6 @@ static bool removal_is_decided(struct run *run)
     return operator_is_idle(run) || sim_cluster_entry(&run->cluster, run->removed_leader) == NULL;
 }
 
-/* Returns the response that a healed cluster must give to the removal of this node. */
-static enum error predict_removal(const struct sim_cluster *cluster, unsigned node)
-{
-    struct configuration rest = *sim_cluster_members(cluster);
-    configuration_remove(&rest, cluster->checker.nodes[node].self);
-    bool has_successor = false;
-    for (uint32_t i = 0; i < rest.count; i++) has_successor |= configuration_may_lead(&rest, rest.items[i].id);
-    if (!has_successor) return ERR_LAST_VOTER;
-
-    member_set running = 0;
-    for (unsigned i = 0; i < cluster->node_count; i++) {
-        if (sim_node_replog(&cluster->nodes[i]) != NULL)
-            running |= configuration_set_of(&rest, cluster->checker.nodes[i].self);
-    }
-    return configuration_is_quorum(&rest, running) ? ERR_OK : ERR_UNHEALTHY;
-}
-
 /* A few split votes can take as long as a shorter election timeout. */
 #define SUCCESSION_TIMEOUT_MIN (500 * TIME_NS_PER_MS)
 
@@ -560,7 +544,12 @@ static void check_succession(struct run *run, struct sim_run_report *report)
     if (!await(run, report, LEADER_WITHIN, may_remove_leader, "a healed cluster has lost its leader")) return;
 
     run->removed_leader = sim_cluster_leader(cluster);
-    enum error expected = predict_removal(cluster, run->removed_leader);
+    enum error expected = sim_removal_predict(cluster, run->removed_leader);
+    if (expected == ERR_OK && !sim_removal_leaves_intact_quorum(cluster, run->removed_leader)) {
+        sim_cluster_exempt(cluster, SIM_EXEMPT_DELETED_FILES);
+        return;
+    }
+
     sim_operator_remove(&run->op, run->removed_leader);
     time_ns limit = MAX(config->election_timeout, SUCCESSION_TIMEOUT_MIN) - 2 * POLL_INTERVAL;
     if (!await(run, report, QUIET_WITHIN, removal_is_decided, "the leader's removal isn't decided") ||

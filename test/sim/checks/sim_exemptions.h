@@ -22,6 +22,7 @@
     X(CLAIMED_FORK, "claimed-fork", "A split hides other problems")                                                    \
     X(UNKNOWN_VOTES, "unknown-votes", "A member can't tell how it has voted")                                          \
     X(HIDDEN_LOSS, "hidden-loss", "A disk loses data and leaves no evidence")                                          \
+    X(DELETED_FILES, "deleted-files", "Files are deleted under a running member")                                      \
     X(UNUSABLE_DIRECTORY, "unusable-directory", "A member has lost its key, or can't read its files")                  \
     X(UNLISTED_ADDRESS, "unlisted-address", "A member isn't at its listed address")                                    \
     X(MISJUDGED_MOVE, "misjudged-move", "A member isn't at its listed address")                                        \

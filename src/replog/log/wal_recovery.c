@@ -15,6 +15,7 @@ struct found_file {
     struct wal_file file;
     uint64_t size_bytes;
     bool unwritten; /* entirely unwritten, so it is a spare */
+    bool headless;  /* the scan found no complete header */
     bool corrupt;
     uint64_t corrupt_offset; /* offset of the first bad block */
 };
@@ -290,6 +291,7 @@ static enum error scan_files(struct wal_recovery *recovery)
             wal_scan_segment_erased(recovery->scan);
         found->unwritten = wal_scan_segment_unwritten(recovery->scan);
         segment->headless = wal_scan_segment_headless(recovery->scan);
+        found->headless = found->unwritten || segment->headless;
     }
     return ERR_OK;
 }
@@ -355,12 +357,17 @@ static enum error sync_scanned_segments(struct wal_recovery *recovery)
 
 /* ---- Missing segments ---- */
 
-static bool segment_file_exists(const struct wal_recovery *recovery, uint64_t number)
+static const struct found_file *find_segment_file(const struct wal_recovery *recovery, uint64_t number)
 {
     for (uint32_t i = 0; i < recovery->file_count; i++) {
-        if (recovery->files[i].file.number == number) return true;
+        if (recovery->files[i].file.number == number) return &recovery->files[i];
     }
-    return false;
+    return NULL;
+}
+
+static bool segment_file_exists(const struct wal_recovery *recovery, uint64_t number)
+{
+    return find_segment_file(recovery, number) != NULL;
 }
 
 static const struct found_file *last_written_file(const struct wal_recovery *recovery)
@@ -373,14 +380,13 @@ static const struct found_file *last_written_file(const struct wal_recovery *rec
 }
 
 /*
- * Returns the segment number that wal_scan_finish should expect. If a segment is missing that might have held entries,
- * returns that segment's number. Otherwise returns the number of the last segment known to have existed.
+ * Returns the number of the last segment that must be assumed to have existed.
  *
  * A spare (a preallocated, unwritten segment) is created only once the preceding segment is in use. So even without the
  * metadata, a spare directly after the last used segment proves that no later segment was used, and a spare with number
  * 1 proves that the WAL was never written.
  */
-static uint64_t expected_segment(const struct wal_recovery *recovery)
+static uint64_t last_expected_segment(const struct wal_recovery *recovery)
 {
     const struct wal_metadata *metadata = &recovery->wal->metadata;
     const struct found_file *last = last_written_file(recovery);
@@ -394,10 +400,25 @@ static uint64_t expected_segment(const struct wal_recovery *recovery)
     if (recovery->wal->expects_gap && last == NULL && !segment_file_exists(recovery, 1)) {
         return metadata->first_segment - segment_file_exists(recovery, metadata->first_segment);
     }
-    for (uint64_t number = in_use + 1; number < metadata->last_segment; number++) {
-        if (number >= metadata->first_segment && !segment_file_exists(recovery, number)) return number;
-    }
     return metadata->last_segment;
+}
+
+/*
+ * Returns the segment number that wal_scan_finish should expect. That is the last segment, unless one is missing whose
+ * loss the scan can't have noticed.
+ *
+ * The scan notices a loss from the next segment's header, which says where the log ended. A file without a header says
+ * nothing about its predecessor, even if a torn write or corruption makes it look used.
+ */
+static uint64_t expected_segment(const struct wal_recovery *recovery)
+{
+    uint64_t last = last_expected_segment(recovery);
+    for (uint64_t number = last; number > 0 && number >= recovery->wal->metadata.first_segment; number--) {
+        const struct found_file *found = find_segment_file(recovery, number);
+        if (found == NULL) return number;
+        if (!found->headless) break;
+    }
+    return last;
 }
 
 /* ---- Live copies (see wal.h) ---- */

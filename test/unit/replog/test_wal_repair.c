@@ -247,6 +247,23 @@ TEST(test_an_erased_segment_is_not_taken_for_a_spare)
     }
 }
 
+/* A flipped bit in a spare looks like a torn first write. Neither says anything about the segment before it. */
+TEST(test_a_spare_with_a_bad_block_does_not_hide_a_missing_segment)
+{
+    const uint64_t offsets[] = {0, WAL_BLOCK_BYTES, batch_offset(0), batch_offset(3)};
+    for (uint64_t current = 1; current <= 3; current++) {
+        for (unsigned i = 0; i < ARRAY_COUNT(offsets); i++) {
+            start(64 * KIB);
+            while (metadata().last_segment <= current) wal_fixture_append(&fixture, 1, 3000);
+            disk_fixture_remove(&fixture.disk_fixture, wal_fixture_segment(current));
+            disk_fixture_flip(&fixture.disk_fixture, wal_fixture_segment(current + 1), offsets[i] + 60, 4);
+
+            assert_uncertain_until_cleared();
+            wal_fixture_free(&fixture);
+        }
+    }
+}
+
 /* The disk is so full that there is no spare, and somebody empties the current segment to free space. */
 TEST(test_the_last_listed_segment_is_emptied)
 {

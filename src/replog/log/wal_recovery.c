@@ -253,12 +253,16 @@ static uint32_t first_needed(struct wal_recovery *recovery)
     return 0;
 }
 
-/* Returns true if a file that looks unwritten may really be so. The metadata lists a spare only once it is
-   preallocated, and lists the next one only once this one is written. A live copy may have caught its spare earlier. */
-static bool may_be_spare(const struct wal *wal, const struct found_file *found)
+/* Returns true if a file without data may really be a spare. The metadata lists a spare only once it is preallocated,
+   and the next one is created only once this one is written. A live copy may have caught its spare earlier. */
+static bool may_be_spare(const struct wal_recovery *recovery, const struct found_file *found)
 {
-    if (found->file.number != wal->metadata.last_segment) return found->file.number > wal->metadata.last_segment;
-    return found->size_bytes > 0 || wal->expects_gap;
+    const struct wal *wal = recovery->wal;
+    uint64_t last = wal->metadata.last_segment;
+    if (recovery->metadata_lost && !recovery->fresh) last = last_file_number(recovery);
+
+    if (found->file.number != last) return found->file.number > last;
+    return found->size_bytes >= WAL_SEGMENT_BYTES_MIN || wal->expects_gap;
 }
 
 static enum error scan_files(struct wal_recovery *recovery)
@@ -287,8 +291,8 @@ static enum error scan_files(struct wal_recovery *recovery)
         wal_scan_segment(recovery->scan, found->file, found->size_bytes);
         error = read_segment_file(recovery, found, scan_buffer);
         if (error != ERR_OK) return error;
-        if (wal_scan_segment_unwritten(recovery->scan) && !may_be_spare(recovery->wal, found))
-            wal_scan_segment_erased(recovery->scan);
+        bool has_no_data = wal_scan_segment_unwritten(recovery->scan) || found->size_bytes < WAL_SEGMENT_BYTES_MIN;
+        if (has_no_data && !may_be_spare(recovery, found)) wal_scan_segment_erased(recovery->scan);
         found->unwritten = wal_scan_segment_unwritten(recovery->scan);
         segment->headless = wal_scan_segment_headless(recovery->scan);
         found->headless = found->unwritten || segment->headless;
@@ -370,6 +374,14 @@ static bool segment_file_exists(const struct wal_recovery *recovery, uint64_t nu
     return find_segment_file(recovery, number) != NULL;
 }
 
+static bool any_file_has_header(const struct wal_recovery *recovery)
+{
+    for (uint32_t i = 0; i < recovery->file_count; i++) {
+        if (!recovery->files[i].headless) return true;
+    }
+    return false;
+}
+
 static const struct found_file *last_written_file(const struct wal_recovery *recovery)
 {
     const struct found_file *last = NULL;
@@ -394,10 +406,10 @@ static uint64_t last_expected_segment(const struct wal_recovery *recovery)
     if (recovery->metadata_lost) {
         return recovery->fresh || segment_file_exists(recovery, in_use + 1) ? in_use : last_file_number(recovery) + 1;
     }
-    /* The files were copied from a running member, but the copy contains no segment that was ever written. A running
-       member always has a written segment, unless it hasn't started segment 1 yet. So the copy missed a segment. Return
+    /* The files were copied from a running member, but the copy contains no segment with a header. A running
+       member always has such a segment, unless it hasn't started segment 1 yet. So the copy missed a segment. Return
        a number that has no file, so that the scan reports the loss. */
-    if (recovery->wal->expects_gap && last == NULL && !segment_file_exists(recovery, 1)) {
+    if (recovery->wal->expects_gap && !any_file_has_header(recovery) && !segment_file_exists(recovery, 1)) {
         return metadata->first_segment - segment_file_exists(recovery, metadata->first_segment);
     }
     return metadata->last_segment;
@@ -730,19 +742,22 @@ static enum error recover_segments(struct wal_recovery *recovery, struct wal_sca
     if (recovery->metadata_lost && result->outcome == WAL_UNCERTAIN) {
         prefix_diagnostic(result, recovery->metadata_text, "; ");
     }
-    if (result->gap.segment_number != 0) {
+
+    /* If entries may be missing and this member is the only voter, no peer can supply them, and startup will fail.
+       Change no file then, so that an operator can repair the WAL. */
+    const struct raft_state *identity = wal->config.identity;
+    bool is_sole_copy = wal->expects_gap && (identity == NULL || !identity->suspected);
+    bool alone =
+        is_sole_copy || (identity != NULL && configuration_is_sole_voter(&identity->members, identity->member));
+    bool will_fail = alone && result->outcome == WAL_UNCERTAIN;
+
+    if (result->gap.segment_number != 0 && !will_fail) {
         error = truncate_at_gap(recovery, &result->gap);
         /* Reuse the numbers of the quarantined files, for the same reason as in select_spare. */
         result->next_segment_number = result->gap.segment_number + (result->gap.offset != 0);
     }
     if (error == ERR_OK && result->corrupt_blocks > 0) error = mark_corrupt_segments(recovery);
-    /* If entries may be missing and this member is the only voter, no peer can supply them, and startup will fail.
-       Return without changing any file, so that an operator can repair the WAL. */
-    const struct raft_state *identity = wal->config.identity;
-    bool is_sole_copy = wal->expects_gap && (identity == NULL || !identity->suspected);
-    bool alone =
-        is_sole_copy || (identity != NULL && configuration_is_sole_voter(&identity->members, identity->member));
-    if (error != ERR_OK || (alone && result->outcome == WAL_UNCERTAIN)) return error;
+    if (error != ERR_OK || will_fail) return error;
     error = sync_scanned_segments(recovery);
     return error == ERR_OK ? prepare_for_appends(recovery, result) : error;
 }

@@ -143,7 +143,7 @@ void wal_scan_feed(struct wal_scan *scan, const uint8_t *data, size_t size);
    means that the segment is a spare (preallocated, but never used), or that somebody has erased it. */
 bool wal_scan_segment_unwritten(const struct wal_scan *scan);
 
-/* Declares that the current segment, which was fed and is unwritten, can't be a spare. The scan then assumes that
+/* Declares that the current segment, which was fed and has no batch, can't be a spare. The scan then assumes that
    it held entries, and that their number is unknown. */
 void wal_scan_segment_erased(struct wal_scan *scan);
 

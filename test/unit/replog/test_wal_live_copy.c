@@ -195,6 +195,28 @@ TEST(test_a_segment_without_its_header)
     end();
 }
 
+/* Segment 2 has a gap, since its beginning was copied too early. That must not hide that segment 1 wasn't copied. */
+TEST(test_a_gap_does_not_explain_a_missing_segment)
+{
+    for (unsigned is_compacted = 0; is_compacted < 2; is_compacted++) {
+        begin(3, 3);
+        sim_disk_copy_part(&copy, &fixture.disk_fixture.disk, wal_fixture_segment(2), 0, FIRST_BATCH + BATCH);
+        fill_segment();
+        for (unsigned i = 0; i < 2; i++) wal_fixture_append(&fixture, 1, 100);
+        sim_disk_copy_part(&copy, &fixture.disk_fixture.disk, wal_fixture_segment(2), FIRST_BATCH + BATCH, UINT64_MAX);
+        if (is_compacted) { /* the metadata no longer lists segment 1, and the copy lacks the snapshot */
+            wal_remove_before(fixture.manager, fixture.log.last_index, 0);
+            disk_fixture_run(&fixture.disk_fixture);
+        }
+        copy_file(LOG_METADATA);
+
+        assert_int_equal(start_copy(true), ERR_OK);
+        assert_int_equal(fixture.result.outcome, WAL_UNCERTAIN);
+        assert_int_equal(files_aside(), 0); /* so the next start finds the same */
+        end();
+    }
+}
+
 /* The metadata name segments that didn't exist yet when the directory was listed. */
 TEST(test_new_segments_are_missing)
 {

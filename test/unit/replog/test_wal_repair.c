@@ -247,6 +247,19 @@ TEST(test_an_erased_segment_is_not_taken_for_a_spare)
     }
 }
 
+/* What remains of the header looks like a torn write, but no crash makes a listed file that small. */
+TEST(test_a_segment_is_truncated_within_its_header)
+{
+    for (uint64_t size = 1; size < WAL_BLOCK_BYTES; size += 85) {
+        start(64 * KIB);
+        while (metadata().last_segment <= 2) wal_fixture_append(&fixture, 1, 3000);
+        disk_fixture_truncate(&fixture.disk_fixture, wal_fixture_segment(2), size);
+
+        assert_uncertain_until_cleared();
+        wal_fixture_free(&fixture);
+    }
+}
+
 /* A flipped bit in a spare looks like a torn first write. Neither says anything about the segment before it. */
 TEST(test_a_spare_with_a_bad_block_does_not_hide_a_missing_segment)
 {
@@ -327,6 +340,22 @@ TEST(test_lost_metadata)
         recover_uncertain();
         assert_int_equal(fixture.result.last_index, 0);
         recover_uncertain();
+        wal_fixture_free(&fixture);
+    }
+}
+
+TEST(test_an_emptied_segment_is_noticed_without_metadata)
+{
+    enum { EMPTIED, ZEROED, EMPTIED_WITHOUT_SPARE, CASES };
+    for (unsigned loss = 0; loss < CASES; loss++) {
+        start(64 * KIB);
+        while (metadata().last_segment <= 2) wal_fixture_append(&fixture, 1, 3000);
+        disk_fixture_truncate(&fixture.disk_fixture, wal_fixture_segment(2), 0);
+        if (loss == ZEROED) disk_fixture_truncate(&fixture.disk_fixture, wal_fixture_segment(2), 64 * KIB);
+        if (loss == EMPTIED_WITHOUT_SPARE) disk_fixture_remove(&fixture.disk_fixture, wal_fixture_segment(3));
+        lose_metadata(false);
+
+        assert_uncertain_until_cleared();
         wal_fixture_free(&fixture);
     }
 }

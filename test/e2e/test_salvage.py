@@ -111,7 +111,7 @@ class SalvageTest(e2e.TestCase):
         self.assertIn("nothing is known to be missing", result.stdout)
 
     def test_the_last_segment_is_truncated(self):
-        for size in 0, 4096:
+        for size in 0, 1, 4096:
             self.begin("off")
             self.put(["early"])
             self.snapshot()
@@ -120,6 +120,15 @@ class SalvageTest(e2e.TestCase):
             os.truncate(self.segment("value-late"), size)
             self.assertRegex(str(self.salvage()["missing"]), r"log: entries after \d+, if there were any")
             self.assertEqual(self.lost(["early", "late"]), ["late"])
+
+    def test_the_only_used_segment_is_deleted(self):
+        self.put(["early"])
+        self.snapshot()
+        self.put(["late"])
+        self.node.stop()
+        self.segment("value-late").unlink()
+        self.assertRegex(str(self.salvage()["missing"]), r"log: entries after \d+, if there were any")
+        self.assertEqual(self.lost(["early", "late"]), ["late"])
 
     def test_one_record_of_the_log(self):
         names = [f"k{i:02}" for i in range(60)]

@@ -448,7 +448,7 @@ struct node_data_reader {
     struct segment_file *segments;
     size_t segment_count, segment_capacity;
     uint64_t last_segment; /* the last one that the metadata lists; 0 if unknown */
-    bool lacks_tail;       /* the last segment in use was truncated or erased */
+    bool lacks_tail;       /* the last segment in use was deleted, truncated or erased */
     struct wal_salvage *salvage;
     struct offline_log log; /* replays the salvaged entries, renumbered to skip the lost ones */
     uint64_t placeholder_count;
@@ -536,6 +536,8 @@ static void find_segments(struct node_data_reader *reading)
     buffer_free(&file);
     reading->last_segment = metadata.last_segment;
     uint64_t next = reading->segment_count > 0 ? reading->segments[0].name.number : metadata.last_segment;
+    /* If the first listed segment is gone, the others may be only a spare. check_segment_tail finds that out. */
+    reading->lacks_tail = next > metadata.first_segment && next <= metadata.last_segment;
     for (size_t i = 0; i < reading->segment_count; i++) {
         report_missing_segments(next, reading->segments[i].name.number, missing);
         next = reading->segments[i].name.number + 1;
@@ -580,7 +582,8 @@ static void check_segment_tail(struct node_data_reader *reading, struct wal_file
         bool may_be_spare = name.number == reading->last_segment;
         reading->lacks_tail |= !may_be_spare && has_only_zero_blocks(file);
     } else if (!wal_segment_header_is_stale(&header, reading->log_id, name)) {
-        reading->lacks_tail = file.size < header.size_bytes || (reading->lacks_tail && header.uncertain);
+        bool continues_log = !header.uncertain && header.first_index <= wal_salvage_last_index(reading->salvage) + 1;
+        reading->lacks_tail = file.size < header.size_bytes || (reading->lacks_tail && !continues_log);
     }
 }
 
@@ -599,6 +602,7 @@ static void salvage_log(struct node_data_reader *reading, raft_index base_index)
         if (read_segment(reading->disk, segment->path, &file) != ERR_OK) {
             buffer_append_format(&reading->report->missing, "log: %s can't be read: %s\n", segment->path,
                                  reading->disk->error_text);
+            file.size = 0;
         } else if (file.size >= WAL_BLOCK_BYTES) {
             if (reading->log_id == 0 && wal_segment_header_decode(file.data, &header) == ERR_OK) {
                 reading->log_id = header.log_id;

@@ -574,8 +574,8 @@ struct replog_status {
     uint64_t reads, read_rounds;
 };
 struct replog_status replog_status(const struct replog *replog);
-/* Returns the latest configuration in the log, which may be uncommitted. The pointer is valid until the next
-   replog_step. */
+/* Returns the latest configuration, which may be uncommitted. If the log's is obsolete (raft_members_are_obsolete), that
+   is the committed one. The pointer is valid until the next replog_step. */
 const struct configuration *replog_members(const struct replog *replog);
 /* Returns configuration.revocation_count of the newest configuration that this member knows to be committed. */
 uint32_t replog_revocation_count(const struct replog *replog);

@@ -172,7 +172,7 @@ struct replog_status replog_status(const struct replog *replog)
 
 const struct configuration *replog_members(const struct replog *replog)
 {
-    return raft_members(replog->raft);
+    return raft_members_are_obsolete(replog->raft) ? raft_committed_members(replog->raft) : raft_members(replog->raft);
 }
 
 uint32_t replog_revocation_count(const struct replog *replog)

@@ -36,6 +36,36 @@ bool raft_must_transfer(const struct raft *raft)
            !configuration_may_lead(raft_members(raft), raft->config.self);
 }
 
+/* ---- a log that has diverged from the committed configuration ---- */
+
+/* Ignores all URLs but the first peer URL, since the copy in the Raft state file lacks them. */
+static bool is_same_member(const struct configured_member *first, const struct configured_member *second)
+{
+    return first->id == second->id && first->role == second->role && strcmp(first->node_id, second->node_id) == 0 &&
+           public_key_equal(&first->key, &second->key) &&
+           member_url_is_same_address(&first->peer_urls.items[0], &second->peer_urls.items[0]);
+}
+
+static bool is_same_configuration(const struct configuration *first, const struct configuration *second)
+{
+    if (first->index != second->index || first->release != second->release || first->count != second->count ||
+        first->policy != second->policy || !public_key_equal(&first->secret_key, &second->secret_key))
+        return false;
+    for (uint32_t i = 0; i < first->count; i++) {
+        if (!is_same_member(&first->items[i], &second->items[i])) return false;
+    }
+    return true;
+}
+
+bool raft_members_are_obsolete(const struct raft *raft)
+{
+    const struct configuration *committed = raft_committed_members(raft);
+    if (raft->configuration_count == 1 || committed->index <= raft->commit) return false;
+
+    /* The log's later configurations build on the committed one only if the log has that one, too. */
+    return !is_same_configuration(raft->configurations[1], committed);
+}
+
 /* ---- the records of the other members ---- */
 
 static struct progress *raft_add_peer(struct raft *raft, member_id id, uint32_t number)
@@ -153,6 +183,11 @@ void raft_learn_members(struct raft *raft, const struct configuration *members)
     if (members->index < raft_committed_members(raft)->index) return;
     uint32_t older = 0;
     while (older < raft->configuration_count && raft->configurations[older]->index <= members->index) older++;
+    /* If the log has this configuration, keep a second copy as evidence for raft_members_are_obsolete. */
+    if (older > 1 && is_same_configuration(raft->configurations[older - 1], members)) {
+        older--;
+        *raft->configurations[older] = *members;
+    }
     configurations_push(raft, members);
     struct configuration *learned = raft->configurations[raft->configuration_count - 1];
     memmove(raft->configurations + 1, raft->configurations,

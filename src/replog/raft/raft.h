@@ -341,6 +341,10 @@ struct raft_status raft_status(const struct raft *raft);
    until the next raft_step. */
 const struct configuration *raft_members(const struct raft *raft);
 const struct configuration *raft_committed_members(const struct raft *raft);
+/* Returns true if raft_members is a deposed leader's entry that predates raft_committed_members, whatever their indexes
+   suggest. That can happen after RAFT_MEMBERS_LEARNED, and lasts until a leader truncates this log. It is harmless to
+   Raft, because a log that lacks a committed entry wins no election. But the entry may hold revoked credentials. */
+bool raft_members_are_obsolete(const struct raft *raft);
 /* Returns true if this member leads and would accept a new configuration now. */
 bool raft_may_change_members(const struct raft *raft);
 /* Returns true if this leader is a witness, a learner or removed, and waits for the host's RAFT_TRANSFER. */

@@ -273,7 +273,8 @@ struct raft {
     uint32_t peer_count;
     /* This member's position in the configuration, or MEMBERS_MAX if it isn't in it. */
     uint32_t number;
-    /* The latest committed configuration, followed by all later ones in the log. */
+    /* The latest committed configuration, followed by all later ones in the log. While `commit` is below its index, the
+       log's own configuration at that index may come second. */
     struct configuration **configurations;
     uint32_t configuration_count, configuration_capacity;
     uint64_t members_version;

@@ -5,6 +5,7 @@ replog_tests = [
     'configuration',
     'dedup',
     'divergence',
+    'effective_configuration',
     'entry',
     'file_scrub',
     'forwarding',

@@ -171,7 +171,13 @@ TEST_WITH(test_a_crowd_that_does_not_fit_spares_the_active_client, open_node, cl
         connect_crowd(10);
         assert_within_budget();
     }
-    clients_wait(&fixture, 1);
+
+    /* A sweep creates only the waiting watches that fit. How many do depends on the sizes of nghttp2's allocations. */
+    for (uint64_t handled; (handled = watcher_count() + closed_count()) < 1000;) {
+        clients_wait(&fixture, 1);
+        assert_true(watcher_count() + closed_count() > handled);
+        assert_within_budget();
+    }
     assert_true(active->open && !fixture.sockets[1].open);
     assert_in_range(watcher_count(), 500, 900);
     assert_int_equal(watcher_count() + closed_count(), 1000);

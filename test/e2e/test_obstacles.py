@@ -335,7 +335,9 @@ class PodTest(ObstacleTest):
         release.delete(0, 1, volumes=True)
         release.create(0, 1)
 
-        command = wait_for_obstacle(survivor, "no_quorum", "coracle-0,coracle-1")
+        command = wait_for_obstacle(survivor, "no_quorum")
+        # If the survivor still led when a new pod came, it has begun to add that pod. Two members then share a name, and are listed by their IDs.
+        self.assertRegex(readyz_fields(survivor)["missing"], r"^(coracle-0,coracle-1|coracle-0,\w{16},\w{16}|\w{16},coracle-1,\w{16})$")
         wait_for_obstacle(release.nodes[1], "waiting_to_be_added")
         in_pod = {"KUBERNETES_SERVICE_HOST": "10.0.0.1", "CORACLE_ENDPOINTS": survivor.endpoint(), "CORACLE_USER": survivor.user}
         in_pod["CORACLE_STATEFULSET"] = f"{NAMESPACE}/coracle"

@@ -175,6 +175,7 @@ TEST_WITH(test_a_crowd_that_does_not_fit_spares_the_active_client, open_node, cl
     /* A sweep creates only the waiting watches that fit. How many do depends on the sizes of nghttp2's allocations. */
     for (uint64_t handled; (handled = watcher_count() + closed_count()) < 1000;) {
         clients_wait(&fixture, 1);
+        while (fixture.clients->unswept != NULL) clients_wait(&fixture, 1); /* a long sweep takes several ticks */
         assert_true(watcher_count() + closed_count() > handled);
         assert_within_budget();
     }

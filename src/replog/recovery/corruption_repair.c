@@ -92,6 +92,18 @@ static void count_finished_repairs(struct repair *repair, uint32_t segments, boo
     }
 }
 
+/* Returns true if this member leads, and a follower lacks applied entries, which are read from the files. */
+static bool has_lagging_follower(const struct replog *replog)
+{
+    struct raft_status status = replog_consensus(replog);
+    if (status.role != RAFT_LEADER) return false;
+    struct raft_peer_status peers[MEMBERS_MAX];
+    for (uint32_t i = 0, count = replog_peers(replog, peers); i < count; i++) {
+        if (peers[i].recently_active && peers[i].match < status.applied) return true;
+    }
+    return false;
+}
+
 enum repair_action repair_next(struct repair *repair, const struct replog *replog, time_ns now)
 {
     raft_index until;
@@ -104,8 +116,12 @@ enum repair_action repair_next(struct repair *repair, const struct replog *replo
     if (status.raft.applied < covered) return REPAIR_NOTHING; /* a snapshot from the leader is being installed */
     if (!renewing && covered >= until) return REPAIR_REMOVE_LOG;
     if (timer_is_running(repair->retry, now) || snapshot_store_is_creating(repair->snapshots)) return REPAIR_NOTHING;
-    bool state_is_complete = !status.raft.recovering && !status.diverged && status.raft.applied >= until;
-    return state_is_complete && status.raft.applied > 0 ? REPAIR_MAKE_SNAPSHOT : REPAIR_NOTHING;
+    if (status.raft.recovering || status.diverged || status.raft.applied == 0) return REPAIR_NOTHING;
+    if (status.raft.applied >= until) return REPAIR_MAKE_SNAPSHOT;
+
+    /* The rest of the segment may never commit, unless a snapshot first takes a follower past the corrupt entries. */
+    bool would_help = renewing || status.raft.applied > covered;
+    return would_help && has_lagging_follower(replog) ? REPAIR_MAKE_SNAPSHOT : REPAIR_NOTHING;
 }
 
 time_ns repair_deadline(const struct repair *repair, time_ns now)

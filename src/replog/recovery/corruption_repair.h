@@ -6,7 +6,8 @@
  *    slot         The last save is rewritten, bad slot first.
  *    WAL segment  Appends move to a new segment. Once all entries of the corrupt one are applied, a snapshot is
  *                 created. When that is current, the segment is quarantined and all earlier ones are removed, even
- *                 if they were being retained for lagging peers.
+ *                 if they were being retained for lagging peers. A leader with a lagging follower also creates a
+ *                 snapshot before that, because it may need this follower to commit the remaining entries.
  *    snapshot     It is no longer sent to peers. A new one is created at once, at the same index if necessary, and the
  *                 corrupt one is then quarantined. A bad slot of the snapshot metadata is repaired in the same way.
  *

@@ -59,6 +59,53 @@ static uint64_t on_state_bytes(const void *machine)
     return 0;
 }
 
+/* A snapshot is one chunk, with the applied letters. */
+#define CHUNK_TYPE 3u
+
+static void on_snapshot_begin(void *machine, struct snapshot_header *header)
+{
+    (void)header;
+    struct script_node *node = machine;
+    memcpy(node->saved_data, node->data, sizeof node->data);
+}
+
+static void on_snapshot_next(void *machine, struct snapshot_writer *writer, struct buffer *out, bool *done)
+{
+    struct script_node *node = machine;
+    snapshot_write_chunk(writer, CHUNK_TYPE, bytes_of(node->saved_data, sizeof node->saved_data), out);
+    *done = true;
+}
+
+static void on_restore_begin(void *machine, const struct snapshot_header *header)
+{
+    (void)machine, (void)header;
+}
+
+static enum error on_restore_chunk(void *machine, uint8_t type, struct bytes payload)
+{
+    struct script_node *node = machine;
+    CHECK(type == CHUNK_TYPE && payload.size == sizeof node->loaded_data);
+    memcpy(node->loaded_data, payload.data, payload.size);
+    return ERR_OK;
+}
+
+static enum error on_restore_finish(void *machine)
+{
+    (void)machine;
+    return ERR_OK;
+}
+
+static void on_restore_commit(void *machine)
+{
+    struct script_node *node = machine;
+    memcpy(node->data, node->loaded_data, sizeof node->data);
+}
+
+static void free_nothing(void *machine)
+{
+    (void)machine;
+}
+
 static void on_joined(void *user)
 {
     (void)user;
@@ -142,8 +189,17 @@ static void node_exit(struct script_node *node)
 
 static void node_start(struct script_node *node)
 {
-    static const struct replog_machine machine = {
-        .apply = on_apply, .respond = on_response, .snapshot.state_bytes = on_state_bytes};
+    static const struct replog_machine machine = {.apply = on_apply,
+                                                  .respond = on_response,
+                                                  .snapshot = {.state_bytes = on_state_bytes,
+                                                               .begin = on_snapshot_begin,
+                                                               .next = on_snapshot_next,
+                                                               .end = free_nothing},
+                                                  .restore = {.begin = on_restore_begin,
+                                                              .chunk = on_restore_chunk,
+                                                              .finish = on_restore_finish,
+                                                              .commit = on_restore_commit,
+                                                              .abort = free_nothing}};
     static const struct member_handler handler = {.joined = on_joined, .worked = on_worked};
     static const struct loop_handler loop_handler = {.timer = on_timer, .iteration_end = on_iteration_end};
     struct member_ports ports = {&node->disk.disk, &node->queue.queue, node->net,
@@ -228,6 +284,7 @@ static void configure(struct script_node *node)
     snprintf(config->node_id, sizeof config->node_id, "%s", name);
     config->listen = member_urls_of(node->host, PEER_PORT);
     config->learns = option("learner") != NULL;
+    if (option("uncached") != NULL) config->cache_bytes_max = 0;
     config->members.assumed = option("etcd") != NULL;
     config->force_new_cluster = option("force") != NULL;
     config->outlives_removal = option("stays") != NULL;

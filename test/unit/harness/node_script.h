@@ -8,18 +8,19 @@
  *     quietly COMMAND           omits it from the trace
  *     cluster a,b,c [secret]    sets the initial members, and whether they have a cluster secret; starts no node
  *     start HOST… [as=NAME] [hosts=d,x,y] [join [via=HOST]] [token] [secret=none] [learner]
- *         [etcd] [force] [stays] [witness=NAME] [next[=only]] [rpc=MS] [own=HOST]
+ *         [etcd] [force] [stays] [witness=NAME] [next[=only]] [rpc=MS] [own=HOST] [uncached]
  *                               `as`: the settings list NAME at this host; `join`: they ask to join the initial members,
  *                               or only the node at `via`; `hosts`: they list the initial members at these hosts;
  *                               `token`: with the join token of the last `add`; `learner`: it joins as one;
  *                               `etcd`: the addresses are only assumed, as in etcd's flags, and ignore `point`;
  *                               `force`: force_new_cluster; `stays`: outlives_removal;
  *                               `next`: the next release, which finishes an upgrade after 20 s, or with `only` can't;
+ *                               `uncached`: it reads applied entries for peers from its files;
  *                               `rpc`: rpc_timeout; `own`: the settings list this node there, whatever it listens on
  *     stop HOST…                shuts down in order, or shows why the member has failed
  *     crash HOST… | wipe HOST | copy FROM TO [files]  `wipe` and `copy` replace the disk of a host that is down;
  *                                                     with `files`, the node can tell that it has a copy
- *     corrupt HOST              flips a bit in the middle of the log of a host that is down
+ *     corrupt HOST              flips a bit in the middle of the log of a host
  *     add HOST | remove NAME | update NAME HOST       like `coracle member …`, sent to the leader
  *     dns HOST… works|fails|denies|hangs|slow         sets their resolvers; from the first use on, hosts are DNS names
  *     point NAME HOST           makes the name lead to that host, and no longer to its own

@@ -21,8 +21,9 @@ struct script_node {
     struct net *net;
     struct logger logger;
     struct member_config config;
-    struct member *member; /* NULL while the node is down */
-    char data[16];         /* its state machine: the letters of the applied writes */
+    struct member *member;                /* NULL while the node is down */
+    char data[16];                        /* its state machine: the letters of the applied writes */
+    char saved_data[16], loaded_data[16]; /* of the snapshots that are being written and read */
 
     enum handshake_state states[NODE_CONNECTIONS_MAX]; /* by connection, as last traced */
     char other_ends[NODE_CONNECTIONS_MAX];             /* by connection, the host */

@@ -181,21 +181,27 @@ static struct health_verdict judge_member(const struct evidence *evidence, uint3
     bool leads = member == evidence->leader;
     if (evidence->members->items[member].role != MEMBER_VOTER || !report->is_settled) return (struct health_verdict){0};
 
+    struct health_figure disks[MEMBERS_MAX], lags[MEMBERS_MAX], pauses[MEMBERS_MAX];
+    for (uint32_t i = 0; i < evidence->members->count; i++) {
+        disks[i] = evidence->reports[i].disk;
+        lags[i] = evidence->reports[i].lag;
+        pauses[i] = evidence->reports[i].pause;
+    }
+
     time_ns link = leads ? quorum_link(evidence, member, MEMBERS_ALL).usual
                          : link_between(evidence, evidence->leader, member).usual;
     time_ns others_link =
         leads ? best_quorum_link(evidence, others) : quorum_link(evidence, evidence->leader, others).high;
-    if (may_lead(evidence, member) && is_clearly_worse(link, MAX(others_link, 2 * report->load), LINK_FLOOR)) {
+    /* Members that pause in step measure a short round trip to each other, but are no faster. */
+    time_ns others_pause = quorum_figure(evidence, others, pauses).high;
+    time_ns common_pause = MIN(others_pause, report->pause.high);
+    time_ns expected_link = MAX(others_link, MAX(common_pause, 2 * report->load));
+    if (may_lead(evidence, member) && is_clearly_worse(link, expected_link, LINK_FLOOR)) {
         bool is_paused = WORSE_FACTOR * report->pause.high >= link;
         return (struct health_verdict){is_paused ? HEALTH_CPU : HEALTH_NETWORK, link, others_link};
     }
     if (!report->is_fresh) return (struct health_verdict){0};
 
-    struct health_figure disks[MEMBERS_MAX], lags[MEMBERS_MAX];
-    for (uint32_t i = 0; i < evidence->members->count; i++) {
-        disks[i] = evidence->reports[i].disk;
-        lags[i] = evidence->reports[i].lag;
-    }
     time_ns others_disk = quorum_figure(evidence, others, disks).high;
     /* A write seems to take longer if the process is paused when it completes. */
     if (is_clearly_worse(report->disk.usual, MAX(others_disk, report->pause.high), DISK_FLOOR))

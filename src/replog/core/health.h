@@ -7,7 +7,7 @@
  *      link     the round trip to each other voter, behind whatever data is queued for it
  *      disk     a write and sync of the log, or the age of one that hangs
  *      lag      on a follower, from learning of a commit to applying it; on the leader, since its last commit
- *      pause    how late its timer fires. That only tells a slow CPU from a slow network: both delay the links.
+ *      pause    how late its timer fires. That tells a slow CPU from a slow network: both delay the links.
  *      load     the work for clients in one loop iteration (base/work.h). It would delay any other member just as much.
  *
  * It keeps the peak of each half second. A member's *usual* time is compared with the others' *high* time, which is the
@@ -28,7 +28,8 @@
  *      follower: lag                           the lag of a quorum without it                    1 s
  *      leader: lag                             the links, disks and lag of a quorum without it   1 s
  *
- * A link must also be clearly worse than two iterations of the member's highest load.
+ * A link must also be clearly worse than two iterations of the member's highest load, and than a pause that it
+ * shares with a quorum of the others.
  *
  * For example, node-1 leads, and its links take 200 ms, while node-2 and node-3 reach each other in 1 ms: node-1 is slow.
  * If that link takes 60 ms too, or if node-3 is down, nobody is. Learners and members that have just started are neither

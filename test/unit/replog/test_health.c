@@ -107,6 +107,18 @@ TEST(a_member_with_bursts_may_only_succeed_a_leader_that_is_always_slow)
     expect(SET(A), SET(B) | SET(C));
 }
 
+TEST(members_that_are_throttled_in_step_are_no_faster_than_the_third)
+{
+    begin(3);
+    set_links(B, 160 * MS);
+    reports[B].pause = steady(80 * MS);
+    expect(SET(B), 0);
+    reports[A].pause = reports[C].pause = steady(80 * MS);
+    expect(0, 0);
+    set_links(B, 400 * MS); /* more than the pauses explain */
+    expect(SET(B), 0);
+}
+
 TEST(a_slow_leader_gives_way)
 {
     begin(3);

@@ -60,6 +60,7 @@ struct slow_check {
     time_ns began_at;
     raft_term first_term;
     bool has_lost_leadership;
+    uint32_t past_leaders;    /* the nodes that have led during the fault, one bit for each */
     bool is_exempt;           /* the run has used its exemption */
     time_ns minority_shed_at; /* when at most a minority was last seen to shed clients */
     bool has_fallen_behind;   /* the victim has lagged, or has had no leader, after the recovery time */
@@ -146,13 +147,14 @@ static bool slow_links_carry_log(const struct slow_check *check)
     return check->fault.part != SIM_SLOW_LARGE_PACKETS;
 }
 
-/* Returns true, and counts the exemption, if the fault makes links slow only now and then. */
-static bool slow_check_exempt(struct slow_check *check)
+/* Returns true, and counts the exemption, if the fault makes links slow only now and then. If all members have the same
+   bandwidth, only a leader's links fill up, since it sends each entry several times. */
+static bool slow_check_exempt(struct slow_check *check, bool concerns_leader)
 {
     bool is_nearly_full = check->fault.part == SIM_SLOW_BANDWIDTH && slow_links_carry_log(check) &&
                           sim_slow_fault_bandwidth(&check->fault) < 2 * log_bytes_per_s(check);
     bool is_uneven = (check->fault.part == SIM_SLOW_LOSS && check->fault.degree < HEAVY_LOSS_DEGREE) ||
-                     (is_nearly_full && check->pattern != SLOW_ALIKE);
+                     (is_nearly_full && (check->pattern != SLOW_ALIKE || concerns_leader));
     if (is_uneven && !check->is_exempt) sim_cluster_exempt(check->cluster, SIM_EXEMPT_UNEVEN_LINKS);
     check->is_exempt = is_uneven;
     return is_uneven;
@@ -165,7 +167,7 @@ static void slow_check_shedding(struct slow_check *check)
     for (unsigned i = 0; i < cluster->node_count; i++) {
         if (!replog_current(sim_node_replog(&cluster->nodes[i]))->sheds) continue;
         count++;
-        if (check->pattern == SLOW_ALIKE && !slow_check_exempt(check))
+        if (check->pattern == SLOW_ALIKE && !slow_check_exempt(check, check->past_leaders >> i & 1))
             sim_checker_violated(&cluster->checker, "node-%u sheds clients, although all are slow alike", i + 1);
     }
     if (2 * count < cluster->node_count) check->minority_shed_at = cluster->world->now;
@@ -181,8 +183,10 @@ static void slow_check_leadership(struct slow_check *check)
     if (check->pattern == SLOW_WANDERING || leader >= cluster->node_count) return;
 
     sim_cluster_status(cluster, leader, &status);
+    check->past_leaders |= 1u << leader;
     raft_term new_terms = status.raft.term - check->first_term;
-    if (new_terms > NEW_TERMS_MAX || (new_terms > 0 && check->pattern == SLOW_ALIKE && !slow_check_exempt(check))) {
+    if (new_terms > NEW_TERMS_MAX ||
+        (new_terms > 0 && check->pattern == SLOW_ALIKE && !slow_check_exempt(check, true))) {
         sim_checker_violated(&cluster->checker, "leadership isn't stable: node-%u leads after %llu new terms",
                              leader + 1, (unsigned long long)new_terms);
     }
@@ -257,7 +261,7 @@ static void slow_check_latency(struct slow_check *check, uint32_t clients, const
 {
     struct slow_tally tally = slow_check_tally(check, clients);
     if (tally.due > 0 && 100 * tally.prompt >= 99 * tally.due) return;
-    if (tally.due > 0 && 100 * tally.prompt >= 80 * tally.due && slow_check_exempt(check)) return;
+    if (tally.due > 0 && 100 * tally.prompt >= 80 * tally.due && slow_check_exempt(check, false)) return;
     sim_checker_violated(&check->cluster->checker,
                          "node-%u is slow, and only %llu of %llu operations of %s client succeeded within 100 ms",
                          check->victim + 1, (unsigned long long)tally.prompt, (unsigned long long)tally.due, kind);

@@ -92,7 +92,7 @@ static void count_finished_repairs(struct repair *repair, uint32_t segments, boo
     }
 }
 
-/* Returns true if this member leads, and a follower lacks applied entries, which are read from the files. */
+/* Returns true if this member leads, and a follower lacks applied entries, which may be only in the files. */
 static bool has_lagging_follower(const struct replog *replog)
 {
     struct raft_status status = replog_consensus(replog);

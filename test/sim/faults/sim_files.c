@@ -193,6 +193,11 @@ bool sim_files_is_missing(const struct sim_disk *disk, const char *path)
 {
     struct wal_file file;
     if (sim_disk_find(disk, path) != NULL) return false;
+
+    struct sim_location location = {0};
+    snprintf(location.path, sizeof location.path, "%s", path);
+    if (sim_files_sector_is_covered(disk, &location)) return false;
+
     struct wal_metadata metadata;
     if (wal_segment_name_parse(name_of(path), &file))
         return read_log_metadata(disk, &metadata) && file.number >= metadata.first_segment &&

@@ -25,7 +25,8 @@ enum sim_file_kind sim_files_kind(const char *path);
 bool sim_files_read_state(const struct sim_disk *disk, struct raft_state *out);
 /* Returns the generation of a slot, or 0 if the slot is corrupt. */
 uint64_t sim_files_slot_generation(const struct sim_disk *disk, const char *path, unsigned slot);
-/* Returns true if the metadata lists this segment or snapshot, but it doesn't exist. */
+/* Returns true if the next start needs this segment or snapshot, but it doesn't exist. A start needs each file that the
+   metadata lists, except for the segments that the snapshot covers. */
 bool sim_files_is_missing(const struct sim_disk *disk, const char *path);
 /* Returns true if the file is a WAL segment, and neither retired nor a spare. */
 bool sim_files_segment_is_in_use(const struct sim_disk *disk, const char *path);

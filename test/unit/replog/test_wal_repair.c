@@ -189,6 +189,29 @@ TEST(test_a_start_keeps_the_evidence_of_missing_segments)
     }
 }
 
+/* A running member doesn't report the deletion of an obsolete segment. But while its directory is being copied, the
+   metadata keeps listing such segments, so a start must do without them. */
+TEST(test_a_start_needs_no_segment_that_the_snapshot_covers)
+{
+    for (uint64_t missing = 1; missing <= 3; missing++) {
+        start(64 * KIB);
+        while (metadata().last_segment < 5) wal_fixture_append(&fixture, 1, 3000);
+        wal_fixture_snapshot(&fixture, fixture.log.last_index);
+        wal_fixture_append(&fixture, 1, 10);
+        raft_index last = fixture.log.last_index;
+        assert_int_equal(metadata().first_segment, 1);
+
+        disk_fixture_remove(&fixture.disk_fixture, wal_fixture_segment(missing));
+        restart(WAL_CLEAN);
+        assert_int_equal(fixture.result.last_index, last);
+
+        wal_fixture_append(&fixture, 1, 10);
+        restart(WAL_CLEAN);
+        assert_int_equal(fixture.result.last_index, last + 1);
+        wal_fixture_free(&fixture);
+    }
+}
+
 TEST(test_a_missing_segment)
 {
     for (uint64_t missing = 1; missing <= 5; missing++) {

@@ -209,8 +209,10 @@ static void find_lost_quorum(const struct log_survey *survey, struct obstacle *o
     }
 
     const char *first = "No member is missing, so";
-    if (survey->may_be_newer != 0)
-        first = "The missing members may have had the newest data. If it can't be brought back,";
+    if (survey->may_be_newer != 0) {
+        first = "The missing members may have had the newest data. If their files are corrupt, see 'Rescue corrupt "
+                "data' in docs/guides/troubleshooting.md. If that data can't be brought back,";
+    }
     if (may_return) {
         first = "Start the missing members with their data, at their listed addresses, and nothing is lost. If they "
                 "run, their logs say why they can't connect. If the cluster serves without this node, repair its "

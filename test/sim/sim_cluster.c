@@ -54,6 +54,7 @@ static void node_log(struct logger *logger, enum logger_level level, const char 
             hooks->logged(node->cluster->hooks_user, node->number, level, event, fields);
         }
     }
+    node->only_catches_up |= strcmp(event, "this member must catch up before it votes again") == 0;
     bool names_corruption = strstr(fields, "damage") != NULL || strstr(fields, "corrupt") != NULL;
     if (level >= LOGGER_LEVEL_WARN && (names_a_file(fields) || names_corruption)) {
         save_log_line(node->corruption_log, event, fields);
@@ -288,6 +289,7 @@ static void node_start(struct sim_node *node)
     const struct sim_disk *disk = &node->disk;
     if (disk->fail_at == 0 && disk->fail_read_at == 0 && disk->capacity_bytes == 0) node->may_fail = false;
     node->deleted_path[0] = '\0';
+    node->only_catches_up = false;
     struct server_config config = cluster->config;
     snprintf(config.member.node_id, sizeof config.member.node_id, "%s", node->settings.name);
     build_member_list(node, &node->listed);

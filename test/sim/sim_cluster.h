@@ -52,6 +52,7 @@ struct sim_node {
     bool corrupt;             /* its disk is corrupt: it may fail to start if it names the file */
     bool beyond_repair;       /* it failed to start because of corruption */
     char corruption_log[512]; /* its last log line about corruption */
+    bool only_catches_up;     /* its last start found no loss, but it may not vote until it has caught up */
     bool crash_is_kill;       /* reaching disk.crash_at kills the process instead of cutting power */
     bool end_cuts_power;      /* if the process exits on its own, the host also loses power */
     struct sim_loop loop;

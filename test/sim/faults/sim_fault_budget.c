@@ -796,8 +796,8 @@ static void set_all_corrupt(struct sim_fault_budget *budget)
         /* A node that has missed the bootstrap counts as wiped, and may not have caught up yet. So does one whose disk
            was rolled back or copied. It may halt with intact files, and then must name an obstacle instead. */
         struct raft_state state;
-        bool is_wiped =
-            sim_files_read_state(disk_of(budget, i), &state) && state.recovering && state.no_vote_before_term > 0;
+        budget->nodes[i].was_recovering = sim_files_read_state(disk_of(budget, i), &state) && state.recovering;
+        bool is_wiped = budget->nodes[i].was_recovering && state.no_vote_before_term > 0;
         budget->nodes[i].was_empty = waits_to_join || is_wiped || is_in_no_cluster(disk_of(budget, i));
     }
 }
@@ -872,8 +872,9 @@ const char *sim_budget_halt_reason(const struct sim_fault_budget *budget, unsign
 {
     const struct sim_node *host = &budget->cluster->nodes[node];
     bool was_empty = budget->nodes[node].was_empty || budget->nodes[node].only_wiped;
+    bool was_repaired = budget->nodes[node].was_recovering && host->only_catches_up;
     enum obstacle_reason reason = sim_node_obstacle(host).reason;
-    bool waits = host->corruption_log[0] == 0 && was_empty && reason != OBSTACLE_NONE;
+    bool waits = host->corruption_log[0] == 0 && (was_empty || was_repaired) && reason != OBSTACLE_NONE;
     return waits ? obstacle_sentence(reason) : host->corruption_log;
 }
 

@@ -39,7 +39,8 @@
  * - SIM_BUDGET_UNLIMITED disables rule 1, so all members may be corrupted at different entries. The cluster must still
  *   not forget what it has acknowledged.
  * - sim_budget_corrupt_all corrupts every replica. Each member that halts must name the corrupt file or entry
- *   (sim_budget_halt_reason) or, if its disk was empty, what it is waiting for.
+ *   (sim_budget_halt_reason). Two kinds of members have no such file, and must say what they wait for instead: one whose
+ *   disk was empty, and one that had repaired its files after an earlier fault, but hadn't caught up yet.
  * - sim_budget_lose_majority destroys the disks of a majority.
  *
  * This module also acts as the operator: if a member can't start because its data is beyond repair, its disk is wiped
@@ -93,9 +94,10 @@ struct sim_budget_node {
     bool joined;            /* it was once seen not recovering, and has written a batch since */
     uint64_t joining_start; /* like recovered_start, until it has joined */
     raft_index joining_index;
-    bool lose_armed;    /* the next sync of a file that may lose a sector loses one */
-    bool misread_armed; /* the next read may return another sector */
-    bool was_empty;     /* when all replicas were corrupted, it was in no cluster, or had already lost its votes */
+    bool lose_armed;     /* the next sync of a file that may lose a sector loses one */
+    bool misread_armed;  /* the next read may return another sector */
+    bool was_empty;      /* when all replicas were corrupted, it was in no cluster, or had already lost its votes */
+    bool was_recovering; /* when all replicas were corrupted, it hadn't yet recovered from an earlier fault */
 };
 
 struct sim_fault_budget {
@@ -160,8 +162,8 @@ bool sim_budget_can_lose(const struct sim_fault_budget *budget, unsigned count);
 unsigned sim_budget_remaining(const struct sim_fault_budget *budget);
 /* Returns how many segments the node's log has on its disk, without spares. */
 unsigned sim_budget_segment_count(const struct sim_fault_budget *budget, unsigned node);
-/* Returns the node's last log line that names a corrupt file or a lost entry or, if its disk was empty, what it is
-   waiting for. Returns "" if there is none. */
+/* Returns the node's last log line that names a corrupt file or a lost entry or, if it has no such file (see
+   above), what it is waiting for. Returns "" if there is none. */
 const char *sim_budget_halt_reason(const struct sim_fault_budget *budget, unsigned node);
 const char *sim_corruption_text(enum sim_corruption kind);
 

@@ -395,8 +395,8 @@ const struct setting settings_table[] = {
 
     {.flag = "force-new-cluster", .field = "force_new_cluster",
      SWITCH(server.member.force_new_cluster), .default_text = "false",
-     .help = "Start as a fork: a cluster of one with this node's data, as with etcd. The other members stop serving "
-             "when they hear of it, and writes that only they have are lost. `coracle recover --run` does the same, "
+     .help = "Start as a fork: a cluster of one with this node's data, as with etcd. Stop the other members, which "
+             "may keep serving. Writes that only they have are lost. `coracle recover --run` does the same, "
              "but first checks that this node has the newest data. Ignored if the previous start also had it."},
 
     {.flag = "learner", .field = "learner",

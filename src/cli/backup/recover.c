@@ -251,6 +251,7 @@ static const char after_fork[] =
     " has forked, and is now the cluster's only member. Writes that never reached it are lost.\n"
     "The revision has jumped and the history is compacted, so watching clients start over.\n"
     "An archiver stops until it is started with the --new-timeline that it names.\n"
+    "Stop the other old members, since they don't always stop serving by themselves.\n"
     "Take a backup now. Then let the other nodes join with empty data directories; see docs/guides/lost-quorum.md.\n"
     "In Kubernetes, empty pods join by themselves; delete the others together with their volume claims.\n";
 
@@ -297,7 +298,7 @@ static const char recover_description[] =
     "Without --run, nothing is changed. The command prints the last term and index of the node and of its\n"
     "peers, and the command that recovers the cluster.\n\n"
     "With --run, the node restarts as a fork: a cluster of one with its own data. You then add the other\n"
-    "nodes with empty data directories. Old members stop serving when they hear of the fork. Copy the\n"
+    "nodes with empty data directories. Stop the old members, since they may keep serving. Copy the\n"
     "node's data directory first.\n\n"
     "To protect your data, the node rejects --run if the cluster has a leader, or if a connected member\n"
     "has newer data. A member that it can't reach may have newer data, too, so list it in --gone.\n\n"

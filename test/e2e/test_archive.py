@@ -219,6 +219,11 @@ class ArchiveTest(archiver.TestCase):
         self.assertLess(writer.metric("safe_revision"), last - 400)
         self.target.unlink()
         away.rename(self.target)
+        writer.wait_until_safe()
+        self.assertEqual(writer.metric("safe_revision"), last)
+
+        # Each write first reads the newest change file again. Under the sanitizers, a huge one can take longer than a stop may.
+        last = put(self.node, "small")
         writer.wait_until_safe().stop()
         self.assertEqual([span["last_revision"] for span in self.check(self.target)["spans"]], [last])
 

@@ -56,11 +56,13 @@ struct peer_log member_own_log(const struct member *member)
 {
     if (member->replog == NULL) return (struct peer_log){0};
     struct raft_status status = replog_consensus(member->replog);
+    /* A fork restarts the member from its files, so deleted ones are as bad as corrupt ones. */
+    bool is_corrupt = fork_data_is_corrupt(&member->startup, member->replog) || member->stats.lacks_files;
     return (struct peer_log){.is_known = true,
                              .last_term = status.last_term,
                              .last_index = status.last_index,
                              .is_recovering = status.recovering,
-                             .is_corrupt = fork_data_is_corrupt(&member->startup, member->replog),
+                             .is_corrupt = is_corrupt,
                              .has_leader =
                                  status.leader != 0 && replog_current(member->replog)->applied_term == status.term};
 }

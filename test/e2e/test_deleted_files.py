@@ -87,6 +87,20 @@ class DeletedFilesTest(e2e.TestCase):
             self.assertEqual(node.stop(), 1, pattern)
             self.assert_recovers(node)
 
+    def test_recover_does_not_restart_a_node_that_lacks_files(self):
+        node, *others = self.start(3).nodes
+        self.delete(node, "member/snapshot/*.snap")
+        for other in others:
+            other.kill()
+        e2e.wait_until(lambda: "run `coracle backup FILE` now" in node.log(), "the node notices")
+        e2e.wait_until(lambda: "reason=no_quorum" in node.log(), "the node has no leader")
+
+        gone = ",".join(other.name for other in others)
+        done = e2e.coracle("recover", "--run", f"--gone={gone}", f"--data-dir={node.data_dir}")
+        self.assertIn("corrupt; can't fork (this node)", done.stdout + done.stderr)
+        self.assertNotIn("restarting as a fork", node.log())
+        node.kill()
+
     def test_a_copy_that_replaces_the_directory_is_not_trusted(self):
         cluster = self.start(3)
         node = cluster.followers()[0]

@@ -230,7 +230,7 @@ class SkippedRelease(Fixture):
 
 
 class UpgradedBefore(Upgrades):
-    """The directories of 0.5, after 0.6 and 0.7 have run on them (data/make_upgraded.py). Their snapshots and logs still have configurations of 0.5."""
+    """The directories of 0.5, after 0.6 to 0.8 have run on them (data/make_upgraded.py). Their snapshots and logs still have configurations of 0.5."""
 
     RELEASE = "0.5"
 
@@ -242,7 +242,7 @@ class UpgradedBefore(Upgrades):
         return super().with_data_directories()
 
     def test_an_unfinished_upgrade_is_rejected(self):
-        self.assert_rejects(self.with_data_directories("unfinished").nodes[0], "0.6", OLDEST_UPGRADE)
+        self.assert_rejects(self.with_data_directories("unfinished").nodes[0], "0.7", OLDEST_UPGRADE)
 
     def test_a_new_member_and_a_wiped_one_receive_the_old_snapshot_and_entries(self):
         first, _, wiped = nodes = self.with_data_directories().start().nodes

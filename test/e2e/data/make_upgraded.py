@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Takes the data directories of 0.5 through one more release, for test/e2e/test_old_releases.py. So far, they went through 0.6 and 0.7. It needs
+"""Takes the data directories of 0.5 through one more release, for test/e2e/test_old_releases.py. So far, they went through 0.6 to 0.8. It needs
 libfaketime, and the binary of that release:
 
     CORACLE_BINARY=PATH ./dev python test/e2e/data/make_upgraded.py

@@ -351,7 +351,8 @@ paths:
                   apply_hash: {type: string, description: Members with the same `applied_index` have the same hash}
                   recovering: {type: boolean, description: 'This member doesn''t count toward a quorum, because its log was corrupt or lost'}
                   diverged: {type: boolean, description: This member's data differs from the majority's}
-                  disk_full: {type: boolean, description: This member's disk is full}
+                  disk_full: {type: boolean, description: This member's disk has no space or no inodes for more writes}
+                  lacks_inodes: {const: true, description: This member's file system has run out of inodes}
                   witness: {const: true, description: 'This member is a witness. Only then `revision`, `apply_hash` and `alarms` are missing'}
                   catching_up: {const: true, description: This member hasn't caught up since its start or is loading a snapshot. It serves no data until then}
                   unavailable: {const: true, description: 'This member rejects requests, because it has no leader or is too far behind'}

@@ -42,7 +42,7 @@
     X(ERR_LEADER_CHANGED,         "leader_changed",          "the leader changed; the outcome is unknown",                          503, 14, false, SCOPE_REQUEST) \
     X(ERR_TIMEOUT,                "timeout",                 "the request timed out; its outcome is unknown",                       504, 14, false, SCOPE_REQUEST) \
     X(ERR_SHUTTING_DOWN,          "shutting_down",           "the node is shutting down",                                           503, 14, true,  SCOPE_REQUEST) \
-    X(ERR_NO_SPACE,               "no_space",                "the disk is full; writes are rejected",                               507,  8, true,  SCOPE_REQUEST) \
+    X(ERR_NO_SPACE,               "no_space",                "the disk is out of space or inodes; writes are rejected",             507,  8, true,  SCOPE_REQUEST) \
     X(ERR_DIVERGED,               "corrupt",                 "this node's data has diverged from its peers",                        500, 15, false, SCOPE_NODE) \
     X(ERR_NOT_READY,              "not_ready",               "not ready: waiting for the other members",                            503, 14, true,  SCOPE_REQUEST) \
     /* peers */ \

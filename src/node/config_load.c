@@ -593,7 +593,7 @@ static const char *remedy_for_errno(int failure)
     case ENOTDIR:
         return "a component of the path is not a directory; choose another path";
     case ENOSPC:
-        return "free some space on that file system";
+        return "free some space or inodes on that file system";
     default:
         return "choose another path";
     }

@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <linux/aio_abi.h>
 #include <linux/magic.h>
@@ -239,10 +240,25 @@ static void format_disk_error(char text[static ERROR_TEXT_BYTES], const char *op
     snprintf(text, ERROR_TEXT_BYTES, "%s %s: %s", operation, path, strerror_r(number, cause, sizeof cause));
 }
 
+/* A file system that allocates inodes on demand, such as btrfs, reports that it has none at all. */
+static bool posix_lacks_inodes(struct disk *disk, const char *path)
+{
+    (void)disk;
+    struct statvfs status;
+    return statvfs(path, &status) == 0 && status.f_files > 0 && status.f_favail == 0;
+}
+
 enum error os_disk_fail(struct disk *disk, const char *operation, const char *path)
 {
     int number = errno;
     format_disk_error(disk->error_text, operation, path, number);
+    if (number == ENOSPC) {
+        char *copy = mem_copy_string(path);
+        if (posix_lacks_inodes(disk, dirname(copy)))
+            snprintf(disk->error_text, ERROR_TEXT_BYTES, "%s %s: the file system has run out of inodes", operation,
+                     path);
+        mem_free(copy);
+    }
     return error_of_path(number);
 }
 
@@ -852,6 +868,7 @@ static const struct disk_operations operations = {
     .lock = posix_lock,
     .unlock = posix_unlock,
     .free_space = posix_free_space,
+    .lacks_inodes = posix_lacks_inodes,
     .identity = posix_identity,
     .is_being_copied = posix_is_copied,
 };

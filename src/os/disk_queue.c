@@ -161,6 +161,7 @@ static void measure_space(struct os_disk_queue *queue)
     /* Rounded down to whole MiB, because the size of compressed files can reveal secrets (docs/design/security.md). */
     space.log_free_bytes = space.log_free_bytes >> 20 << 20;
     space.snapshot_free_bytes = space.snapshot_free_bytes >> 20 << 20;
+    space.lacks_inodes = disk_lacks_inodes(disk, log) || disk_lacks_inodes(disk, snapshots);
     space.is_shared = space.is_known && of_log.st_dev == of_snapshots.st_dev;
     pthread_mutex_lock(&queue->mutex);
     queue->space = space;

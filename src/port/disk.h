@@ -87,6 +87,9 @@ struct disk_operations {
     void (*unlock)(struct disk *disk, struct disk_lock *lock);
     /* Stores the number of bytes available on the path's file system in *out, or DISK_SPACE_UNKNOWN. */
     enum error (*free_space)(struct disk *disk, const char *path, uint64_t *out);
+    /* Returns true if the path's file system has no free inode. Creating a file then fails with ERR_NO_SPACE, however
+       many bytes are free. Returns false if that is unknown. */
+    bool (*lacks_inodes)(struct disk *disk, const char *path);
     /* Returns a number that identifies the file while it exists, like an inode number: a rename preserves it, and a
        copy gets a different one. Returns 0 if the file doesn't exist or the file system has no such identifier. */
     uint64_t (*identity)(struct disk *disk, const char *path);
@@ -175,6 +178,11 @@ static inline enum error disk_free_space(struct disk *disk, const char *path, ui
 {
     return disk->operations->free_space(disk, path, out);
 }
+
+static inline bool disk_lacks_inodes(struct disk *disk, const char *path)
+{
+    return disk->operations->lacks_inodes(disk, path);
+}
 static inline uint64_t disk_identity(struct disk *disk, const char *path)
 {
     return disk->operations->identity(disk, path);
@@ -234,6 +242,7 @@ struct disk_space {
     bool is_known;
     bool is_shared; /* the WAL and the snapshots are on the same file system */
     uint64_t log_free_bytes, snapshot_free_bytes;
+    bool lacks_inodes; /* one of the file systems has no free inode */
 };
 
 #endif

@@ -181,6 +181,26 @@ class FullDiskTest(e2e.TestCase):
         self.assertEqual(done.returncode, 0, done)
         e2e.wait_until(lambda: call(survivor, "kv/range", key=b64("kept"), count_only=True).json().get("count") == "1", "a read")
 
+    def test_a_lack_of_inodes_is_not_called_a_full_disk(self):
+        cluster = self.start(200)
+        node, disk = cluster.nodes[0], self.disks[0]
+        e2e.run(*node.prefix, "mount", "-o", "remount,nr_inodes=64", node.data)
+        with contextlib.suppress(OSError):
+            for number in range(64):
+                (disk.path / f"other-{number}").touch()
+        count = self.put_until_rejected(cluster)
+
+        there = f"--endpoints={node.endpoint()}"
+        e2e.wait_until(lambda: "has run out of inodes" in e2e.coracle("doctor", there).stdout, "the doctor names the cause")
+        said = [node.log(), e2e.coracle("doctor", there).stdout, e2e.coracle("status", there).stdout, node.request("PUT", "/v1/data/k", b"v").body.decode()]
+        for text in said:
+            self.assertIn("inodes", text)
+            self.assertNotRegex(text, r"\bfull\b")
+
+        for other in disk.path.glob("other-*"):
+            other.unlink()
+        self.assert_recovers(cluster, count)
+
     def test_a_fork_needs_no_space(self):
         self.recover_on_a_full_disk(btrfs=False)
 

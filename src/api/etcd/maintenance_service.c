@@ -417,7 +417,8 @@ static void snapshot_fail_download(struct snapshot_call *call, enum error error)
     if (error == ERR_NO_SPACE) {
         /* After UNAVAILABLE, our client tries the next endpoint, but etcd's would retry this one forever. */
         etcd_stream_finish(stream, call->accepts_stale ? GRPC_FAILED_PRECONDITION : GRPC_UNAVAILABLE,
-                           "coracle: this member lacks the newest writes because its disk is full; use another member");
+                           "coracle: this member lacks the newest writes because its disk is out of space or inodes; "
+                           "use another member");
     } else if (error == ERR_NO_MEMORY) {
         api_count_rejection(stream->api, stream->caller.load, LIMIT_SNAPSHOTS);
         etcd_stream_finish(stream, GRPC_RESOURCE_EXHAUSTED,

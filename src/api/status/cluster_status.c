@@ -175,6 +175,7 @@ static struct member_report build_own_report(const struct api *api)
         .audit_level = audit.level,
         .is_recovering = host->log.raft.recovering,
         .is_disk_full = host->log.disk_full,
+        .lacks_inodes = host->disk_space.lacks_inodes,
         .lacks_files = host->member.lacks_files,
         .is_unavailable = api->caught_up && api_is_unavailable(api),
         .write_age_ns = (uint64_t)host->slow.write_age,
@@ -635,6 +636,7 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
     json_append_format(out, ",'last_term':%" PRIu64, raft->last_term);
     json_append_format(out, ",'recovering':%hhd,'diverged':%hhd,'disk_full':%hhd", raft->recovering, status->diverged,
                        status->disk_full);
+    if (api->host->disk_space.lacks_inodes) json_append_format(out, ",'lacks_inodes':true");
     write_obstacle_json(&api->host->member.obstacle, out);
     if (!api->caught_up || !api_has_store(api)) json_append_format(out, ",'catching_up':true");
     if (api_is_unavailable(api)) json_append_format(out, ",'unavailable':true");

@@ -243,6 +243,8 @@ static void check_deleted_files(const struct cluster_state *cluster, const struc
 static void check_disk(const struct cluster_state *cluster, const struct member_state *state, struct diagnostics *out)
 {
     static const struct symptom full = {DIAGNOSTIC_BAD, "The disks of ", .after = " are full"};
+    static const struct symptom no_inodes = {DIAGNOSTIC_BAD, "The file systems of ",
+                                             .after = " have run out of inodes"};
     static const struct symptom small = {DIAGNOSTIC_WARNING, "The disks of ", " have too little free space",
                                          .unit = "MB short"};
     static const struct symptom small_witness = {DIAGNOSTIC_WARNING, "The disks of the witnesses ",
@@ -251,7 +253,15 @@ static void check_disk(const struct cluster_state *cluster, const struct member_
     static const struct symptom hanging = {DIAGNOSTIC_WARNING, "Writes hang on the disks of ", "", .unit = "s"};
     const struct member_report *report = state->report;
     struct diagnostic *diagnostic;
-    if (report->is_disk_full != 0) {
+    if (report->lacks_inodes != 0) {
+        diagnostic =
+            symptom_add(out, &no_inodes, state, 0, "The file system of %s has run out of inodes", member_label(state));
+        WHY(diagnostic, "The member can't create files, however many bytes are free. It saves no snapshots, and stops "
+                        "storing writes "
+                        "once its log needs another file. Remove files outside of the data directory.");
+        COMMAND(diagnostic, "df -i");
+        if (is_kubernetes(cluster)) diagnostic_suggest_kubectl(cluster, diagnostic, "get pvc");
+    } else if (report->is_disk_full != 0) {
         diagnostic = symptom_add(out, &full, state, 0, "The disk of %s is full", member_label(state));
         WHY(diagnostic,
             "Puts are rejected unless a majority has free space. A member needs space for a new snapshot of up to "

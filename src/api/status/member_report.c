@@ -27,6 +27,7 @@
     FIELD(early_compactions)                                                                                           \
     FIELD(early_bound)                                                                                                 \
     FIELD(is_recovering)                                                                                               \
+    FIELD(lacks_inodes)                                                                                                \
     FIELD(is_disk_full)                                                                                                \
     FIELD(lacks_files)                                                                                                 \
     FIELD(durable_index)                                                                                               \

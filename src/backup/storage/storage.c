@@ -41,7 +41,7 @@ enum error storage_fail_system(char *text, const char *what)
     int number = errno;
     const char *cause = strerror(number);
     if (number == ENOSPC || number == EDQUOT) {
-        return error_format(text, ERR_NO_SPACE, "%s: %s; free up space on this disk", what, cause);
+        return error_format(text, ERR_NO_SPACE, "%s: %s; free up space or inodes on this disk", what, cause);
     }
     if (number == EROFS) {
         return error_format(text, ERR_NO_PERMISSION, "%s: %s; check the mount, and a service's ReadWritePaths=", what,

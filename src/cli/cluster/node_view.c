@@ -151,6 +151,7 @@ bool node_view_read(const char *text, struct node_view *out)
     out->catching_up = json_get_flag(root, "catching_up");
     out->unavailable = json_get_flag(root, "unavailable");
     out->diverged = json_get_flag(root, "diverged");
+    out->lacks_inodes = json_get_flag(root, "lacks_inodes");
     out->disk_full = json_get_flag(root, "disk_full");
     out->memory_full = json_get_flag(root, "memory_full");
     out->over_quota = has_alarm(root, "NOSPACE");
@@ -192,6 +193,7 @@ const char *node_view_health(const struct node_view *view)
 {
     if (view->diverged) return "diverged";
     if (view->recovering) return "recovering";
+    if (view->lacks_inodes) return "out of inodes";
     if (view->disk_full) return "disk full";
     if (view->memory_full) return "memory full";
     if (view->corrupt) return "alarm CORRUPT";

@@ -34,7 +34,7 @@ struct node_view {
     uint64_t term, commit_index, applied_index, revision;
     char apply_hash[32];
     bool is_witness; /* a witness has no revision, hash or alarms */
-    bool recovering, catching_up, unavailable, diverged, disk_full, memory_full;
+    bool recovering, catching_up, unavailable, diverged, disk_full, lacks_inodes, memory_full;
     bool over_quota, corrupt; /* the cluster's NOSPACE and CORRUPT alarms */
     bool is_exposed;          /* the node accepts remote connections without TLS */
     struct member_view members[MEMBERS_MAX];

@@ -318,7 +318,8 @@ static bool leadership_leave_disk(struct replog *replog, struct replog_effects *
     if (target == 0) return false;
     if (replog->current.disk_full) {
         PROBE(FULL_DISK_TRANSFER);
-        logger_info(replog->logger, "the disk is full; transferring leadership to a member with free space",
+        logger_info(replog->logger,
+                    "the disk is out of space or inodes; transferring leadership to a member with free space",
                     "member=%016" PRIx64, target);
     } else {
         PROBE(SLOW_DISK_TRANSFER);

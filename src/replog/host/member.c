@@ -47,6 +47,22 @@ static void member_on_log_written(void *user, uint64_t number, uint64_t uncompre
     if (member->install_waits) member_continue_install(member);
 }
 
+/* Deleting keys or enlarging the disk doesn't help if inodes are what has run out. */
+static void member_log_full_disk(const struct member *member)
+{
+    struct logger *logger = member->ports.logger;
+    const char *path = wal_is_full(member->wal) ? member->config->log_directory : member->config->snapshot_directory;
+    if (disk_lacks_inodes(member->ports.disk, path)) {
+        logger_error(
+            logger,
+            "the file system has run out of inodes; this member cannot accept writes as leader until some are freed",
+            "path=%s remedy=\"remove files outside of the data directory\"", path);
+    } else {
+        logger_error(logger, "the disk is full; this member cannot accept writes as leader until space is freed",
+                     "path=%s remedy=\"delete keys and compact the history, or enlarge the disk\"", path);
+    }
+}
+
 /* Tells the replicated log if the disk has become full, has free space again, or can hold another amount. */
 static void member_report_space(struct member *member)
 {
@@ -61,9 +77,7 @@ static void member_report_space(struct member *member)
     struct logger *logger = member->ports.logger;
     if (full && !current->disk_full) {
         PROBE(DISK_FULL);
-        logger_error(logger, "the disk is full; this member cannot accept writes as leader until space is freed",
-                     "path=%s remedy=\"delete keys and compact the history, or enlarge the disk\"",
-                     wal_is_full(member->wal) ? member->config->log_directory : member->config->snapshot_directory);
+        member_log_full_disk(member);
     } else if (!full && current->disk_full) {
         PROBE(DISK_SPACE_RECOVERED);
         logger_info(logger, "the disk has free space again", "path=%s", member->config->log_directory);

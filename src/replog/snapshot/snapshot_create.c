@@ -89,7 +89,7 @@ void snapshot_create_await_log(struct snapshot_store *store)
         create->state = CREATE_SEALING;
         snapshot_task_submit(&create->task, SNAPSHOT_SEAL);
     } else if (replog_current(create->replog)->disk_full) {
-        abort_create(store, false, "the disk is full");
+        abort_create(store, false, "the disk is out of space or inodes");
     }
 }
 

@@ -528,6 +528,13 @@ static enum error operation_free_space(struct disk *port, const char *path, uint
     return ERR_OK;
 }
 
+/* A simulated disk limits only bytes. */
+static bool operation_lacks_inodes(struct disk *port, const char *path)
+{
+    (void)port, (void)path;
+    return false;
+}
+
 static uint64_t operation_identity(struct disk *port, const char *path)
 {
     const struct sim_inode *inode = sim_disk_of(port)->dead ? NULL : sim_disk_find(sim_disk_of(port), path);
@@ -562,6 +569,7 @@ static const struct disk_operations operations = {
     .lock = operation_lock,
     .unlock = operation_unlock,
     .free_space = operation_free_space,
+    .lacks_inodes = operation_lacks_inodes,
     .identity = operation_identity,
     .is_being_copied = operation_is_copied,
 };

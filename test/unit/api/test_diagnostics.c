@@ -495,7 +495,8 @@ TEST(test_reports)
     report.serves_as_learner = report.requires_auth = report.is_unavailable = report.lost_leadership = report.sheds = 1;
     report.slow_cause = report.slow_hold = report.audit_level = report.exposed_ports = report.unguarded_ports = 127;
     report.staying_returned = report.staying_unchecked = report.staying_other = report.priority = UINT32_MAX;
-    report.lacks_files = 1;
+    report.lacks_files = report.lacks_inodes = 1;
+    report.certificate_days = 10000 * 366; /* X.509 has no date after the year 9999 */
     report.early_bound = 127;
     report.missing_links = (1u << MEMBERS_MAX) - 1;
     report.slow_time_ns = report.slow_reference_ns = HEALTH_DOWN;

@@ -993,8 +993,8 @@ components:
       properties:
         reason: {type: string, description: 'A code such as `no_quorum`; docs/reference/recover.md lists them'}
         what: {type: string, description: The reason as a sentence}
-        advice: {type: string, description: What to do}
-        command: {type: string, description: The command that helps}
+        advice: {type: string, description: 'What else the node knows, and the section of a guide that applies'}
+        command: {type: string, description: 'A command that shows more, and changes nothing'}
     Level: {enum: [note, warning, bad], description: A note requires no action}
     Tag:
       type: string

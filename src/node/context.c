@@ -77,10 +77,10 @@ struct context {
     struct audit_sink *audit;  /* NULL if there is no audit log */
     struct server *server;
 
-    struct pod *pod;                   /* NULL unless the rules of pod.h apply */
-    struct os_ticker *pod_ticker;      /* NULL once the node has a log */
-    bool continues;                    /* the process must run another node after this one */
-    char *restart_command, *data_flag; /* for member_config.commands */
+    struct pod *pod;              /* NULL unless the rules of pod.h apply */
+    struct os_ticker *pod_ticker; /* NULL once the node has a log */
+    bool continues;               /* the process must run another node after this one */
+    char *recover_flag;           /* for member_config */
 
     bool stop_requested; /* SIGTERM or SIGINT was received */
     bool has_exited, was_removed, wants_fork;
@@ -310,34 +310,6 @@ static char *recover_data_flag(const struct config *config)
     mem_free(absolute);
     free(here);
     return flag;
-}
-
-/* Fits the commands of replog/host/obstacle.h to the platform. */
-static void context_set_commands(struct context *context)
-{
-    struct member_config *member = &context->server_config.member;
-    const char *name = member->node_id, *name_space = context->platform.k8s_namespace;
-    context->server_config.platform = context->platform;
-    switch (context->platform.kind) {
-    case PLATFORM_UNKNOWN:
-        context->restart_command = mem_copy_string(member->commands.restart);
-        break;
-    case PLATFORM_SYSTEMD:
-        member->commands.start = "systemctl start coracle";
-        context->restart_command = mem_copy_string("systemctl restart coracle");
-        break;
-    case PLATFORM_KUBERNETES:
-        member->commands.start = "kubectl get pods";
-        context->restart_command = mem_format("kubectl %s%s%sdelete pod %s", *name_space != '\0' ? "-n " : "",
-                                              name_space, *name_space != '\0' ? " " : "", name);
-        break;
-    case PLATFORM_LOCAL_CLUSTER:
-        member->commands.start = "coracle cluster start";
-        context->restart_command = mem_format("coracle cluster start %s", name);
-        break;
-    }
-    member->commands.restart = context->restart_command;
-    member->commands.data_flag = context->data_flag = recover_data_flag(context->config);
 }
 
 static void context_refresh_host(void *user, struct api_host *host)
@@ -844,7 +816,8 @@ struct context *context_new(const struct config *config, const struct configurat
     context->lifecycle =
         (struct lifecycle){.components = components, .component_count = ARRAY_COUNT(components), .user = context};
     context_server_config(config, cluster, listen, version, &context->server_config);
-    context_set_commands(context);
+    context->server_config.platform = context->platform;
+    context->server_config.member.recover_flag = context->recover_flag = recover_data_flag(context->config);
     start_logging(context);
     return context;
 }
@@ -889,8 +862,7 @@ bool context_destroy(struct context *context, struct lifecycle_error *error)
     bool good = lifecycle_stop(&context->lifecycle, error);
     lifecycle_error_log(error, first, context->logger);
     os_logger_free(context->logger);
-    mem_free(context->restart_command);
-    mem_free(context->data_flag);
+    mem_free(context->recover_flag);
     mem_free(context);
     return good;
 }

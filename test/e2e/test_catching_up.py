@@ -82,7 +82,7 @@ class CatchingUpTest(e2e.TestCase):
         self.assertEqual(send(stale, None, "GET", "/readyz/serializable_read").status, 503)
         self.assertTrue(stale.cluster()["catching_up"])
         self.assertIn("no leader", command(stale, "status").stdout)
-        self.assertIn("$ coracle recover --run", command(stale, "doctor").stdout)
+        self.assertIn("$ coracle recover", command(stale, "doctor").stdout)
         self.assertEqual(stale.log().count("ready to serve"), ready_lines)
 
         others[0].start()
@@ -121,7 +121,7 @@ class CatchingUpTest(e2e.TestCase):
         self.start_alone(stale, others)
 
         self.assertIn("no leader", command(stale, "status", f"--user={ROOT}").stdout)
-        self.assertIn("$ coracle recover --run", command(stale, "doctor", f"--user={ROOT}").stdout)
+        self.assertIn("$ coracle recover", command(stale, "doctor", f"--user={ROOT}").stdout)
         self.assertEqual(send(stale, None, "GET", "/v1/cluster").status, 401)
         self.assertEqual(send(stale, "root:guessed", "GET", "/v1/cluster").status, 503)
         self.assertEqual(send(stale, ROOT, "GET", LOCAL_READ).status, 503)

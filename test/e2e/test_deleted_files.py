@@ -62,7 +62,7 @@ class DeletedFilesTest(e2e.TestCase):
         cluster = self.start()
         node, backup = cluster.nodes[0], self.directory() / "last.snap"
         shutil.rmtree(node.data_dir)
-        e2e.wait_until(lambda: "run `coracle backup FILE` now" in node.log(), "the node notices")
+        e2e.wait_until(lambda: "keep this node running" in node.log(), "the node notices")
         self.assertEqual(node.metrics()["coracle_files_missing"], 1)
         self.assertIn("were deleted or replaced", e2e.coracle("doctor", f"--endpoints={node.endpoint()}").stdout)
 
@@ -87,18 +87,30 @@ class DeletedFilesTest(e2e.TestCase):
             self.assertEqual(node.stop(), 1, pattern)
             self.assert_recovers(node)
 
-    def test_recover_does_not_restart_a_node_that_lacks_files(self):
+    def test_nothing_stops_a_survivor_that_has_the_last_copy_in_memory(self):
         node, *others = self.start(3).nodes
         self.delete(node, "member/snapshot/*.snap")
         for other in others:
             other.kill()
-        e2e.wait_until(lambda: "run `coracle backup FILE` now" in node.log(), "the node notices")
+        e2e.wait_until(lambda: "keep this node running" in node.log(), "the node notices")
         e2e.wait_until(lambda: "reason=no_quorum" in node.log(), "the node has no leader")
 
         gone = ",".join(other.name for other in others)
         done = e2e.coracle("recover", "--run", f"--gone={gone}", f"--data-dir={node.data_dir}")
         self.assertIn("corrupt; can't fork (this node)", done.stdout + done.stderr)
         self.assertNotIn("restarting as a fork", node.log())
+
+        backup, there = self.directory() / "last.snap", f"--endpoints={node.endpoint()}"
+        said = [done.stdout, node.request("GET", "/readyz").body.decode(), e2e.coracle("doctor", there).stdout]
+        for text in said:
+            self.assertIn("Keep it running", " ".join(text.split()))
+        said += [node.log(), e2e.coracle("backup", backup, there, "--timeout=500").stderr]
+        said += [e2e.coracle("backup", backup, "--damaged", f"--data-dir={node.data_dir}").stderr]
+        self.assertNotRegex(" ".join(said), r"(?i)\bstop (it|this|the)\b|stopped node")
+
+        self.assertIn("coracle etcdctl snapshot save", said[-2])
+        e2e.run(e2e.BINARY, "etcdctl", "snapshot", "save", backup, there)
+        self.assertEqual(e2e.coracle("backup", backup, "--check").returncode, 0)
         node.kill()
 
     def test_a_copy_that_replaces_the_directory_is_not_trusted(self):

@@ -57,7 +57,7 @@ class OutageTest(e2e.TestCase):
         # A pod that is lost takes its name with it.
         pods.publish(DENIES)
         pods.nodes[FAILS].kill()
-        self.assertIn("recover --run", wait_for_obstacle(pods.nodes[DENIES], "no_quorum"))
+        self.assertIn("coracle recover", wait_for_obstacle(pods.nodes[DENIES], "no_quorum"))
 
     def test_doctor_sees_a_missing_link_between_other_members(self):
         pods = self.begin()

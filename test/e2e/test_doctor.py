@@ -41,7 +41,7 @@ class DoctorTest(CommandLine):
         alone = self.nodes.running()[0]
         for node in self.nodes.running()[1:]:
             node.kill()
-        e2e.wait_until(lambda: "Only 1 of 3" in e2e.coracle("doctor", environment=self.environment).stdout, "a bad cluster")
+        e2e.wait_until(lambda: "sees only 1 of 3" in e2e.coracle("doctor", environment=self.environment).stdout, "a bad cluster")
         # A partitioned node reports the same. The doctor then prefers an endpoint that has a quorum, here one of another cluster.
         self.assertIn("check them too", e2e.coracle("doctor", environment=self.environment).stdout)
         other = self.cluster(1).start()

@@ -201,7 +201,7 @@ class LostMajorityTest(e2e.TestCase):
         for node in lost:
             node.start()
         for node in lost:
-            stop_once_it_says(node, "forked", 'command="coracle member add ')
+            stop_once_it_says(node, "forked", "The cluster has split")
         wait_for_members(there)
         clients.check_history(there)
 

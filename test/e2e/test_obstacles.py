@@ -1,4 +1,4 @@
-"""Tests that a node which can't take part names its reason and one command, and that `coracle recover --run` gets out of a lost quorum."""
+"""Tests that a node which can't take part names its reason and a guide, and that `coracle recover --run` gets out of a lost quorum."""
 
 import os
 import shlex
@@ -9,8 +9,8 @@ import unittest
 
 from support import cluster as e2e
 from support.archiver import Archiver
-from support.members import change_members, is_ready, peer_address, readyz_fields, wait_for_members, wait_for_obstacle, wait_until_durable
-from support.obstacles import FORKED, ObstacleTest, follow, has, put
+from support.members import change_members, is_ready, peer_address, wait_for_members, wait_for_obstacle, wait_until_durable
+from support.obstacles import FORK_OR_RESTORE, FORKED, ObstacleTest, follow, fork_as_listed, has, put, survivor_and_gone
 from support.pods import NAMESPACE, Release
 
 JUMP = 10**10
@@ -22,7 +22,7 @@ class EtcdNode(e2e.Node):
 
 
 class LostQuorumTest(ObstacleTest):
-    def test_the_survivor_names_a_command_that_works_once(self):
+    def test_the_survivor_forks_once_the_lost_members_are_named(self):
         survivor, *lost = self.begin()
         survivor.kill()
         put(lost[0], "lost")
@@ -30,11 +30,13 @@ class LostQuorumTest(ObstacleTest):
         for node in lost:
             node.kill()
         survivor.start()
-        command = wait_for_obstacle(survivor, "no_quorum")
-        self.assertEqual(command, f"coracle recover --run --gone=node-2,node-3 --data-dir={survivor.data_dir}")
-        self.assert_said_everywhere(survivor, command)
+        compared = follow(wait_for_obstacle(survivor, "no_quorum", "node-2,node-3")).stdout
+        self.assert_said_everywhere(survivor, "A quorum is lost")
+        self.assertEqual(survivor_and_gone(compared), ("node-1", ["node-2", "node-3"]))
+        self.assertIn("  - node-2: it isn't connected", compared)
+        self.assertNotRegex(compared, FORK_OR_RESTORE)
 
-        done = follow(command)
+        done = fork_as_listed(survivor)
         self.assertEqual(done.returncode, 0, done)
         self.assertIn("Writes that never reached it are lost", done.stdout)
         self.assertEqual((has(survivor, "first"), has(survivor, "lost")), (True, False))
@@ -55,7 +57,7 @@ class LostQuorumTest(ObstacleTest):
 
         # A lost member that returns learns that it is out, and can't start a second cluster while it reaches the first.
         lost[0].start()
-        self.assertEqual(wait_for_obstacle(lost[0], "forked"), f"coracle member add {peer_address(lost[0])}")
+        wait_for_obstacle(lost[0], "forked")
         self.assertEqual(self.recover(lost[0], [survivor, lost[1]], code=1)[0], "recovered_elsewhere")
         self.assertFalse(has(survivor, "lost"))
 
@@ -68,13 +70,15 @@ class LostQuorumTest(ObstacleTest):
             node.kill()
         wait_for_obstacle(newest, "no_quorum")
         behind.start()
-        e2e.wait_until(lambda: "where node-2 runs" in readyz_fields(behind).get("advice", ""), "it names the newest member")
+        compare = wait_for_obstacle(behind, "no_quorum", "node-3,node-4,node-5")
+        self.assertEqual(survivor_and_gone(follow(compare).stdout), ("node-2", ["node-3", "node-4", "node-5"]))
 
         self.assertEqual(self.recover(behind, [newest, *lost], code=1)[0], "newer_data")
-        verdict, text = self.recover(newest, [*lost[:2], self.machines.nodes[-1]], code=1)  # as for a misspelled name
-        self.assertEqual((verdict, "--gone=node-3,node-4,node-5" in text), ("not_all_seen", True))
+        verdict, text = self.recover(newest, lost[:2], code=1)
+        self.assertEqual((verdict, "- node-5: " in text), ("not_all_seen", True))
+        self.assertNotRegex(text, FORK_OR_RESTORE)
 
-        self.assertEqual(follow(wait_for_obstacle(newest, "no_quorum", "node-3,node-4,node-5")).returncode, 0)
+        self.assertEqual(fork_as_listed(newest).returncode, 0)
         self.assertTrue(has(newest, "missed"))
         wait_for_obstacle(behind, "forked")
 
@@ -95,7 +99,14 @@ class LostQuorumTest(ObstacleTest):
             node.wipe()
             shutil.copytree(old / node.name, node.data)
             node.start()
-        self.assertEqual(follow(wait_for_obstacle(intact, "data_lost", "")).returncode, 0)
+        compared = follow(wait_for_obstacle(intact, "data_lost", "")).stdout
+        self.assertEqual(survivor_and_gone(compared), (intact.name, []))
+        self.assertNotRegex(compared, FORK_OR_RESTORE)
+
+        # No member has to be named, but an example that is pasted with its placeholders doesn't fork.
+        pasted = e2e.coracle("recover", "--run", "--gone=NAME,NAME", f"--data-dir={intact.data_dir}")
+        self.assertEqual((pasted.returncode, "knows no such member" in pasted.stdout), (1, True), pasted)
+        self.assertEqual(fork_as_listed(intact).returncode, 0)
         self.join_again(stale, intact)
         self.assertEqual([has(node, "kept") for node in nodes], [True] * 3)
 
@@ -120,7 +131,7 @@ class LostQuorumTest(ObstacleTest):
         self.assertEqual((stopped.returncode, "isn't running" in stopped.stderr), (4, True), stopped)
         survivor.flags.append("--rpc-timeout=60000")  # so the check lasts until the command is stopped
         survivor.start()
-        command = [e2e.BINARY, *shlex.split(wait_for_obstacle(survivor, "no_quorum"))[1:]]
+        command = [e2e.BINARY, *shlex.split(wait_for_obstacle(survivor, "no_quorum"))[1:], "--run", "--gone=node-2,node-3"]
 
         mailbox = survivor.data / "state.mailbox"
         for number in signal.SIGINT, signal.SIGKILL:
@@ -149,7 +160,8 @@ class LostQuorumTest(ObstacleTest):
         archiver.wait_for_base_backups(1)
         for node in lost:
             node.kill()
-        self.assertEqual(follow(wait_for_obstacle(survivor, "no_quorum")).returncode, 0)
+        wait_for_obstacle(survivor, "no_quorum")
+        self.recover(survivor, lost)
         put(survivor, "later")
         e2e.wait_until(lambda: "--new-timeline=2" in archiver.log(), "the archiver notices the recovery")
         archiver = Archiver(self, target, survivor.endpoint(), "--new-timeline=2")
@@ -164,7 +176,8 @@ class LostQuorumTest(ObstacleTest):
             e2e.wait_until(lambda: e2e.coracle("member", *arguments, "--force", f"--endpoints={survivor.endpoint()}").returncode == 0, arguments)
         lost.kill()
         unstarted = next(member["member_id"] for member in survivor.cluster()["members"] if member["rpc_address"] == peer_address(self.machines.nodes[3]))
-        done = follow(wait_for_obstacle(survivor, "no_quorum", f"node-2,{unstarted}"))
+        wait_for_obstacle(survivor, "no_quorum", f"node-2,{unstarted}")
+        done = fork_as_listed(survivor)
         self.assertEqual(done.returncode, 0, done)
         put(survivor, "later")
 
@@ -177,7 +190,7 @@ class LostQuorumTest(ObstacleTest):
         e2e.run("chown", "-R", "65534:65534", self.machines.directory)
         survivor.binary, survivor.prefix = program, ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
         survivor.start()
-        command = wait_for_obstacle(survivor, "no_quorum")
+        command = wait_for_obstacle(survivor, "no_quorum") + " --run --gone=node-2,node-3"
 
         # In a directory like /tmp, a third user could have created the mailbox.
         mailbox = survivor.data / "state.mailbox"
@@ -198,16 +211,15 @@ class AddressTest(ObstacleTest):
         path = self.machines.write_configuration({one.name: one for one in (node, *others)})
         self.machines.start(node, node.name, f"--cluster-config-path={path}")
 
-    def test_a_moved_member_names_the_update_and_the_others_warn(self):
+    def test_a_moved_member_says_so_and_the_others_warn(self):
         moved, *others = nodes = self.begin()
         moved.stop()
         self.move(moved, others)
-        command = wait_for_obstacle(moved, "wrong_address")
-        self.assertEqual(command, f"coracle member update node-1 {peer_address(moved)}")
-        self.assert_said_everywhere(moved, command)
+        wait_for_obstacle(moved, "wrong_address")
+        self.assert_said_everywhere(moved, "A node has moved")
         self.assertIn("A copy of node-1 was kept out; it connects from 127.0.0.1", e2e.coracle("doctor", f"--endpoints={others[0].endpoint()}").stdout)
 
-        self.assertEqual(follow(command, environment={"CORACLE_ENDPOINTS": others[0].endpoint()}).returncode, 0)
+        change_members("update", moved.name, peer_address(moved), nodes=others)
         e2e.wait_until_writable(moved)
         wait_for_members(nodes)
 
@@ -236,9 +248,8 @@ class RemovalTest(ObstacleTest):
         first, second, removed = self.begin()
         e2e.wait_until(lambda: e2e.coracle("member", "remove", "node-3", "--force", f"--endpoints={first.endpoint()}").returncode == 0, "the removal")
         for restarts in (True, False):
-            command = wait_for_obstacle(removed, "removed")
-            self.assertEqual(command, f"coracle member add {peer_address(removed)}")
-            self.assert_said_everywhere(removed, command)
+            wait_for_obstacle(removed, "removed")
+            self.assert_said_everywhere(removed, "A node isn't admitted")
             self.assertEqual(removed.request("GET", "/livez").status, 200)
             self.assertEqual(removed.request("GET", "/health?serializable=true").status, 503)
             self.assertIn("was removed", self.assert_json_error(removed.request("GET", "/v1/data/first?serializable=true"), 503))
@@ -263,13 +274,13 @@ class RemovalTest(ObstacleTest):
 
 
 class JoiningTest(ObstacleTest):
-    def test_a_node_without_a_credential_stays_up_and_its_command_admits_it(self):
+    def test_a_node_without_a_credential_stays_up_and_a_join_token_admits_it(self):
         (member,) = self.begin(1)
         new = self.machines.join(self.machines.nodes[1], "node-2", [member])
-        command = wait_for_obstacle(new, "no_credential")
-        self.assert_said_everywhere(new, command)
+        wait_for_obstacle(new, "no_credential")
+        self.assert_said_everywhere(new, "A node isn't admitted")
 
-        added = follow(command, environment={"CORACLE_ENDPOINTS": member.endpoint()})
+        added = e2e.coracle("member", "add", peer_address(new), f"--endpoints={member.endpoint()}")
         token = next(word for word in added.stdout.split() if word.startswith("--join-token="))
         new.stop()
         new.wipe()
@@ -302,7 +313,9 @@ class EtcdTest(ObstacleTest):
         intact.start()
         wiped.start()
 
-        self.assertEqual(follow(wait_for_obstacle(intact, "no_quorum", "m1,m2")).returncode, 0)
+        compare = wait_for_obstacle(intact, "no_quorum")
+        self.assertEqual(survivor_and_gone(follow(compare).stdout), ("m0", ["m1", "m2"]))
+        self.assertEqual(fork_as_listed(intact).returncode, 0)
         self.assertTrue(has(intact, "first"))
         self.assertGreater(intact.cluster()["revision"], JUMP)
 
@@ -316,7 +329,7 @@ class EtcdTest(ObstacleTest):
         self.assertEqual(removed.wait(), 0)
         for node in lost:
             node.kill()
-        self.assertIn("--force-new-cluster", e2e.coracle("recover", "--run", f"--data-dir={removed.data_dir}").stderr)
+        self.assertIn("it was removed, see", e2e.coracle("recover", "--run", f"--data-dir={removed.data_dir}").stderr)
         removed.flags.append("--force-new-cluster")
         removed.start()
         put(removed, "later")
@@ -336,17 +349,17 @@ class PodTest(ObstacleTest):
         release.create(0, 1)
 
         command = wait_for_obstacle(survivor, "no_quorum")
-        # If the survivor still led when a new pod came, it has begun to add that pod. Two members then share a name, and are listed by their IDs.
-        self.assertRegex(readyz_fields(survivor)["missing"], r"^(coracle-0,coracle-1|coracle-0,\w{16},\w{16}|\w{16},coracle-1,\w{16})$")
         wait_for_obstacle(release.nodes[1], "waiting_to_be_added")
         in_pod = {"KUBERNETES_SERVICE_HOST": "10.0.0.1", "CORACLE_ENDPOINTS": survivor.endpoint(), "CORACLE_USER": survivor.user}
         in_pod["CORACLE_STATEFULSET"] = f"{NAMESPACE}/coracle"
         doctor = e2e.coracle("doctor", environment=in_pod).stdout
         self.assertIn(f"$ kubectl -n {NAMESPACE} exec coracle-2 -- {command}\n", doctor)
         plan = e2e.coracle("recover", environment={"CORACLE_DATA_DIR": str(survivor.data_dir)}).stdout
-        self.assertIn(f"    {command}\n", plan)
+        # If the survivor still led when a new pod came, it has begun to add that pod. Two members then share a name, and are listed by their IDs.
+        self.assertRegex(",".join(survivor_and_gone(plan)[1]), r"^(coracle-0,coracle-1|coracle-0,\w{16},\w{16}|\w{16},coracle-1,\w{16})$")
+        self.assertNotRegex(doctor + plan, FORK_OR_RESTORE)
 
-        done = follow(command, prefix=release.network.prefix(2))
+        done = fork_as_listed(survivor, prefix=release.network.prefix(2))
         self.assertEqual(done.returncode, 0, done)
         self.assertEqual(release.check(3), cluster_id)
         self.assertNotIn("systemctl", doctor + plan + done.stdout + "".join(node.log() for node in release.nodes))

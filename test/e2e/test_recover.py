@@ -9,11 +9,7 @@ import socket
 
 from support import cluster as e2e
 from support.members import FAST, Machines, is_ready, members, peer_address, wait_for_members, wait_for_obstacle, wait_until_durable
-from support.obstacles import FORKED, ObstacleTest, follow, has, put
-
-
-def advised_command(text):
-    return re.search(r"^    (coracle recover --run.*)", text, re.M)[1]
+from support.obstacles import FORKED, ObstacleTest, follow, fork_as_listed, has, put
 
 
 def restore(backup, nodes):
@@ -43,8 +39,8 @@ class WrongMemberTest(ObstacleTest):
         watches = [self.open_watch(node) for node in majority]
         wrong.start()
         for node, watch in zip(majority, watches):
-            self.assert_said_everywhere(node, wait_for_obstacle(node, "forked"))
-            self.assertIn("remain only in its files", node.log())
+            wait_for_obstacle(node, "forked")
+            self.assert_said_everywhere(node, "The cluster has split")
             self.assert_serves_nothing(node)
             with contextlib.suppress(ConnectionResetError):
                 self.assertNotIn(b"events", watch.read())  # returns once the watch has ended
@@ -99,7 +95,7 @@ class RenumberingTest(ObstacleTest):
         for node in nodes:
             command = wait_for_obstacle(node, "addresses_changed")
             self.assertEqual(command, f"coracle recover --data-dir={node.data_dir}")
-            self.assert_said_everywhere(node, command)
+            self.assert_said_everywhere(node, "If the addresses of a majority have changed")
             printed[node] = follow(command).stdout
             self.assertNotIn(FORKED, node.log())
 
@@ -107,7 +103,7 @@ class RenumberingTest(ObstacleTest):
             return tuple(map(int, re.search(r"(\d+) +(\d+)  intact \(this node\)", printed[node]).groups()))
 
         newest = max(nodes, key=last_term_and_index)
-        self.assertEqual(follow(advised_command(printed[newest])).returncode, 0)
+        self.assertEqual(fork_as_listed(newest).returncode, 0)
         self.join_again([node for node in nodes if node is not newest], newest)
         for node in nodes:
             node.kill()
@@ -161,7 +157,7 @@ class LogsTest(ObstacleTest):
         old.start()
         wait_for_obstacle(old, "no_quorum", ",".join(node.name for node in lost))
         verdict, text = self.recover(old, lost, code=1)
-        self.assertEqual((verdict, f"the data of {newest.name} alone" in text), ("newer_data", True), text)
+        self.assertEqual((verdict, f"The survivor to use is {newest.name}," in text), ("newer_data", True), text)
 
     def test_all_run_with_corrupt_logs(self):
         """Each WAL is corrupt at a different entry. No node can fork, but what one can read is restored."""
@@ -177,7 +173,7 @@ class LogsTest(ObstacleTest):
             segment = min(node.data.glob("log/log-*.seg"))
             segment.write_bytes(segment.read_bytes().replace(value, value.replace(b"v", b"w")))
             node.start()
-        self.assertEqual(wait_for_obstacle(nodes[0], "data_lost", ""), "coracle restore --help")
+        self.assertIn("Restoring instead", follow(wait_for_obstacle(nodes[0], "data_lost", "")).stdout)
         self.assertEqual(self.recover(nodes[0], nodes, code=1)[0], "needs_backup")
 
         nodes[0].stop()
@@ -209,7 +205,7 @@ class WitnessTest(ObstacleTest):
         e2e.run(e2e.BINARY, "backup", backup, f"--endpoints={one.endpoint()}")
         one.kill()
         two.kill()
-        self.assertEqual(wait_for_obstacle(witness, "no_quorum"), "coracle restore --help")
+        self.assertIn("Restoring instead", follow(wait_for_obstacle(witness, "no_quorum")).stdout)
         self.assertEqual(self.recover(witness, [one, two], code=1)[0], "needs_backup")
         done = e2e.coracle("backup", backup.with_name("no.snap"), f"--data-dir={witness.data_dir}")
         self.assertIn("these files belong to a witness", done.stderr)
@@ -272,8 +268,9 @@ class LocalClusterTest(e2e.TestCase):
             local("cluster", "kill", name)
             shutil.rmtree(directory / name / "data")
 
-        advice = e2e.wait_until(lambda: "--run" in (text := local("recover", f"--data-dir={directory}/node-2/data")) and text, "the advice")
-        self.assertEqual(follow(advised_command(advice)).returncode, 0)
+        compare = "recover", f"--data-dir={directory}/node-2/data"
+        e2e.wait_until(lambda: "The survivor to use is node-2" in local(*compare), "node-2 has no leader")
+        local(*compare, "--run", "--gone=node-1,node-3")
         self.assertEqual(local("get", "color", *root), "blue\n")
         self.assertEqual(e2e.coracle("get", "color", *anonymous).stdout, "")
 

@@ -85,7 +85,7 @@ class RevisionsTest(e2e.TestCase):
         for node in nodes[1:]:
             node.kill()
         # A member that restarted before its key was recorded counts as unknown. The command then says to retry in a minute.
-        command = wait_for_obstacle(nodes[0], "no_quorum").split()[1:]
+        command = wait_for_obstacle(nodes[0], "no_quorum").split()[1:] + ["--run", f"--gone={nodes[1].name},{nodes[2].name}"]
         e2e.wait_until(lambda: e2e.coracle(*command).returncode == 0, "the recovery")
         self.assert_starts_above(put(nodes[0]), self.restore(self.first))
 

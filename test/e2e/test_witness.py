@@ -262,7 +262,7 @@ class ClientsTest(TwoAndOne):
         self.leader.kill()
         self.leader.wipe()
         self.leader.start()
-        wait_for_doctor(self.all.nodes, f"Writes are unavailable. The cluster is waiting for {self.other.name}.")
+        wait_for_doctor(self.all.nodes, f"This node accepts no writes. It is waiting for {self.other.name}.")
 
     @unittest.skipUnless(e2e.mounts_work(), "needs mount namespaces")
     def test_the_doctor_warns_if_two_snapshots_do_not_fit(self):

@@ -484,7 +484,7 @@ static bool excuse_corrupt_fork(struct sim_cluster *cluster, uint32_t *excused)
     return false;
 }
 
-/* Checks that a cluster without an intact majority serves by itself, or after the one command that a node names. */
+/* Checks that a cluster without an intact majority serves by itself, or once the operator has followed the guide. */
 static void check_way_out(struct run *run, struct sim_run_report *report)
 {
     sim_attacker_free(&run->attacker); /* under the policy ADDRESSES, a lost member's address is a credential */
@@ -618,9 +618,7 @@ static bool stranded_nodes_ask_for_help(struct run *run)
         if (!is_stranded(node)) continue;
 
         /* The fork doesn't list the node, so no other command lets it in. */
-        struct obstacle obstacle = sim_node_obstacle(node);
-        if (obstacle.remedy != REMEDY_MEMBER_ADD && strstr(obstacle.advice, "`coracle member add`") == NULL)
-            return false;
+        if (!sim_operator_admits_for(sim_node_obstacle(node).reason)) return false;
     }
     return true;
 }

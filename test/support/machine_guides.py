@@ -15,6 +15,7 @@ import time
 from support import booted, s3_servers
 from support import cluster as e2e
 from support.guide import Page
+from support.obstacles import survivor_and_gone
 
 # Each machine's files are in /mnt/ADDRESS. Like scp, cp keeps the owner and mode of a file that it overwrites.
 SCP = r"""#!/bin/bash
@@ -379,8 +380,11 @@ class Operator:
         page = Page(self.test, "guides/lost-quorum")
         at_once(self.nodes[1:], "systemctl stop coracle; rm -r /var/lib/coracle/member")
         self.computer.paste_until("! coracle status")
-        command = page.block("--gone")
-        self.nodes[0].paste_until(page.block("readyz"), f"command: {command.strip()}")
+        self.nodes[0].paste_until(page.block("readyz"), "missing: node-2,node-3")
+        self.test.assertRegex(self.computer.paste_until(f"! {page.block('coracle doctor').strip()}"), "sees only 1 of 3")
+        survivor, gone = survivor_and_gone(self.nodes[0].paste(page.block("coracle recover --data-dir")))
+        self.test.assertEqual(survivor, "node-1")
+        command = page.block("--gone").replace("NAME,NAME", ",".join(gone))
         self.nodes[0].paste(page.block("cp -a"))
         self.test.assertIn("node-1 has forked", self.nodes[0].paste(command))
         self.computer.paste_until(page.block("recovered.snap"))

@@ -115,7 +115,7 @@ def readyz_fields(node):
 
 
 def wait_for_obstacle(node, reason, missing=None):
-    """Waits until the node names this reason why it doesn't take part. Returns its command."""
+    """Waits until the node names this reason why it doesn't take part. Returns the command that it suggests."""
 
     def named():
         fields = readyz_fields(node)

@@ -114,8 +114,8 @@ static void check_copy(const struct member_state *state, struct diagnostics *out
         diagnostic_add(out, DIAGNOSTIC_WARNING, "A copy of %s was kept out; it connects from %s", member_label(state),
                        state->copy_host);
     WHY(diagnostic, "That process has the member's key, but not its address. It can't disturb the cluster, but it has "
-                    "all data. If it is a clone, stop it, and delete its files. If the member has moved there, run "
-                    "`coracle member update` with its new address; its log has the complete command.");
+                    "all data. It is a clone, or the member has moved there. See 'A node has moved' in "
+                    "docs/guides/troubleshooting.md.");
 }
 
 void diagnostics_slow_action(const struct configured_member *member, const struct slow_member *slow, struct buffer *out)
@@ -733,20 +733,14 @@ static void check_alarms(const struct cluster_state *cluster, struct diagnostics
 static void add_obstacle(const struct cluster_state *cluster, struct diagnostics *out)
 {
     const struct obstacle *obstacle = cluster->obstacle;
-    const char *sentence = obstacle_sentence(obstacle->reason), *pod = cluster->node_id;
+    const char *sentence = obstacle_sentence(obstacle->reason);
     struct diagnostic *diagnostic = diagnostic_add(out, DIAGNOSTIC_BAD, "%c%s", sentence[0] & ~0x20, sentence + 1);
     WHY(diagnostic, "%s", obstacle->advice);
     COMMAND(diagnostic, "%s", obstacle->command);
-    for (uint32_t i = 0; i < cluster->member_count; i++) {
-        const struct member_state *state = &cluster->members[i];
-        if (state->member->id == obstacle->runs_on && has_plain_name(state)) pod = state->member->node_id;
-    }
-    if (is_kubernetes(cluster) && obstacle->runs_on != 0)
-        diagnostic_suggest_kubectl(cluster, diagnostic, "exec %s -- %s", pod, obstacle->command);
 
     out->level = DIAGNOSTIC_BAD;
     text_format(out->sentence, sizeof out->sentence, "%s doesn't take part in a cluster%s%s.", cluster->node_id,
-                obstacle->member_count > 0 ? ", and is waiting for " : "", obstacle->names);
+                obstacle->missing[0] != '\0' ? ", and is waiting for " : "", obstacle->missing);
 }
 
 /* Names the unreachable voters in the summary. If a voter has lost its data, the cluster waits for every unreachable
@@ -763,12 +757,11 @@ static void summarize_missing_voters(const struct cluster_state *cluster, unsign
         if (!state->is_reachable) buffer_append_format(&names, "%s%s", away++ > 0 ? ", " : "", member_label(state));
     }
     if (away > 0 && (needs_all || missing >= away)) {
-        text_format(out->sentence, sizeof out->sentence, "Writes are unavailable. The cluster is waiting for %s.",
+        text_format(out->sentence, sizeof out->sentence, "This node accepts no writes. It is waiting for %s.",
                     buffer_string(&names));
     } else if (away > 0) {
         text_format(out->sentence, sizeof out->sentence,
-                    "Writes are unavailable. The cluster is waiting for %u of these: %s.", missing,
-                    buffer_string(&names));
+                    "This node accepts no writes. It is waiting for %u of these: %s.", missing, buffer_string(&names));
     }
     buffer_free(&names);
 }
@@ -811,8 +804,8 @@ static void diagnostics_summarize(const struct cluster_state *cluster, struct di
         out->level = DIAGNOSTIC_BAD;
         if (serving < quorum) {
             unsigned missing = quorum - serving;
-            text_format(sentence, size, "Only %u of %u members %s up. The cluster serves again once %u more %s back.",
-                        serving, voters, serving == 1 ? "is" : "are", missing, missing == 1 ? "is" : "are");
+            text_format(sentence, size, "This node sees only %u of %u members up, and needs %u more to serve.", serving,
+                        voters, missing);
             if (witnesses > 0) summarize_missing_voters(cluster, missing, out);
             if (cluster->obstacle != NULL && cluster->obstacle->reason == OBSTACLE_DATA_LOST)
                 text_format(sentence, size, "Only %u of %u members can vote, and waiting won't help.", serving, voters);

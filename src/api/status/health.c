@@ -133,7 +133,7 @@ static void append_obstacle(const struct api *api, struct buffer *body)
     if (obstacle->reason == OBSTACLE_NONE) return;
     buffer_append_format(body, "reason: %s: %s\n", obstacle_code(obstacle->reason),
                          obstacle_sentence(obstacle->reason));
-    if (obstacle->member_count > 0) buffer_append_format(body, "missing: %s\n", obstacle->names);
+    if (obstacle->missing[0] != '\0') buffer_append_format(body, "missing: %s\n", obstacle->missing);
     buffer_append_format(body, "advice: %s\ncommand: %s\n", obstacle->advice, obstacle->command);
 }
 

@@ -316,9 +316,10 @@ static int save_files(struct backup *backup, bool as_etcd)
     int exit_code;
     backup->has_only_snapshot = runs || !knows_log;
     if (runs && backup->is_corrupt) {
-        exit_code =
-            cli_fail_with(json, ERR_LOCKED, "a node is running on this data directory (%s is locked); stop it first",
-                          backup->config.lock_file);
+        exit_code = cli_fail_with(json, ERR_LOCKED,
+                                  "a node is running on this data directory (%s is locked), and its memory may hold "
+                                  "more than its files; see 'Rescue corrupt data' in docs/guides/troubleshooting.md",
+                                  backup->config.lock_file);
     } else if (backup->has_only_snapshot && node_data_is_witness(&backup->config)) {
         exit_code =
             reject_witness(json, "these files belong to a witness, whose snapshot may be very old; stop it and use "
@@ -460,8 +461,8 @@ static int save_cluster(struct backup *backup, bool as_etcd)
     int exit_code = remote_fail(run->session, "nothing was saved");
     enum error error = session_error(run->session);
     if (!run->remote.json && (error == ERR_NO_LEADER || error == ERR_TIMEOUT)) {
-        fputs("without a quorum, `coracle etcdctl snapshot save FILE` saves what one running node has; on a stopped "
-              "node, add --data-dir=DIR to this command\n",
+        fputs("without a quorum, keep the nodes running: `coracle etcdctl snapshot save FILE` saves what one of them "
+              "has in memory. See 'Back up a node without a quorum' in docs/guides/troubleshooting.md\n",
               stderr);
     }
     return exit_code;

@@ -197,7 +197,7 @@ static void dialog_poll(void *user)
     if (node->unlocked_s > STOPPED_AFTER_S) {
         dialog_fail(node, ERR_NOT_READY,
                     "it isn't running. Start it with its usual settings, and run this command again. If it exits "
-                    "because it was removed, start it once with --force-new-cluster");
+                    "because it was removed, see 'A node isn't admitted' in docs/guides/troubleshooting.md");
     } else if (node->response.state != RECOVER_FORKING && ++node->silent_polls > RESPONSE_TIMEOUT_S * POLLS_PER_S) {
         dialog_fail(node, ERR_NOT_READY,
                     "it doesn't respond, because it is still starting, hangs, or runs another release");
@@ -251,9 +251,9 @@ static const char after_fork[] =
     " has forked, and is now the cluster's only member. Writes that never reached it are lost.\n"
     "The revision has jumped and the history is compacted, so watching clients start over.\n"
     "An archiver stops until it is started with the --new-timeline that it names.\n"
-    "Stop the other old members, since they don't always stop serving by themselves.\n"
-    "Take a backup now. Then let the other nodes join with empty data directories; see docs/guides/lost-quorum.md.\n"
-    "In Kubernetes, empty pods join by themselves; delete the others together with their volume claims.\n";
+    "Stop the other old members, since they don't always stop serving by themselves, but keep their files.\n"
+    "Take a backup now, and continue with step 4 of docs/guides/lost-quorum.md.\n"
+    "If the others were only cut off, follow 'If you have recovered the wrong member' there instead.\n";
 
 static int print_decision(const struct surviving_node *node, bool json)
 {
@@ -295,8 +295,10 @@ static int request_recovery(struct surviving_node *node, const char *gone, bool 
 static const char recover_description[] =
     "Brings a cluster back after a majority of its members was lost for good, or has moved to other\n"
     "addresses. Run it where a surviving node runs, as root or as the node's user. It needs no password.\n\n"
+    "A node can't tell lost members from those that are only cut off from it. If they still serve, a\n"
+    "recovery stops them, and drops their newer writes. So follow docs/guides/lost-quorum.md.\n\n"
     "Without --run, nothing is changed. The command prints the last term and index of the node and of its\n"
-    "peers, and the command that recovers the cluster.\n\n"
+    "peers, names the survivor to use, and lists the members that --gone must name.\n\n"
     "With --run, the node restarts as a fork: a cluster of one with its own data. You then add the other\n"
     "nodes with empty data directories. Stop the old members, since they may keep serving. Copy the\n"
     "node's data directory first.\n\n"
@@ -331,7 +333,7 @@ int recover_command(int argument_count, char **arguments)
                                        .description = recover_description,
                                        .examples =
                                            "  coracle recover --data-dir=/var/lib/coracle\n"
-                                           "  coracle recover --run --gone=node-2,node-3 --data-dir=/var/lib/coracle\n",
+                                           "  coracle recover --run --gone=NAME,NAME --data-dir=/var/lib/coracle\n",
                                        OPTION_ROWS(rows)};
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);

@@ -108,7 +108,7 @@ void member_config_defaults(struct member_config *config)
         .learners_max = 1,
         .upgrade_wait = 24 * 3600 * TIME_NS_PER_S,
         .steady_time = 5 * TIME_NS_PER_S,
-        .commands = {.start = "coracle serve", .restart = "coracle serve", .data_flag = ""},
+        .recover_flag = "",
         .version = "0",
         .oldest_release = "0",
     };

@@ -24,12 +24,8 @@ struct member_config {
     bool stands_by;
     /* Start even if the files show that this member was removed. It then only reports that (host/obstacle.h). */
     bool outlives_removal;
-    /* The parts of an obstacle's command that depend on how this node is run. They must outlive the member. */
-    struct {
-        const char *start;     /* starts another node */
-        const char *restart;   /* restarts this node */
-        const char *data_flag; /* tells `coracle recover` where this node's files are; may be "" */
-    } commands;
+    /* The flag that tells `coracle recover` where this node's files are, or "". It must outlive the member. */
+    const char *recover_flag;
     /* Nodes that are admitted by name and peer URL although they aren't members yet, such as the pods of a StatefulSet.
        Must outlive the member; may be NULL. */
     const struct configuration *expected_nodes;

@@ -42,8 +42,7 @@ void divergence_stop_serving(struct replog *replog, raft_index index, struct rep
     if (replog->current.diverged) return;
     logger_error(
         replog->logger, "this member's state has diverged from the other members; it no longer serves requests",
-        "index=%" PRIu64
-        " advice=\"back up its data directory, move it aside, and restart the node; it will catch up from the others\"",
+        "index=%" PRIu64 " advice=\"keep its files; see 'A node has diverged' in docs/guides/troubleshooting.md\"",
         index);
     replog->current.diverged = true;
     proposals_abandon_all(replog, ERR_DIVERGED);

@@ -131,7 +131,7 @@ static void report_missing_file(struct member *member, const char *path)
         member_fail(member, text);
     } else if (!member->stats.lacks_files) {
         logger_error(member->ports.logger, "files of this node were deleted or replaced",
-                     "file=%s remedy=\"run `coracle backup FILE` now, before the node stops; then see "
+                     "file=%s remedy=\"keep this node running until you have a backup; see 'Files were deleted' in "
                      "docs/guides/troubleshooting.md\"",
                      path);
     }

@@ -1,6 +1,6 @@
 /*
  * log_survey.c - compares this member's log with those of its peers, to find the member that should fork when the quorum
- * is lost. The advice of member_obstacle.c and the checks of recover_request.c both follow from this, so they agree.
+ * is lost (recover_request.c). member_obstacle.c also takes from it which members are connected, and which can vote.
  *
  * The newest log wins, since it has every committed entry that any of the others has (Raft dissertation §3.6.1). Among
  * equal logs, the lowest member ID wins. So two members that are connected never both take themselves for the winner.

@@ -60,11 +60,6 @@ struct recover_dialog {
     uint32_t silent_polls; /* since the command has last repeated a challenge */
 };
 
-#define MEMBER_RESTORE_ADVICE                                                                                          \
-    "If no member with intact data can be started, restore a backup or an archive. `coracle backup --data-dir` makes " \
-    "a "                                                                                                               \
-    "backup from a stopped node's files; add --damaged if they are corrupt."
-
 /* The last notice of this member's removal (removal_notice.c). */
 struct removal_notice {
     struct timer lifetime; /* the other fields count while it runs */
@@ -78,7 +73,7 @@ struct obstacle_log {
     struct timer delay; /* starts when the node is first found with an obstacle; stopped if it has none */
     bool had_log;       /* it had a log then */
     enum obstacle_reason reason;
-    uint64_t command_hash;
+    uint64_t details_hash; /* of the missing members and the advice */
     struct timer repeat;
 };
 
@@ -179,7 +174,7 @@ void member_request_save(struct member *member);
 void log_survey_take(const struct member *member, struct log_survey *out);
 /* Returns true if there is a leader, unless it is known that it can't commit. */
 bool member_has_working_leader(const struct member *member);
-/* Writes the names of a set as in obstacle.names. */
+/* Writes the names of a set as in obstacle.missing. */
 void member_set_names(const struct configuration *members, member_set set, char out[static OBSTACLE_NAMES_BYTES]);
 
 /* ---- removal_notice.c; all need a log ---- */
@@ -198,8 +193,6 @@ void member_meet_fork(struct member *member, const struct peer_identity *peer, u
 /* ---- member_obstacle.c ---- */
 
 void member_log_obstacle(struct member *member);
-/* Writes out->command, from the remedy and its arguments. */
-void member_write_command(const struct member *member, struct obstacle *out);
 
 /* ---- recover_request.c ---- */
 
@@ -209,6 +202,9 @@ time_ns recover_request_deadline(const struct member *member);
 /* ---- deleted_files.c ---- */
 
 #define DELETED_FILES_INTERVAL (5 * TIME_NS_PER_S)
+#define DELETED_FILES_ADVICE                                                                                           \
+    "Files of this node were deleted, so its memory may hold the only copy of its data. Keep it running, and first "   \
+    "follow 'Files were deleted' in docs/guides/troubleshooting.md."
 
 /* Starts a check, unless one is in flight. The member must have a log. */
 void deleted_files_check(struct member *member);

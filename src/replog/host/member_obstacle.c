@@ -1,5 +1,7 @@
 /* member_obstacle.c - finds the obstacle of a running member (obstacle.h), and logs it. */
 
+#include <stdarg.h>
+
 #include "replog/host/member_internal.h"
 
 /* How often an unchanged obstacle is logged. Somebody is probably watching a node that has no log yet. */
@@ -12,102 +14,24 @@
    noticed that a process with the same name has exited, or may not have dialed this node yet. */
 #define REJECTION_TIMEOUTS 3
 
-/* ---- commands ---- */
-
-#define ADVISE(obstacle, ...) text_format((obstacle)->advice, sizeof(obstacle)->advice, __VA_ARGS__)
-#define COMMAND(obstacle, ...) text_format((obstacle)->command, sizeof(obstacle)->command, __VA_ARGS__)
-
-/* The command fails without a quorum, so a node that has the last copy keeps it. */
-#define REJOIN_ADVICE "if it succeeds, stop this node, move its data aside, and start it with the printed flags."
-
-void member_write_command(const struct member *member, struct obstacle *out)
+/* Appends a sentence with a fact that the reason alone doesn't tell. */
+__attribute__((format(printf, 2, 3))) static void obstacle_explain(struct obstacle *out, const char *format, ...)
 {
-    const struct member_config *config = member->config;
-    const struct configured_member *own = member_config_self(config);
-    const char *witness = own->witness ? " --witness" : "", *gone_flag = out->names[0] != 0 ? " --gone=" : "";
-    const char *data_flag = out->runs_on == member->state.member ? config->commands.data_flag : "";
-    const char *space = data_flag[0] != 0 ? " " : "";
-    char address[ADDRESS_TEXT_BYTES];
-    address_format(address, sizeof address, own->peer_urls.items[0].host, own->peer_urls.items[0].port);
-    const char *quote = address[0] == '[' ? "'" : "";
-
-    switch (out->remedy) {
-    case REMEDY_INSPECT:
-        COMMAND(out, "coracle status");
-        break;
-    case REMEDY_START_MEMBERS:
-        COMMAND(out, "%s", config->commands.start);
-        break;
-    case REMEDY_RESTART:
-        COMMAND(out, "%s", config->commands.restart);
-        break;
-    case REMEDY_MEMBER_ADD:
-        COMMAND(out, "coracle member add %s%s%s%s", quote, address, quote, witness);
-        break;
-    case REMEDY_MEMBER_REPLACE:
-        COMMAND(out, "coracle member replace %s%s", config->node_id, witness);
-        break;
-    case REMEDY_MEMBER_UPDATE:
-        COMMAND(out, "coracle member update %s %s%s%s", config->node_id, quote, address, quote);
-        break;
-    case REMEDY_MEMBER_REMOVE:
-        COMMAND(out, "coracle member remove %.*s", (int)strcspn(out->names, ","), out->names);
-        break;
-    case REMEDY_CHOOSE_SIDE:
-        COMMAND(out, "coracle backup split.snap");
-        break;
-    case REMEDY_COMPARE_LOGS:
-        COMMAND(out, "coracle recover%s%s", space, data_flag);
-        break;
-    case REMEDY_RECOVER:
-        COMMAND(out, "coracle recover --run%s%s%s%s", gone_flag, out->names, space, data_flag);
-        break;
-    case REMEDY_RESTORE:
-        COMMAND(out, "coracle restore --help");
-        break;
-    }
+    size_t size = strlen(out->advice);
+    va_list arguments;
+    va_start(arguments, format);
+    text_vformat(out->advice + size, sizeof out->advice - size, format, arguments);
+    va_end(arguments);
 }
 
 /* Returns true, so that a rule can end with `return obstacle_set(…)`. */
-static bool obstacle_set(struct obstacle *out, enum obstacle_reason reason, enum obstacle_remedy remedy)
+static bool obstacle_set(struct obstacle *out, enum obstacle_reason reason)
 {
     out->reason = reason;
-    out->remedy = remedy;
     return true;
 }
 
-static void obstacle_set_members(struct obstacle *out, const struct configuration *members, member_set set)
-{
-    for (uint32_t i = 0; i < members->count; i++) {
-        if (set >> i & 1) out->members[out->member_count++] = members->items[i].id;
-    }
-    member_set_names(members, set, out->names);
-}
-
 /* ---- rules for any node; each returns true if it has found an obstacle ---- */
-
-static bool advise_new_address(struct obstacle *out)
-{
-    ADVISE(out,
-           "This node isn't at the address that the cluster lists for it. If it is a copy, stop it. If the member "
-           "has moved here, run this command against another member. That needs a leader: if there is none, "
-           "start the other members. If a majority has moved or is lost, run `coracle recover` to see your options.");
-    return obstacle_set(out, OBSTACLE_WRONG_ADDRESS, REMEDY_MEMBER_UPDATE);
-}
-
-static bool advise_repairing_dns(struct obstacle *out)
-{
-    ADVISE(out, "The log says which name fails, and where. Repair that record or resolver, and nothing is lost. Only "
-                "if the missing machines are gone for good, run `coracle recover` to see your options.");
-    return obstacle_set(out, OBSTACLE_UNRESOLVED, REMEDY_INSPECT);
-}
-
-/* A node that the cluster keeps out can't know whether it is listed there, so its advice names both commands. */
-static const char *alternative_command(const struct membership *membership)
-{
-    return membership_is_joining(membership) ? " (or `coracle member replace`, if this node replaces a member)"
-                                             : " (or `coracle member add`, if the cluster no longer lists this node)";
-}
 
 static bool find_rejection(const struct member *member, struct obstacle *out)
 {
@@ -117,28 +41,18 @@ static bool find_rejection(const struct member *member, struct obstacle *out)
     enum error reason = membership->rejected.reason;
     if (reason == ERR_NAME_IN_USE || reason == ERR_SUCCESSOR_EXISTS || reason == ERR_URL_IN_USE ||
         reason == ERR_TOO_MANY_WITNESSES) {
-        ADVISE(out, "The cluster says: %s. Stop or remove the other node, or change this one's settings.",
-               error_text(reason));
-        return obstacle_set(out, OBSTACLE_IN_USE, REMEDY_INSPECT);
+        obstacle_explain(out, "The cluster says: %s. ", error_text(reason));
+        return obstacle_set(out, OBSTACLE_IN_USE);
     }
-    if (reason == ERR_NETWORK) return advise_repairing_dns(out);
-    if (reason == ERR_WRONG_ADDRESS && membership_is_joining(membership)) {
-        ADVISE(out, "The members can't reach this node at the peer address in its settings. Correct that "
-                    "address, or open its port.");
-        return obstacle_set(out, OBSTACLE_WRONG_ADDRESS, REMEDY_INSPECT);
-    }
-    if (reason == ERR_WRONG_ADDRESS) return advise_new_address(out);
+    if (reason == ERR_NETWORK) return obstacle_set(out, OBSTACLE_UNRESOLVED);
+    if (reason == ERR_WRONG_ADDRESS) return obstacle_set(out, OBSTACLE_WRONG_ADDRESS);
     if (reason != ERR_PEER_UNAUTHENTICATED && reason != ERR_JOIN_TOKEN_EXPIRED && reason != ERR_REMOVED) return false;
 
-    ADVISE(out,
-           "%s. If the log shows that a removed member rejects this node, stop that member. If the cluster has no "
-           "leader, the log of a member with data says what to do. Otherwise run this command%s, and " REJOIN_ADVICE,
-           reason == ERR_JOIN_TOKEN_EXPIRED ? "The join token has expired"
-           : member->config->token != NULL  ? "The join token was already used, or its member was removed"
-                                            : "This node's key is unknown, and it has no join token",
-           alternative_command(membership));
-    return obstacle_set(out, OBSTACLE_NO_CREDENTIAL,
-                        membership_is_joining(membership) ? REMEDY_MEMBER_ADD : REMEDY_MEMBER_REPLACE);
+    obstacle_explain(out, "%s. ",
+                     reason == ERR_JOIN_TOKEN_EXPIRED ? "The join token has expired"
+                     : member->config->token != NULL  ? "The join token was already used, or its member was removed"
+                                                      : "This node's key is unknown, and it has no join token");
+    return obstacle_set(out, OBSTACLE_NO_CREDENTIAL);
 }
 
 static bool find_dispute(const struct member *member, struct obstacle *out)
@@ -146,9 +60,7 @@ static bool find_dispute(const struct member *member, struct obstacle *out)
     const struct startup_verification *verification = &member->verification;
     if (verification->phase == VERIFICATION_DONE || !(verification->disputed || verification->has_blocked_long))
         return false;
-    ADVISE(out, "Check which processes run as members, and stop any that was removed. Then stop this node, and start "
-                "it again.");
-    return obstacle_set(out, OBSTACLE_DISPUTE, REMEDY_RESTART);
+    return obstacle_set(out, OBSTACLE_DISPUTE);
 }
 
 /* ---- rules for a node without a log ---- */
@@ -162,70 +74,26 @@ static void find_obstacle_without_log(const struct member *member, struct obstac
     if (!membership_is_excluded(membership) && find_dispute(member, out)) return;
 
     if (!membership_is_joining(membership) && !membership_is_excluded(membership)) {
-        obstacle_set_members(out, &membership->members,
-                             bootstrap_missing(&membership->others, &membership->members, &member->state));
+        member_set missing = bootstrap_missing(&membership->others, &membership->members, &member->state);
+        member_set_names(&membership->members, missing, out->missing);
     }
     bool has_contact = membership_has_contact(membership);
     bool distrusts = timer_is_running(membership->distrust, member_now(member));
     if (distrusts && !has_contact && (config->secret != NULL || config->token != NULL)) {
-        ADVISE(out,
-               "%s. Correct that, and restart this node. Or, if the cluster is running, run this command%s, and %s",
-               config->token != NULL ? "This node's join token doesn't list their keys"
-                                     : "They have a different --cluster-secret-file, or none",
-               alternative_command(membership), REJOIN_ADVICE);
-        obstacle_set(out, OBSTACLE_UNTRUSTED_CLUSTER,
-                     membership_is_joining(membership) ? REMEDY_MEMBER_ADD : REMEDY_MEMBER_REPLACE);
-    } else if (membership_is_joining(membership) && has_contact) {
-        ADVISE(out, "The leader adds this node. If there is none, the log of a member with data says what to do.%s",
-               config->learns ? " A learner also waits while the cluster has as many as --max-learners allows." : "");
-        obstacle_set(out, OBSTACLE_NOT_ADDED, REMEDY_INSPECT);
+        obstacle_explain(out, "%s. ",
+                         config->token != NULL ? "This node's join token doesn't list their keys"
+                                               : "They have a different cluster secret, or none");
+        out->reason = OBSTACLE_UNTRUSTED_CLUSTER;
     } else if (membership_is_joining(membership)) {
-        ADVISE(out, "Check that a member runs at an address in this node's settings, and that its peer port is open.");
-        obstacle_set(out, OBSTACLE_NO_CONTACT, REMEDY_INSPECT);
+        out->reason = has_contact ? OBSTACLE_NOT_ADDED : OBSTACLE_NO_CONTACT;
     } else if (membership_is_excluded(membership)) {
-        ADVISE(out, "To add it, run this command, and " REJOIN_ADVICE);
-        obstacle_set(out, OBSTACLE_NOT_A_MEMBER, REMEDY_MEMBER_ADD);
+        out->reason = OBSTACLE_NOT_A_MEMBER;
     } else {
-        ADVISE(out, "Start the missing nodes, and open the peer port between the hosts. If the cluster has existed "
-                    "before, and they are lost, the log of a member with data says what to do. If other members have "
-                    "replaced them, move this node's data aside, and start it with --join.");
-        obstacle_set(out, member->state.bootstrap_nonce == 0 ? OBSTACLE_STATE_LOST : OBSTACLE_BOOTSTRAPPING,
-                     REMEDY_START_MEMBERS);
+        out->reason = member->state.bootstrap_nonce == 0 ? OBSTACLE_STATE_LOST : OBSTACLE_BOOTSTRAPPING;
     }
 }
 
 /* ---- rules for a member with a log ---- */
-
-static void find_lost_quorum(const struct log_survey *survey, struct obstacle *out)
-{
-    const struct configuration *members = &survey->members;
-    bool may_return = configuration_is_quorum(members, ~survey->recovering);
-    enum obstacle_reason reason = may_return ? OBSTACLE_NO_QUORUM : OBSTACLE_DATA_LOST;
-    if (survey->newest == 0) {
-        obstacle_set_members(out, members, survey->unconnected);
-        ADVISE(out, "Start any missing members with their data. " MEMBER_RESTORE_ADVICE);
-        obstacle_set(out, reason, REMEDY_RESTORE);
-        return;
-    }
-
-    const char *first = "No member is missing, so";
-    if (survey->may_be_newer != 0) {
-        first = "The missing members may have had the newest data. If their files are corrupt, see 'Rescue corrupt "
-                "data' in docs/guides/troubleshooting.md. If that data can't be brought back,";
-    }
-    if (may_return) {
-        first = "Start the missing members with their data, at their listed addresses, and nothing is lost. If they "
-                "run, their logs say why they can't connect. If the cluster serves without this node, repair its "
-                "links, or run `coracle member replace` there. Only if they are gone for good,";
-    }
-    obstacle_set_members(out, members, survey->may_be_newer);
-    out->runs_on = survey->newest;
-    ADVISE(out,
-           "%s run this command where %.100s runs. That member then continues alone, and writes that never reached it "
-           "are lost.",
-           first, configuration_find(members, survey->newest)->node_id);
-    obstacle_set(out, reason, REMEDY_RECOVER);
-}
 
 /* Returns the members that nobody has found at their listed addresses, and that this node's settings put elsewhere. */
 static member_set find_moved_members(const struct member *member, const struct log_survey *survey)
@@ -256,15 +124,11 @@ static bool find_changed_addresses(const struct member *member, const struct log
         if (!(moved & configuration_set_of(&survey->members, member->state.member))) return false;
         /* If a member responds at its listed address, the others may have a leader, which can record the move. */
         if (membership_is_rejected_for(&member->membership, 0))
-            return find_rejection(member, out) || advise_new_address(out);
+            return find_rejection(member, out) || obstacle_set(out, OBSTACLE_WRONG_ADDRESS);
     }
 
-    obstacle_set_members(out, &survey->members, survey->unconnected);
-    out->runs_on = member->state.member;
-    ADVISE(out, "This node's settings have new addresses, but the cluster still uses the old ones. Start the "
-                "other members, and if they have a leader, run `coracle member update` there. Otherwise restore the "
-                "old addresses, or run this command on every node: it shows how to continue with the newest log.");
-    return obstacle_set(out, OBSTACLE_ADDRESSES_CHANGED, REMEDY_COMPARE_LOGS);
+    member_set_names(&survey->members, survey->unconnected, out->missing);
+    return obstacle_set(out, OBSTACLE_ADDRESSES_CHANGED);
 }
 
 /* Members whose names don't resolve may be healthy. But one counts as down if DNS has deleted its name, and it is silent
@@ -280,8 +144,8 @@ static bool find_unresolved_quorum(const struct member *member, const struct log
     if (!configuration_is_quorum(&survey->members, ~(survey->unconnected | survey->recovering) | unresolved))
         return false;
 
-    obstacle_set_members(out, &survey->members, unresolved);
-    return advise_repairing_dns(out);
+    member_set_names(&survey->members, unresolved, out->missing);
+    return obstacle_set(out, OBSTACLE_UNRESOLVED);
 }
 
 static void find_obstacle_without_leader(const struct member *member, struct obstacle *out)
@@ -292,14 +156,14 @@ static void find_obstacle_without_leader(const struct member *member, struct obs
         return;
 
     if (configuration_is_quorum(&survey.members, ~(survey.unconnected | survey.recovering))) {
-        obstacle_set_members(out, &survey.members, survey.unconnected);
-        ADVISE(out,
-               "An election may be in progress. If this lasts, the members can't all reach each other, or their disks "
-               "hang. Their logs say which.");
-        obstacle_set(out, OBSTACLE_NO_LEADER, REMEDY_INSPECT);
-    } else if (!find_unresolved_quorum(member, &survey, out)) {
-        find_lost_quorum(&survey, out);
+        out->reason = OBSTACLE_NO_LEADER;
+    } else if (find_unresolved_quorum(member, &survey, out)) {
+        return;
+    } else {
+        bool may_return = configuration_is_quorum(&survey.members, ~survey.recovering);
+        out->reason = may_return ? OBSTACLE_NO_QUORUM : OBSTACLE_DATA_LOST;
     }
+    member_set_names(&survey.members, survey.unconnected, out->missing);
 }
 
 /* A member whose disk was wiped needs the term of every other member (raft/raft.h, 'Recovering'). */
@@ -312,59 +176,53 @@ static void find_awaited_members(const struct member *member, struct obstacle *o
         if (peers[i].awaited) awaited |= configuration_set_of(members, peers[i].id);
     }
     if (awaited == 0) return;
-    obstacle_set_members(out, members, awaited);
-    ADVISE(out, "Start the missing members. If one is gone for good, remove it.");
-    obstacle_set(out, OBSTACLE_AWAITING_MEMBERS, REMEDY_MEMBER_REMOVE);
+    member_set_names(members, awaited, out->missing);
+    out->reason = OBSTACLE_AWAITING_MEMBERS;
 }
 
-static void advise_on_other_fork(const struct member *member, struct obstacle *out)
+static void describe_other_fork(const struct member *member, struct obstacle *out)
 {
     char address[ADDRESS_TEXT_BYTES];
     address_format(address, sizeof address, member->other_fork.address.host, member->other_fork.address.port);
-    if (member->standing == STANDING_FORKED) {
-        ADVISE(
-            out,
-            "The fork runs at %.100s. If it was a mistake, stop all nodes of the fork, and then restart this node and "
-            "the other old members. The fork's writes then remain only in its files. Otherwise add this node to the "
-            "fork, which may lack writes that this node has: run this command there, and " REJOIN_ADVICE,
-            address);
-        obstacle_set(out, OBSTACLE_FORKED, REMEDY_MEMBER_ADD);
-    } else {
-        ADVISE(out,
-               "The other fork runs at %.100s. The two sides exchange no data, and each may accept writes. If that "
-               "name or "
-               "address wrongly leads to a test cluster, correct it. Otherwise back up both sides. Then stop the nodes "
-               "of one, move their data aside, and add them to the other side with `coracle "
-               "member add`, or with `coracle member replace` if it still lists them.",
-               address);
-        obstacle_set(out, OBSTACLE_SPLIT, REMEDY_CHOOSE_SIDE);
+    out->reason = member->standing == STANDING_FORKED ? OBSTACLE_FORKED : OBSTACLE_SPLIT;
+    obstacle_explain(out, "The %sfork runs at %.100s. ", out->reason == OBSTACLE_SPLIT ? "other " : "", address);
+}
+
+static void find_obstacle(const struct member *member, struct obstacle *out)
+{
+    if (member->config->stands_by) {
+        out->reason = OBSTACLE_STANDING_BY;
+    } else if (member->replog == NULL) {
+        find_obstacle_without_log(member, out);
+    } else if (member->standing == STANDING_REMOVED || member->standing == STANDING_STARTED_REMOVED) {
+        out->reason = OBSTACLE_REMOVED;
+    } else if (replog_current(member->replog)->diverged) {
+        out->reason = OBSTACLE_DIVERGED;
+    } else if (member->standing == STANDING_FORKED ||
+               timer_is_running(member->other_fork.lifetime, member_now(member))) {
+        describe_other_fork(member, out);
+    } else if (!member_has_working_leader(member)) {
+        find_obstacle_without_leader(member, out);
+    } else if (replog_consensus(member->replog).recovering) {
+        find_awaited_members(member, out);
     }
 }
 
 void member_get_obstacle(const struct member *member, struct obstacle *out)
 {
     *out = (struct obstacle){.reason = OBSTACLE_NONE};
-    if (member->config->stands_by) {
-        ADVISE(out, "It was removed, or the cluster's size doesn't include it. Its log says what it waits for.");
-        obstacle_set(out, OBSTACLE_STANDING_BY, REMEDY_INSPECT);
-    } else if (member->replog == NULL) {
-        find_obstacle_without_log(member, out);
-    } else if (member->standing == STANDING_REMOVED || member->standing == STANDING_STARTED_REMOVED) {
-        ADVISE(out, "To add it again as a new member, run this command, and " REJOIN_ADVICE);
-        obstacle_set(out, OBSTACLE_REMOVED, REMEDY_MEMBER_ADD);
-    } else if (replog_current(member->replog)->diverged) {
-        ADVISE(out, "Keep a copy of its files, and read 'A node has diverged' in docs/guides/troubleshooting.md. To "
-                    "replace the member, stop it, run this command, and " REJOIN_ADVICE);
-        obstacle_set(out, OBSTACLE_DIVERGED, REMEDY_MEMBER_REPLACE);
-    } else if (member->standing == STANDING_FORKED ||
-               timer_is_running(member->other_fork.lifetime, member_now(member))) {
-        advise_on_other_fork(member, out);
-    } else if (!member_has_working_leader(member)) {
-        find_obstacle_without_leader(member, out);
-    } else if (replog_consensus(member->replog).recovering) {
-        find_awaited_members(member, out);
-    }
-    if (out->reason != OBSTACLE_NONE) member_write_command(member, out);
+    find_obstacle(member, out);
+    if (out->reason == OBSTACLE_NONE) return;
+
+    /* Most guides stop or restart the node at some step. */
+    if (member->stats.lacks_files) obstacle_explain(out, DELETED_FILES_ADVICE " ");
+    obstacle_explain(out, "%s", obstacle_advice(out->reason));
+
+    bool compares_logs = out->reason == OBSTACLE_NO_QUORUM || out->reason == OBSTACLE_DATA_LOST ||
+                         out->reason == OBSTACLE_ADDRESSES_CHANGED;
+    const char *flag = compares_logs ? member->config->recover_flag : "";
+    text_format(out->command, sizeof out->command, "coracle %s%s%s", compares_logs ? "recover" : "status",
+                flag[0] != '\0' ? " " : "", flag);
 }
 
 /* ---- the log ---- */
@@ -393,16 +251,16 @@ void member_log_obstacle(struct member *member)
         timer_set(&log->delay, now + (has_log ? LOG_DELAY : LOG_INTERVAL_WITHOUT_LOG));
     }
     if (obstacle_log_is_delayed(obstacle.reason) && timer_is_running(log->delay, now)) return;
-    uint64_t command_hash = name_hash(obstacle.command);
-    if (obstacle.reason == log->reason && command_hash == log->command_hash && timer_is_running(log->repeat, now))
+    uint64_t details_hash = name_hash(obstacle.missing) ^ name_hash(obstacle.advice);
+    if (obstacle.reason == log->reason && details_hash == log->details_hash && timer_is_running(log->repeat, now))
         return;
 
     log->reason = obstacle.reason;
-    log->command_hash = command_hash;
+    log->details_hash = details_hash;
     timer_set(&log->repeat, now + (has_log ? LOG_INTERVAL : LOG_INTERVAL_WITHOUT_LOG));
-    bool has_names = obstacle.member_count > 0;
+    bool has_names = obstacle.missing[0] != '\0';
     logger_line(member->ports.logger, obstacle_log_level(obstacle.reason), obstacle_sentence(obstacle.reason),
                 "reason=%s%s%s%s advice=\"%s\" command=\"%s\"", obstacle_code(obstacle.reason),
-                has_names ? " missing=\"" : "", obstacle.names, has_names ? "\"" : "", obstacle.advice,
+                has_names ? " missing=\"" : "", obstacle.missing, has_names ? "\"" : "", obstacle.advice,
                 obstacle.command);
 }

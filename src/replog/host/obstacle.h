@@ -1,14 +1,14 @@
 /*
- * obstacle.h - why a node doesn't take part in its cluster, and the one command that helps.
+ * obstacle.h - why a node doesn't take part in its cluster, and which section of a guide applies.
  *
- * This is the only list of such reasons. The node's log, /readyz, the status, `coracle doctor`, `coracle recover` and
- * the console all print from it. An obstacle is computed from the member's current state (member_get_obstacle), and
- * changes nothing. It has a form for people, `advice` and `command`, and one for programs, `remedy` and its arguments.
+ * This is the only list of such reasons. The node's log, /readyz, the status, `coracle doctor` and the console all print
+ * from it. An obstacle is computed from the member's current state (member_get_obstacle), and changes nothing.
  *
  * A split is the only reason that a node may have while it serves.
  *
- * A node can't know whether a silent member is down or lost. So `advice` first says how to lose nothing, and `command`
- * is what gets out if that isn't possible.
+ * An obstacle states facts, and leaves the conclusion to a person. To a node, a partition looks exactly like the loss of
+ * the other machines, and the remedy for one destroys data in the other. So no text here tells anybody to stop, erase,
+ * fork or restore something, and the suggested command only reads. The guides have the steps, and what to check first.
  */
 #ifndef CORACLE_REPLOG_HOST_OBSTACLE_H
 #define CORACLE_REPLOG_HOST_OBSTACLE_H
@@ -20,7 +20,7 @@
  * X(name, code, log level, timing, sentence). Scripts may depend on the codes. A reason that may pass by itself is
  * logged only after a delay. ERROR is for reasons that stop the cluster, or put data at risk.
  *
- * A new reason needs a row here, and a rule in member_obstacle.c that finds it and writes its advice.
+ * A new reason needs a row here, its advice in obstacle.c, and a rule in member_obstacle.c that finds it.
  * docs/reference/recover.md lists the codes, which a test checks. An obstacle only reports: to keep a node out of its
  * cluster, see member_is_dormant.
  */
@@ -57,41 +57,24 @@
 enum obstacle_reason { OBSTACLE_REASONS(OBSTACLE_REASON_NAME) OBSTACLE_REASON_COUNT };
 #undef OBSTACLE_REASON_NAME
 
-/* What the command does. */
-enum obstacle_remedy {
-    REMEDY_INSPECT,        /* `coracle status`: the cause is elsewhere, or passes by itself */
-    REMEDY_START_MEMBERS,  /* start the nodes of `members` */
-    REMEDY_RESTART,        /* restart this node */
-    REMEDY_MEMBER_ADD,     /* add this node's address; then start it without data, with the join token */
-    REMEDY_MEMBER_REPLACE, /* replace this node's member; then start it without data, with the join token */
-    REMEDY_MEMBER_UPDATE,  /* record the address in this node's settings as that of its member */
-    REMEDY_MEMBER_REMOVE,  /* remove members[0] */
-    REMEDY_COMPARE_LOGS,   /* `coracle recover` on every node, to find the one that should fork */
-    REMEDY_RECOVER,        /* `coracle recover --run` on the node of `runs_on`, with `names` as --gone */
-    REMEDY_CHOOSE_SIDE,    /* stop one side of a split, and add its nodes to the other one */
-    REMEDY_RESTORE,        /* no connected member can fork; restore a backup */
-};
-
 /* Holds the IDs of all members, as hex digits with commas. */
 #define OBSTACLE_NAMES_BYTES (MEMBERS_MAX * 17u + 1)
 
 /* All zero if there is no obstacle. */
 struct obstacle {
     enum obstacle_reason reason;
-    enum obstacle_remedy remedy;
-    member_id members[MEMBERS_MAX]; /* the members that this node is missing */
-    uint32_t member_count;
-    /* The same members, separated by commas. A name that is ambiguous or unfit for a shell is replaced by the ID. */
-    char names[OBSTACLE_NAMES_BYTES];
-    member_id runs_on; /* REMEDY_RECOVER: the connected member with the newest data, which may be this one */
-
-    char advice[560];  /* complete sentences */
-    char command[576]; /* for a POSIX shell */
+    /* The members that this node is missing, separated by commas. A name that is ambiguous or unfit for a shell is
+       replaced by the ID. */
+    char missing[OBSTACLE_NAMES_BYTES];
+    char advice[560];  /* complete sentences: what else the node knows, and then obstacle_advice */
+    char command[576]; /* `coracle status`, or `coracle recover` without --run; for a POSIX shell */
 };
 
-/* Both return static text. A sentence begins in lowercase and has no final period, as a log message. */
+/* All three return static text. A sentence begins in lowercase and has no final period, as a log message. The advice is
+   complete sentences, and the last one names a section of a guide. */
 const char *obstacle_code(enum obstacle_reason reason);
 const char *obstacle_sentence(enum obstacle_reason reason);
+const char *obstacle_advice(enum obstacle_reason reason);
 enum logger_level obstacle_log_level(enum obstacle_reason reason);
 bool obstacle_log_is_delayed(enum obstacle_reason reason);
 

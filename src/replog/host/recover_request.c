@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "replog/host/member_internal.h"
 
@@ -66,12 +67,9 @@ static void recover_explain_address(struct member *member, const struct log_surv
     bool is_rejected =
         membership_is_rejected_for(&member->membership, 0) && member->membership.rejected.reason == ERR_WRONG_ADDRESS;
     if (is_rejected && !member->state.removed) {
-        struct obstacle advice = {.remedy = REMEDY_MEMBER_UPDATE};
-        member_write_command(member, &advice);
-        recover_explain(member,
-                        "Warning: another member still runs, and doesn't find this node at its listed address.\nIf the "
-                        "others have a leader, and this node has moved, don't fork. Run this against them:\n    %s\n\n",
-                        advice.command);
+        recover_explain(
+            member, "Warning: another member still runs, and doesn't find this node at its listed address.\nIf the "
+                    "others have a leader, don't fork. See 'A node has moved' in docs/guides/troubleshooting.md.\n\n");
     }
 
     const struct configured_member *listed = configuration_find(&survey->members, member->state.member);
@@ -85,47 +83,86 @@ static void recover_explain_address(struct member *member, const struct log_surv
                     address);
 }
 
-static void recover_explain_command(struct member *member, const struct log_survey *survey)
+/* Says why a member of survey->may_be_newer is in that set. */
+static const char *recover_describe_loss(const struct log_survey *survey, uint32_t slot)
 {
-    struct obstacle advice = {.remedy = REMEDY_RECOVER, .runs_on = survey->newest};
-    member_set_names(&survey->members, survey->may_be_newer, advice.names);
-    member_write_command(member, &advice);
-    if (survey->may_be_newer != 0) {
-        recover_explain(member, "These members may have newer writes, which a fork gives up: %s.\n", advice.names);
-    }
+    const struct peer_log *log = &survey->logs[slot];
+    if (survey->unconnected >> slot & 1) return "it isn't connected, and may have newer writes";
+    if (log->is_corrupt) return "its files are corrupt, but may hold newer writes";
+    if (log->last_index == 0) return "it is empty, but its disk may only have failed to mount";
+    return "it has newer writes, but a witness can't fork";
+}
+
+/* Names the survivor, and the members to give up. This never prints the command: a confirmation that is already filled
+   in confirms nothing, and during a partition, pasting it would stop a healthy majority. */
+static void recover_explain_choice(struct member *member, const struct log_survey *survey)
+{
     if (survey->unconnected != 0) {
-        recover_explain(member,
-                        "If they can come back at their listed addresses, start them instead, and nothing is lost.\n"
-                        "If they run elsewhere, run `coracle recover` there, too. If one has a leader, don't fork.\n"
-                        "Fork only the member with the highest last term, and among those, with the highest last "
-                        "index.\n");
+        recover_explain(
+            member,
+            "This node can't tell whether the members that aren't connected are gone, or only cut off from it.\n"
+            "If they still serve, a fork stops them, and drops their newer writes. Ask them first, from another "
+            "machine.\n"
+            "If they can come back with their data, start them instead, and nothing is lost.\n"
+            "If they run without a leader, repeat this command there: the highest last term wins, and then the highest "
+            "index.\n\n");
     }
 
     char name[OBSTACLE_NAMES_BYTES];
     member_set_names(&survey->members, configuration_set_of(&survey->members, survey->newest), name);
-    recover_explain(member,
-                    "To continue with the data of %s alone, copy its data directory, and then run %s:\n    %s\n", name,
-                    survey->newest == member->state.member ? "here" : "where it runs", advice.command);
+    recover_explain(member, RECOVER_SURVIVOR_TEXT "%s, which has the newest usable log among the connected members.\n",
+                    name);
+    if (survey->newest != member->state.member)
+        recover_explain(member, "That is another node, so repeat this command where it runs.\n");
+
+    if (survey->may_be_newer == 0) {
+        recover_explain(member, "No other member can have newer writes, so a fork needs no --gone.\n");
+    } else {
+        recover_explain(member, "A fork gives up the data of these members, so --gone must name each of them:\n");
+    }
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        if (!(survey->may_be_newer >> i & 1)) continue;
+        member_set_names(&survey->members, 1u << i, name);
+        recover_explain(member, RECOVER_GONE_TEXT "%s: %s\n", name, recover_describe_loss(survey, i));
+    }
+    recover_explain(member, "Before you fork, follow 'A quorum is lost' in docs/guides/lost-quorum.md.\n");
 }
 
 /* ---- the checks ---- */
 
-/* Returns the members that --gone names. An unknown name is skipped, since a member with another configuration may have
-   advised it. A misspelled one leaves its member unaccounted for. */
-static member_set recover_parse_gone(const struct configuration *members, const char *list)
+/* Returns the members that have this name or ID. A member and its successor have the same name. */
+static member_set recover_find_members(const struct configuration *members, struct bytes name)
+{
+    member_set found = 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        char id[sizeof "0123456789abcdef"];
+        snprintf(id, sizeof id, "%016" PRIx64, members->items[i].id);
+        bool has_name = name.size > 0 && bytes_equal(name, bytes_of_string(members->items[i].node_id));
+        if (has_name || bytes_equal(name, bytes_of_string(id))) found |= 1u << i;
+    }
+    return found;
+}
+
+/* Returns true if --gone names all members whose data a fork gives up. It must name nothing but members, or an example
+   that is pasted with its placeholders could fork. */
+static bool recover_check_gone(struct member *member, const struct log_survey *survey)
 {
     member_set gone = 0;
-    for (const char *rest = list; rest[0] != 0; rest += rest[0] == ',') {
+    for (const char *rest = member->recover.request.text; rest[0] != 0; rest += rest[0] == ',') {
         struct bytes name = bytes_of(rest, strcspn(rest, ","));
-        for (uint32_t i = 0; i < members->count; i++) {
-            char id[sizeof "0123456789abcdef"];
-            snprintf(id, sizeof id, "%016" PRIx64, members->items[i].id);
-            bool has_name = name.size > 0 && bytes_equal(name, bytes_of_string(members->items[i].node_id));
-            if (has_name || bytes_equal(name, bytes_of_string(id))) gone |= 1u << i;
+        member_set named = recover_find_members(&survey->members, name);
+        if (named == 0) {
+            recover_explain(member, "--gone has \"%.*s\", but this node knows no such member.\n\n",
+                            (int)MIN(name.size, NODE_ID_BYTES_MAX), rest);
+            return false;
         }
+        gone |= named;
         rest += name.size;
     }
-    return gone;
+    if ((survey->may_be_newer & ~gone) == 0) return true;
+
+    recover_explain(member, "--gone doesn't name all members whose data would be given up.\n\n");
+    return false;
 }
 
 /* Returns RECOVER_POSSIBLE unless a cluster still exists, which a fork would compete with. */
@@ -133,13 +170,13 @@ static enum recover_state recover_check_cluster(struct member *member, const str
 {
     time_ns now = member_now(member);
     if (member->standing == STANDING_FORKED || timer_is_running(member->other_fork.lifetime, now)) {
-        recover_explain(member, "This node has met another fork of its cluster. Its log says how to choose between the "
-                                "two.\n");
+        recover_explain(member, "This node has met another fork of its cluster.\nSee 'The cluster has split' in "
+                                "docs/guides/troubleshooting.md.\n");
         return RECOVER_ELSEWHERE;
     }
     if (timer_is_running(member->removal_notice.lifetime, now)) {
-        recover_explain(member, "This member was removed, and the others still run. Recover one of them, or stop them "
-                                "first.\n");
+        recover_explain(
+            member, "This member was removed, and the others still run. Run this command where one of them runs.\n");
         return RECOVER_ELSEWHERE;
     }
     for (uint32_t i = 0; i < survey->members.count; i++) {
@@ -157,7 +194,9 @@ static enum recover_state recover_check_data(struct member *member, const struct
 {
     const struct recover_message *request = &member->recover.request;
     if (survey->newest == 0) {
-        recover_explain(member, "No connected member can fork. " MEMBER_RESTORE_ADVICE "\n");
+        recover_explain(member,
+                        "No connected member can fork. If a member that isn't connected has its data, start it.\n"
+                        "Otherwise see 'Restoring instead' in docs/reference/recover.md.\n");
         return RECOVER_NEEDS_RESTORE;
     }
 
@@ -166,24 +205,19 @@ static enum recover_state recover_check_data(struct member *member, const struct
     if (survey->newest == member->state.member && wal_is_full(member->wal) && own.durable_index < own.last_index) {
         recover_explain(
             member,
-            "This node's disk is full, and its reserve is used up. Its entries after index %" PRIu64
-            " are only in memory.\nKeep it running, free some space or enlarge the disk, and repeat the "
-            "command.\nIf another member has the same log, you may instead stop this node, and recover that one.\n",
+            "This node's disk is out of space or inodes, and its reserve is used up.\nIts entries after index %" PRIu64
+            " are only in memory, so keep it running.\nFree some space or enlarge the disk, and repeat the command.\n",
             own.durable_index);
         return RECOVER_NEEDS_SPACE;
     }
 
     enum recover_state state = RECOVER_POSSIBLE;
-    member_set unaccounted = survey->may_be_newer & ~recover_parse_gone(&survey->members, request->text);
     if (survey->newest != member->state.member) {
-        recover_explain(member, "Another member must fork: the one with the newest usable log, or among equal logs, "
-                                "with the lowest ID.\n");
         state = RECOVER_NEWER_DATA;
-    } else if (unaccounted != 0 && !request->is_dry_run) {
-        recover_explain(member, "--gone doesn't name all members whose data would be given up.\n");
+    } else if (!request->is_dry_run && !recover_check_gone(member, survey)) {
         state = RECOVER_UNACCOUNTED;
     }
-    if (state != RECOVER_POSSIBLE || request->is_dry_run) recover_explain_command(member, survey);
+    if (state != RECOVER_POSSIBLE || request->is_dry_run) recover_explain_choice(member, survey);
     return state;
 }
 
@@ -195,6 +229,7 @@ static enum recover_state recover_decide(struct member *member)
     log_survey_take(member, &survey);
     dialog->response.text[0] = 0;
     recover_explain_logs(member, &survey);
+    if (member->stats.lacks_files) recover_explain(member, DELETED_FILES_ADVICE "\n\n");
 
     enum recover_state state = recover_check_cluster(member, &survey);
     bool waits = !dialog->request.is_dry_run && timer_is_running(dialog->wait_for_peers, member_now(member));

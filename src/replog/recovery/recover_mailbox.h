@@ -36,7 +36,7 @@ enum recover_state {
     RECOVER_FORKING,      /* the node restarts as a fork */
     RECOVER_POSSIBLE,     /* only for a dry run: this is the member that should fork */
     RECOVER_HAS_QUORUM,   /* there is nothing to recover */
-    RECOVER_UNACCOUNTED,  /* a member may have newer data, and --gone doesn't name it */
+    RECOVER_UNACCOUNTED,  /* --gone lacks a member that may have newer data, or has an unknown name */
     RECOVER_NEWER_DATA,   /* another member should fork */
     RECOVER_ELSEWHERE,    /* another fork runs, or the cluster continues without this member */
     RECOVER_NEEDS_SPACE,  /* the disk is so full that the log's newest entries are only in memory */
@@ -50,6 +50,10 @@ static inline bool recover_state_is_final(enum recover_state state)
 
 /* Returns the static word for a state in the log, and in the output of --json. */
 const char *recover_state_name(enum recover_state state);
+
+/* How a response's text begins the line with the member that should fork, and each line with a member for --gone. */
+#define RECOVER_SURVIVOR_TEXT "The survivor to use is "
+#define RECOVER_GONE_TEXT "  - "
 
 struct recover_message {
     uint64_t id; /* random, and repeated by the response; 0 in an empty slot */

@@ -25,6 +25,7 @@ from releases import CHART, CLIENT_PORT, PREFIX, ArgoCd, Namespace, Release, Ter
 from support import baseline, s3_servers
 from support import cluster as e2e
 from support.guide import Page
+from support.obstacles import survivor_and_gone
 
 S3_PORT = 7070
 APP = {"name": "app", "password": "the app's password", "permissions": [{"prefix": PREFIX, "access": "readwrite"}]}
@@ -781,11 +782,17 @@ class DisasterTest(OwnReleasesTest):
         def advised_command():
             done = attempt("kubectl", f"--namespace={self.namespace.name}", "exec", "coracle-2", "--", "coracle", "doctor")
             self.assertNotIn("systemctl", done.stdout + done.stderr)
-            found = re.search(rf"kubectl -n {self.namespace.name} exec coracle-2 -- coracle recover --run.*", done.stdout)
+            found = re.search(rf"kubectl -n {self.namespace.name} exec coracle-2 -- coracle recover.*", done.stdout)
             self.assertTrue(found, done)
             return found[0]
 
-        eventually(lambda: run(*advised_command().split()))
+        def recover():
+            compare = advised_command().split()
+            compared = attempt(*compare)
+            self.assertEqual(compared.returncode, 0, compared)
+            run(*compare, "--run", f"--gone={','.join(survivor_and_gone(compared.stdout)[1])}")
+
+        eventually(recover)
         self.start_writer(release, "two volumes lost", writer.acknowledged)
         self.assertNotIn("systemctl", self.namespace.logs("coracle"))
 
@@ -798,9 +805,8 @@ class DisasterTest(OwnReleasesTest):
     def fork(self, copy):
         def follow_advice():
             advice = copy.coracle("recover")
-            found = re.search(r"coracle (recover --run.*)", advice.stdout)
-            self.assertTrue(found, advice)
-            done = copy.coracle(*found[1].split())
+            self.assertIn("The survivor to use", advice.stdout, advice)
+            done = copy.coracle("recover", "--run", f"--gone={','.join(survivor_and_gone(advice.stdout)[1])}")
             self.assertEqual(done.returncode, 0, done)
 
         eventually(follow_advice)

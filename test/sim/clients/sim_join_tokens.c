@@ -2,6 +2,7 @@
 
 #include "base/probe.h"
 #include "codec/base64.h"
+#include "test/sim/clients/sim_operator.h"
 #include "test/sim/ports/sim_keys.h"
 
 #define POLL_INTERVAL (200 * TIME_NS_PER_MS)
@@ -58,8 +59,8 @@ static uint32_t find_listed_nodes(const struct sim_node *node, bool removed)
     return found;
 }
 
-/* An empty node without credentials joins only if most of its peers accept it. If removed members prevent that, its
-   advice is to stop them. */
+/* An empty node without credentials joins only if most of its peers accept it. If removed members prevent that, the
+   guide says to stop them. */
 static void stop_removed_peers(const struct sim_node *node)
 {
     if (node->has_secret || node->has_token || sim_node_replog(node) != NULL) return;
@@ -79,10 +80,11 @@ static void choose_node(struct sim_join_tokens *tokens)
     unsigned leader = sim_cluster_leader(cluster);
     for (unsigned i = 0; i < cluster->node_count && leader < cluster->node_count; i++) {
         struct sim_node *node = &cluster->nodes[i];
-        enum obstacle_remedy remedy = sim_node_obstacle(node).remedy;
+        enum obstacle_reason reason = sim_node_obstacle(node).reason;
         /* Such a member can't tell the new ones from attackers. The operator sees that they serve without it. */
-        bool is_left_behind = remedy >= REMEDY_RECOVER && sim_cluster_missed_replacement(cluster, i);
-        if (remedy != REMEDY_MEMBER_ADD && remedy != REMEDY_MEMBER_REPLACE && !is_left_behind) continue;
+        bool is_alone = sim_operator_recovers_for(reason) || reason == OBSTACLE_SPLIT;
+        bool is_left_behind = is_alone && sim_cluster_missed_replacement(cluster, i);
+        if (!sim_operator_admits_for(reason) && !is_left_behind) continue;
         if (node->stay_down) continue;
         if (must_join_unaided(cluster, i, leader)) {
             if (tokens->budget->ended) stop_removed_peers(node);

@@ -6,6 +6,8 @@
 #define TIMEOUT (2 * TIME_NS_PER_S)
 /* A removal isn't repeated, so it needs the time to try all endpoints. */
 #define REMOVE_TIMEOUT (10 * TIME_NS_PER_S)
+/* `coracle recover` gives a node this long to respond. */
+#define COMPARE_TIMEOUT (60 * TIME_NS_PER_S)
 
 static void operator_on_response(void *user, const struct sim_rest_response *response)
 {
@@ -84,12 +86,13 @@ static bool needs_update(struct sim_cluster *cluster, unsigned node)
     if (sim_cluster_members(cluster)->count == 1) return cluster->has_etcd_flags;
 
     /* A node has nothing to report while the others still reach it, at the cached IP address of its old name. */
-    enum obstacle_remedy remedy = sim_node_obstacle(&cluster->nodes[node]).remedy;
-    if (remedy == REMEDY_MEMBER_UPDATE || replog_current(replog)->leader != 0) return true;
+    enum obstacle_reason reason = sim_node_obstacle(&cluster->nodes[node]).reason;
+    if (reason == OBSTACLE_WRONG_ADDRESS || replog_current(replog)->leader != 0) return true;
 
-    /* A node that has missed the updates of other members can't tell that they have moved one by one. Its advice is to
+    /* A node that has missed the updates of other members can't tell that they have moved one by one. The guide says to
        look for a leader first. */
-    bool has_missed_updates = remedy == REMEDY_COMPARE_LOGS && has_majority_moved(cluster, replog_members(replog)) &&
+    bool has_missed_updates = reason == OBSTACLE_ADDRESSES_CHANGED &&
+                              has_majority_moved(cluster, replog_members(replog)) &&
                               sim_cluster_leader(cluster) < cluster->node_count;
     if (has_missed_updates) sim_cluster_exempt(cluster, SIM_EXEMPT_MISJUDGED_MOVE);
     return has_missed_updates;
@@ -107,28 +110,77 @@ static void operator_poll(struct sim_event *event)
     }
 }
 
+bool sim_operator_admits_for(enum obstacle_reason reason)
+{
+    return reason == OBSTACLE_NO_CREDENTIAL || reason == OBSTACLE_UNTRUSTED_CLUSTER ||
+           reason == OBSTACLE_NOT_A_MEMBER || reason == OBSTACLE_REMOVED || reason == OBSTACLE_FORKED ||
+           reason == OBSTACLE_DIVERGED;
+}
+
 /* ---- a lost quorum ---- */
 
-/* Does what `coracle recover --run` does on the node of `obstacle->runs_on`. Returns false if no node runs as that
-   member. */
-static bool request_recovery(struct sim_operator *op, const struct sim_node *adviser, const struct obstacle *obstacle)
+bool sim_operator_recovers_for(enum obstacle_reason reason)
 {
-    struct sim_cluster *cluster = op->cluster;
+    return reason == OBSTACLE_NO_QUORUM || reason == OBSTACLE_DATA_LOST;
+}
+
+/* Runs `coracle recover` without --run on the node. Returns its response, whose state isn't final if it hangs. */
+static const struct recover_message *compare_logs(struct sim_operator *op, unsigned node)
+{
+    struct sim_world *world = op->cluster->world;
+    struct sim_recover *command = &op->commands[node];
+    sim_world_note(world, node, "the operator runs: coracle recover");
+    sim_recover_start(command, NULL);
+    time_ns until = world->now + COMPARE_TIMEOUT;
+    while (sim_recover_is_running(command) && sim_world_step(world, until)) continue;
+    sim_recover_kill(command);
+    return &command->response;
+}
+
+/* Returns the node that runs as the member which `coracle recover` has named, or SIM_NODES_MAX if none does. */
+static unsigned find_survivor(const struct sim_cluster *cluster, const char *text)
+{
+    const char *named = strstr(text, RECOVER_SURVIVOR_TEXT) + strlen(RECOVER_SURVIVOR_TEXT);
+    struct bytes name = bytes_of(named, strcspn(named, ","));
     for (unsigned i = 0; i < cluster->node_count; i++) {
-        struct sim_node *node = &cluster->nodes[i];
-        const struct replog *replog = sim_node_replog(node);
-        if (replog == NULL || replog_status(replog).self != obstacle->runs_on) continue;
+        const struct replog *replog = sim_node_replog(&cluster->nodes[i]);
+        if (replog == NULL) continue;
 
-        /* The advice is to prefer this node's own --gone. That must only be needed if the two list other members. */
-        struct obstacle own = sim_node_obstacle(node);
-        bool has_other_members = replog_members(replog)->index != replog_members(sim_node_replog(adviser))->index;
-        if (has_other_members && own.remedy == REMEDY_RECOVER && own.runs_on == obstacle->runs_on) obstacle = &own;
-
-        sim_world_note(cluster->world, i, "the operator runs: %s", obstacle->command);
-        sim_recover_start(&op->commands[i], obstacle->names);
-        return true;
+        char id[sizeof "0123456789abcdef"];
+        text_format(id, sizeof id, "%016llx", (unsigned long long)replog_status(replog).self);
+        if (bytes_equal(name, bytes_of_string(id)) ||
+            bytes_equal(name, bytes_of_string(cluster->nodes[i].settings.name)))
+            return i;
     }
-    return false;
+    return SIM_NODES_MAX;
+}
+
+/* Runs `coracle recover --run` on the node, with the members that its last response lists. */
+static void fork_survivor(struct sim_operator *op, unsigned node)
+{
+    struct buffer gone = {0};
+    for (const char *at = op->commands[node].response.text; (at = strstr(at, "\n" RECOVER_GONE_TEXT)) != NULL;) {
+        at += strlen("\n" RECOVER_GONE_TEXT);
+        buffer_append_format(&gone, "%.*s,", (int)strcspn(at, ":"), at);
+    }
+    sim_world_note(op->cluster->world, node, "the operator runs: coracle recover --run --gone=%s",
+                   buffer_string(&gone));
+    sim_recover_start(&op->commands[node], buffer_string(&gone));
+    buffer_free(&gone);
+}
+
+static enum sim_way_out follow_guide_for_lost_quorum(struct sim_operator *op, unsigned node)
+{
+    const struct recover_message *response = compare_logs(op, node);
+    if (response->state == RECOVER_NEWER_DATA) {
+        node = find_survivor(op->cluster, response->text);
+        if (node == SIM_NODES_MAX) return SIM_WAY_OUT_NONE;
+        response = compare_logs(op, node);
+    }
+    if (response->state == RECOVER_NEEDS_RESTORE) return SIM_WAY_OUT_RESTORE;
+    if (response->state != RECOVER_POSSIBLE) return SIM_WAY_OUT_NONE;
+    fork_survivor(op, node);
+    return SIM_WAY_OUT_RECOVERY;
 }
 
 enum sim_way_out sim_operator_recover(struct sim_operator *op)
@@ -140,10 +192,10 @@ enum sim_way_out sim_operator_recover(struct sim_operator *op)
         const struct sim_node *node = &cluster->nodes[(first + i) % cluster->node_count];
         if (node->stay_down || sim_node_replog(node) == NULL) continue;
         any_has_log = true;
+        if (!sim_operator_recovers_for(sim_node_obstacle(node).reason)) continue;
 
-        struct obstacle obstacle = sim_node_obstacle(node);
-        if (obstacle.remedy == REMEDY_RESTORE) return SIM_WAY_OUT_RESTORE;
-        if (obstacle.remedy == REMEDY_RECOVER && request_recovery(op, node, &obstacle)) return SIM_WAY_OUT_RECOVERY;
+        enum sim_way_out way_out = follow_guide_for_lost_quorum(op, node->number);
+        if (way_out != SIM_WAY_OUT_NONE) return way_out;
     }
     return any_has_log ? SIM_WAY_OUT_NONE : SIM_WAY_OUT_RESTORE;
 }

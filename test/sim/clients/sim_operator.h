@@ -1,9 +1,10 @@
 /*
- * sim_operator.h - simulates an operator who runs the command that a stuck node names (replog/host/obstacle.h).
+ * sim_operator.h - simulates an operator who reads the reason code of a stuck node (replog/host/obstacle.h), and follows
+ * the section of the guide for that code.
  *
- * The operator runs `coracle member update` for a member that has moved. If that member is stuck, it must ask for the
- * command. The operator runs `coracle recover --run` only after the cluster has lost its quorum, and as a node
- * prints it. sim_join_tokens.h handles the commands that issue a join token.
+ * The operator runs `coracle member update` for a member that has moved. If that member is stuck, it must report that as
+ * its reason. After a lost quorum, the operator runs `coracle recover`, and types the names that it lists into --gone.
+ * sim_join_tokens.h handles the commands that issue a join token.
  */
 #ifndef CORACLE_SIM_CLIENTS_SIM_OPERATOR_H
 #define CORACLE_SIM_CLIENTS_SIM_OPERATOR_H
@@ -27,6 +28,11 @@ void sim_operator_init(struct sim_operator *op, struct sim_cluster *cluster, con
                        uint32_t endpoint_count);
 void sim_operator_free(struct sim_operator *op);
 
+/* Returns true if the guide's section for this reason has the operator add or replace the node's member. */
+bool sim_operator_admits_for(enum obstacle_reason reason);
+/* Returns true if the guide's section for this reason leads to `coracle recover`. */
+bool sim_operator_recovers_for(enum obstacle_reason reason);
+
 /* Runs `coracle member remove`. No other command may be in flight. */
 void sim_operator_remove(struct sim_operator *op, unsigned node);
 
@@ -36,7 +42,8 @@ enum sim_way_out {
     SIM_WAY_OUT_NONE,     /* some node has a log, but none names a way out */
 };
 
-/* Asks the nodes of a cluster that doesn't serve, and follows one of them. */
+/* Asks the nodes of a cluster that doesn't serve, and follows docs/guides/lost-quorum.md if one has lost its quorum.
+   The world runs while `coracle recover` compares the logs. */
 enum sim_way_out sim_operator_recover(struct sim_operator *op);
 
 #endif

@@ -13,8 +13,9 @@ void sim_recover_start(struct sim_recover *command, const char *gone)
 {
     sim_recover_kill(command);
     command->poll = (struct sim_event){.run = recover_poll, .kind = SIM_EVENT_CLIENT, .process = SIM_NO_PROCESS};
-    command->request = (struct recover_message){.id = command->request.id + 1};
-    text_format(command->request.text, sizeof command->request.text, "%s", gone);
+    command->request = (struct recover_message){.id = command->request.id + 1, .is_dry_run = gone == NULL};
+    command->response = (struct recover_message){0};
+    if (gone != NULL) text_format(command->request.text, sizeof command->request.text, "%s", gone);
 
     /* A real node has reserved both slots at its start. */
     recover_mailbox_write(&command->disk->disk, command->state_file, RECOVER_RESPONSE, NULL);

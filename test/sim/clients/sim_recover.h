@@ -1,4 +1,4 @@
-/* sim_recover.h - simulates one process of `coracle recover --run`, on the disk of a node. */
+/* sim_recover.h - simulates one process of `coracle recover`, on the disk of a node. */
 #ifndef CORACLE_SIM_CLIENTS_SIM_RECOVER_H
 #define CORACLE_SIM_CLIENTS_SIM_RECOVER_H
 
@@ -13,7 +13,7 @@ struct sim_recover {
     struct recover_message request, response;
 };
 
-/* The command runs until the node has decided. */
+/* The command runs until the node has decided. It has --run and --gone, unless `gone` is NULL. */
 void sim_recover_start(struct sim_recover *command, const char *gone);
 /* Like SIGKILL, this leaves the request in the mailbox. */
 void sim_recover_kill(struct sim_recover *command);

@@ -113,7 +113,7 @@ static void forge_hello(const struct sim_stolen_key *key, const struct replog_st
 /* ---- inside a learner's connections ---- */
 
 /* A member can't tell a learner's claim from a real fork. It reports a split instead of why it has no leader, and
-   advises stopping the learner. Here only these claims stop, and the other forgeries continue. */
+   names the learner's address. Here only these claims stop, and the other forgeries continue. */
 static void check_exposure(struct sim_insider *insider, const struct sim_node *learner, const struct sim_node *victim)
 {
     if (insider->is_exposed || !insider->budget->ended || replog_current(sim_node_replog(victim))->leader != 0) return;

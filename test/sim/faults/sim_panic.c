@@ -186,12 +186,12 @@ static void renumber_members(struct panic *panic, struct sim_relocation *relocat
 
     FOR_EACH_NODE (i, panic->members) {
         const struct sim_node *member = &cluster->nodes[i];
-        enum obstacle_remedy remedy = sim_node_obstacle(member).remedy;
-        if (remedy == REMEDY_COMPARE_LOGS) continue;
+        enum obstacle_reason reason = sim_node_obstacle(member).reason;
+        if (reason == OBSTACLE_ADDRESSES_CHANGED) continue;
 
         /* A partial list may not show that a majority has moved, and a peer that responds may have a leader. */
         bool seems_alone = member->settings.list == SIM_LIST_PARTIAL && reaches_a_peer(panic, i);
-        panic_require(panic, seems_alone && remedy == REMEDY_MEMBER_UPDATE,
+        panic_require(panic, seems_alone && reason == OBSTACLE_WRONG_ADDRESS,
                       "a member doesn't report that the addresses have changed");
         sim_cluster_exempt(cluster, SIM_EXEMPT_MISJUDGED_MOVE);
     }

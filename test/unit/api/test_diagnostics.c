@@ -43,12 +43,9 @@ static void lose(struct scene *scene, uint32_t member)
 
 #define NO_QUORUM "No leader; reads and writes are blocked until a majority of the members is available"
 
-/* The second member has the newest data. */
 static void lose_quorum(struct scene *scene)
 {
-    static const struct obstacle obstacle = {OBSTACLE_NO_QUORUM, REMEDY_RECOVER, .runs_on = 2,
-                                             .command = "coracle recover --run"};
-    scene->members[1].id = 2;
+    static const struct obstacle obstacle = {OBSTACLE_NO_QUORUM, .command = "coracle recover"};
     scene->cluster.obstacle = &obstacle;
 }
 
@@ -70,11 +67,11 @@ TEST(test_a_witness)
     lose(scene, 1);
     lose_quorum(scene);
     scene->reports[0].is_recovering = 1;
-    assert_diagnostic(scene, "Writes are unavailable. The cluster is waiting for node-2.", DIAGNOSTIC_BAD, NO_QUORUM);
+    assert_diagnostic(scene, "This node accepts no writes. It is waiting for node-2.", DIAGNOSTIC_BAD, NO_QUORUM);
     assert_string_equal(scene->diagnostics.items[1].what, "node-2 is unreachable");
     assert_string_equal(scene->diagnostics.items[2].what, "node-1 is recovering and doesn't vote");
     lose(scene, 0);
-    assert_diagnostic(scene, "Writes are unavailable. The cluster is waiting for 1 of these: node-1, node-2.",
+    assert_diagnostic(scene, "This node accepts no writes. It is waiting for 1 of these: node-1, node-2.",
                       DIAGNOSTIC_BAD, NO_QUORUM);
     assert_string_equal(scene->diagnostics.items[1].what, "node-1 and node-2 are unreachable");
 }
@@ -110,9 +107,9 @@ TEST(test_messages)
                       "node-3 is unreachable");
     lose(scene, 1);
     lose_quorum(scene);
-    assert_diagnostic(scene, "Only 1 of 3 members is up. The cluster serves again once 1 more is back.", DIAGNOSTIC_BAD,
+    assert_diagnostic(scene, "This node sees only 1 of 3 members up, and needs 1 more to serve.", DIAGNOSTIC_BAD,
                       NO_QUORUM);
-    assert_string_equal(scene->diagnostics.items[0].command, "coracle recover --run");
+    assert_string_equal(scene->diagnostics.items[0].command, "coracle recover");
     assert_string_equal(scene->diagnostics.items[1].what, "node-2 and node-3 are unreachable");
     scene = scene_new(5);
     lose(scene, 0);
@@ -301,23 +298,23 @@ TEST(test_commands_fit_the_platform)
         struct platform platform;
         const char *one_is_down, *two_are_down, *quorum_is_lost;
     } cases[] = {
-        {{PLATFORM_UNKNOWN, .k8s_namespace = ""}, "coracle status", "coracle status", "coracle recover --run"},
+        {{PLATFORM_UNKNOWN, .k8s_namespace = ""}, "coracle status", "coracle status", "coracle recover"},
         {{PLATFORM_SYSTEMD, .k8s_namespace = ""},
          "systemctl status coracle",
          "systemctl status coracle",
-         "coracle recover --run"},
+         "coracle recover"},
         {{PLATFORM_LOCAL_CLUSTER, .k8s_namespace = ""},
          "coracle cluster start node-3",
          "coracle cluster start",
-         "coracle recover --run"},
+         "coracle recover"},
         {{PLATFORM_KUBERNETES, .k8s_namespace = ""},
          "kubectl describe pod node-3",
          "kubectl describe pod node-2",
-         "kubectl exec node-2 -- coracle recover --run"},
+         "kubectl exec node-1 -- coracle recover"},
         {{PLATFORM_KUBERNETES, .k8s_namespace = "shop"},
          "kubectl -n shop describe pod node-3",
          "kubectl -n shop describe pod node-2",
-         "kubectl -n shop exec node-2 -- coracle recover --run"},
+         "kubectl -n shop exec node-1 -- coracle recover"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct scene *scene = scene_new(3);

@@ -172,8 +172,8 @@ TEST_WITH(test_readyz_failures, setup, teardown)
 TEST_WITH(test_readyz_names_the_obstacle, setup, teardown)
 {
     fixture.host.log.raft.leader = 0;
-    fixture.host.member.obstacle = (struct obstacle){OBSTACLE_DATA_LOST, .member_count = 1, .names = "node-3",
-                                                     .advice = "Do this.", .command = "coracle recover"};
+    fixture.host.member.obstacle =
+        (struct obstacle){OBSTACLE_DATA_LOST, .missing = "node-3", .advice = "Do this.", .command = "coracle recover"};
     assert_response("GET /readyz/linearizable_read", API_DONE, 503,
                     "[-]linearizable_read failed: no leader is known; retry later\n"
                     "reason: data_lost: no leader; a majority of the members may have lost data, and can't vote\n"

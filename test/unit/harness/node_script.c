@@ -395,8 +395,7 @@ static void start_recover_command(struct script_node *node, const char *gone)
     bool is_dry_run = option("dry") != NULL;
     script.recover.disk = &node->disk;
     script.recover.state_file = node->config.raft_state_file;
-    sim_recover_start(&script.recover, gone != NULL && !is_dry_run ? gone : "");
-    script.recover.request.is_dry_run = is_dry_run;
+    sim_recover_start(&script.recover, is_dry_run ? NULL : gone != NULL ? gone : "");
 }
 
 static void await_verdict(void)

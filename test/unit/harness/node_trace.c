@@ -217,6 +217,7 @@ void node_trace_status(struct node_trace *trace, const struct script_node *node)
     struct obstacle obstacle;
     member_get_obstacle(member, &obstacle);
     if (obstacle.reason != OBSTACLE_NONE)
-        buffer_append_format(&trace->text, ", %s: %s", obstacle_code(obstacle.reason), obstacle.command);
+        buffer_append_format(&trace->text, ", %s%s%s", obstacle_code(obstacle.reason),
+                             obstacle.missing[0] != 0 ? ": missing " : "", obstacle.missing);
     buffer_append_byte(&trace->text, '\n');
 }

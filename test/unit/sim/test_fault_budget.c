@@ -298,7 +298,7 @@ TEST(test_an_empty_member_of_an_all_corrupt_cluster_names_missing_members)
                             sim_node_obstacle(&cluster.nodes[1]).reason == OBSTACLE_DATA_LOST);
             } else {
                 waiting++;
-                assert_true(strstr(obstacle.names, "node-1") != NULL || strstr(obstacle.names, "node-2") != NULL);
+                assert_true(strstr(obstacle.missing, "node-1") != NULL || strstr(obstacle.missing, "node-2") != NULL);
             }
         }
         tear_down();

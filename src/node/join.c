@@ -232,7 +232,8 @@ void join_check_listen_host(const struct config *config, struct buffer *problems
     if (why == NULL) return;
     char what[128];
     snprintf(what, sizeof what, "can't be listened on: %s", why);
-    config_problem(config, problems, &config->listen_host, what, "give an address or name of this host");
+    config_problem(config, problems, &config->listen_host, what,
+                   "give an address or name of this host; see 'A node can't listen' in docs/guides/troubleshooting.md");
 }
 
 /* Returns true if all URLs have loopback addresses. Clears *same if the host of any URL differs from `host`. */

@@ -471,6 +471,21 @@ static enum error listen_failed(const char *host, uint16_t port, const char *cau
     return error_format(text, error, "listen on %s port %u: %s", host, port, cause);
 }
 
+/* Returns what the error of bind means to an operator, or NULL if strerror says it all. */
+static const char *bind_error_meaning(int number)
+{
+    switch (number) {
+    case EADDRNOTAVAIL:
+        return "This host doesn't have that address: its network isn't up yet, or its address has changed";
+    case EADDRINUSE:
+        return "Another process has that port, which may be this node itself, if it is already running";
+    case EACCES:
+        return "This user isn't allowed to use that port";
+    default:
+        return NULL;
+    }
+}
+
 enum error listener_open(struct listeners *listeners, const char *host, uint16_t port, uint32_t reserved_fds,
                          listener_accepted *accepted, void *user, struct listener **out,
                          char text[static ERROR_TEXT_BYTES])
@@ -491,7 +506,11 @@ enum error listener_open(struct listeners *listeners, const char *host, uint16_t
         enum error error = number == EADDRINUSE                  ? ERR_ADDRESS_IN_USE
                            : number == EACCES || number == EPERM ? ERR_NO_PERMISSION
                                                                  : ERR_NETWORK;
-        return listen_failed(host, port, strerror(number), error, text);
+        const char *meaning = bind_error_meaning(number);
+        if (meaning == NULL) return listen_failed(host, port, strerror(number), error, text);
+        return error_format(text, error,
+                            "listen on %s port %u: %s. %s. See 'A node can't listen' in docs/guides/troubleshooting.md",
+                            host, port, strerror(number), meaning);
     }
 
     struct listener *listener = mem_alloc_zero(sizeof *listener);

@@ -11,6 +11,8 @@
 #include "os/limits.h"
 #include "os/net/socket.h"
 
+#define SEE_GUIDE "See 'A node can't listen' in docs/guides/troubleshooting.md"
+
 /* ---- connecting ---- */
 
 /* Returns a port that was just free, and has no listener. */
@@ -206,13 +208,18 @@ TEST_WITH(listening_fails_with_a_reason, net_test_begin, net_test_finish)
     char text[256];
     assert_int_equal(net_listen(test.net, "127.0.0.1", test.port, &listener_handler, &test, &listener),
                      ERR_ADDRESS_IN_USE);
-    snprintf(text, sizeof text, "listen on 127.0.0.1 port %u: Address already in use", test.port);
+    snprintf(text, sizeof text,
+             "listen on 127.0.0.1 port %u: Address already in use. Another process has that port, which may be this "
+             "node itself, if it is already running. " SEE_GUIDE,
+             test.port);
     assert_string_equal(test.net->error_text, text);
     assert_int_equal(net_listen(test.net, "localhost", test.port, &listener_handler, &test, &listener),
                      ERR_ADDRESS_IN_USE);
     /* TEST-NET-3 (RFC 5737) is never a local address. */
     assert_int_equal(net_listen(test.net, "203.0.113.1", 0, &listener_handler, &test, &listener), ERR_NETWORK);
-    assert_string_equal(test.net->error_text, "listen on 203.0.113.1 port 0: Cannot assign requested address");
+    assert_string_equal(test.net->error_text,
+                        "listen on 203.0.113.1 port 0: Cannot assign requested address. This host doesn't have that "
+                        "address: its network isn't up yet, or its address has changed. " SEE_GUIDE);
     assert_int_equal(net_listen(test.net, "no-such-host.invalid", 0, &listener_handler, &test, &listener), ERR_NETWORK);
     assert_true(strstr(test.net->error_text, "listen on no-such-host.invalid port 0: ") == test.net->error_text);
 
@@ -228,7 +235,9 @@ TEST_WITH(listening_fails_with_a_reason, net_test_begin, net_test_finish)
     enum error error = net_listen(test.net, "127.0.0.1", 1, &listener_handler, &test, &listener);
     if (is_root) assert_int_equal(seteuid(0), 0);
     assert_int_equal(error, ERR_NO_PERMISSION);
-    assert_string_equal(test.net->error_text, "listen on 127.0.0.1 port 1: Permission denied");
+    assert_string_equal(
+        test.net->error_text,
+        "listen on 127.0.0.1 port 1: Permission denied. This user isn't allowed to use that port. " SEE_GUIDE);
 }
 
 TEST_WITH(a_port_is_free_again_at_once, net_test_begin, net_test_finish)

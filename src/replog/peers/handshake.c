@@ -27,6 +27,15 @@ static void reject_peer(struct peer_connection *connection, const struct peer_re
     peer_connection_linger(connection);
 }
 
+/* Rejects a peer that has sent its Hello. The log gets the meaning of the reason, and the name that the peer claims. */
+static void reject_named_peer(struct peer_connection *connection, const struct peer_reject *rejection)
+{
+    char detail[ERROR_TEXT_BYTES];
+    text_format(detail, sizeof detail, "%s; it calls itself %s", error_text(rejection->reason),
+                connection->identity.hello.node_id);
+    reject_peer(connection, rejection, rejection->detail[0] != 0 ? rejection->detail : detail);
+}
+
 /* Schedules a dial to every listed address that this node has no connection with. Call it after rejecting an incoming
    peer with an unknown public key. If that same key is then found at a listed address, the peer may be admitted by
    address (node_scripts/wiped_disk_by_address.txt). */
@@ -319,10 +328,7 @@ static enum handshake_state evaluate_peer(struct peer_connection *connection)
     struct peer_reject rejection = {0};
     enum handshake_state state = peers->handler->evaluate(peers->user, &connection->identity, &rejection);
     if (handshake_is_closed(connection)) return HANDSHAKE_CLOSED;
-    if (state == HANDSHAKE_CLOSED) {
-        reject_peer(connection, &rejection,
-                    rejection.detail[0] != 0 ? rejection.detail : connection->identity.hello.node_id);
-    }
+    if (state == HANDSHAKE_CLOSED) reject_named_peer(connection, &rejection);
     return state;
 }
 
@@ -475,7 +481,7 @@ static bool has_valid_name(struct peer_connection *connection, const struct peer
                     !is_known_member(&connection->identity);
     if (hello->member != connection->peers->self && !(is_named && strcmp(peer->member.node_id, hello->node_id) != 0))
         return true;
-    reject_peer(connection, &(struct peer_reject){.reason = ERR_UNKNOWN_MEMBER}, hello->node_id);
+    reject_named_peer(connection, &(struct peer_reject){.reason = ERR_UNKNOWN_MEMBER});
     return false;
 }
 
@@ -514,7 +520,7 @@ static void adopt_connection(struct peer_connection *connection, struct peer *pe
             struct peer *dialed = peers->peers[i];
             if (member_urls_contain(&dialed->member.peer_urls, &connection->url)) dialed->last_dial = DIAL_WAS_REJECTED;
         }
-        reject_peer(connection, &(struct peer_reject){.reason = ERR_OVERLOADED}, hello->node_id);
+        reject_named_peer(connection, &(struct peer_reject){.reason = ERR_OVERLOADED});
         return;
     }
 
@@ -708,8 +714,9 @@ static void record_rejected_as_duplicate(struct peers *peers, struct peer *peer)
         timer_set(&peer->duplicate_grace, now + PEER_MISSING_TIMEOUTS * peers->config->rpc_timeout);
     if (timer_is_running(peer->duplicate_grace, now) || peer->duplicate_logged) return;
     peer->duplicate_logged = true;
-    logger_error(peers->ports->logger, "another process is already connected as this member; stop one of the two",
-                 "node=%s refused_by=%s", peers->config->node_id, peer->member.node_id);
+    logger_error(peers->ports->logger, "another process is already connected as this member",
+                 "node=%s refused_by=%s advice=\"See 'A peer is rejected' in docs/guides/troubleshooting.md.\"",
+                 peers->config->node_id, peer->member.node_id);
 }
 
 static void receive_reject(struct peer_connection *connection, const struct peer_reject *rejection)

@@ -186,8 +186,10 @@ static void log_peer_rejection(struct peers *peers, member_id member, const char
     logged->reason = reason;
     timer_set(&logged->pause, peers_now(peers) + PEERS_REJECTION_INTERVAL);
     bool is_named = peer != NULL && configured_member_has_started(&peer->member);
-    logger_warn(peers->ports->logger, event, "node=%s address=%s code=%s what=\"%s\"",
-                is_named ? peer->member.node_id : "unknown", host, error_code(reason), detail);
+    logger_warn(
+        peers->ports->logger, event,
+        "node=%s address=%s code=%s what=\"%s\" advice=\"See 'A peer is rejected' in docs/guides/troubleshooting.md.\"",
+        is_named ? peer->member.node_id : "unknown", host, error_code(reason), detail);
 }
 
 void peer_connection_log_rejection(const struct peer_connection *connection, const char *event, enum error reason,

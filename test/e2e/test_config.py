@@ -855,6 +855,7 @@ class WrongPeersTest(e2e.TestCase):
         intruder.flags = follower.flags
         intruder.start()
         e2e.wait_until(lambda: "code=wrong_cluster" in self.target.log(), "one of the two rejects the other")
+        self.assertRegex(self.target.log(), r'code=wrong_cluster what="the peer belongs to another cluster.*A peer is rejected')
         self.members.wait_until_writable(self.target)
         time.sleep(2)  # the foreign member keeps trying
         self.assertLessEqual(sum("wrong_cluster" in line for line in self.rejections()), 1, self.rejections())

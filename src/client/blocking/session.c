@@ -15,6 +15,17 @@
 
 #define PENDING_SIGNALS_MAX 8u
 
+/* How a request or a stream has ended. Several can end in one loop iteration, so each keeps its own result, and makes it
+   the session's last one when its caller learns of the end. */
+struct session_result {
+    enum error error;
+    enum grpc_status status;
+    char server_text[1024]; /* the server's error message */
+    char text[1024];        /* the user-facing error message */
+    bool explained;         /* `text` is more specific than error_text(error) */
+    char endpoint[CLIENT_ENDPOINT_TEXT_BYTES];
+};
+
 struct session {
     struct session_options options; /* owns copies of the credentials */
     struct os_loop *loop;
@@ -36,12 +47,7 @@ struct session {
     struct arena arena;
 
     enum error abort_error; /* set by session_abort_call; otherwise ERR_OK */
-    enum error error;
-    enum grpc_status status;
-    char server_text[1024]; /* the server's error message */
-    char text[1024];        /* the user-facing error message */
-    bool explained;         /* `text` is more specific than error_text(error) */
-    char endpoint[CLIENT_ENDPOINT_TEXT_BYTES];
+    struct session_result last;
 };
 
 /* ---- the event loop ---- */
@@ -218,29 +224,29 @@ static void copy_sanitized_text(struct bytes text, char out[1024])
 
 static void record_error_text(struct session *session, struct bytes text)
 {
-    session->explained = false;
+    session->last.explained = false;
     static const char prefix[] = "etcdserver: ";
     if (text.size >= sizeof prefix - 1 && memcmp(text.data, prefix, sizeof prefix - 1) == 0) {
         text = bytes_of(text.data + sizeof prefix - 1, text.size - (sizeof prefix - 1));
     }
-    copy_sanitized_text(text, session->text);
+    copy_sanitized_text(text, session->last.text);
 }
 
 static void record_outcome(struct session *session, const struct client_outcome *outcome)
 {
-    session->error = outcome->error;
-    session->status = outcome->status;
-    copy_sanitized_text(outcome->text, session->server_text);
+    session->last.error = outcome->error;
+    session->last.status = outcome->status;
+    copy_sanitized_text(outcome->text, session->last.server_text);
     record_error_text(session, outcome->text);
-    client_endpoint_text(outcome->endpoint, session->endpoint);
+    client_endpoint_text(outcome->endpoint, session->last.endpoint);
 }
 
 static void record_invalid_response(struct session *session, const char *problem)
 {
-    session->error = ERR_INTERNAL;
-    snprintf(session->server_text, sizeof session->server_text,
+    session->last.error = ERR_INTERNAL;
+    snprintf(session->last.server_text, sizeof session->last.server_text,
              "invalid response from the server: %s; check the endpoint, and any proxy in between", problem);
-    record_error_text(session, bytes_of_string(session->server_text));
+    record_error_text(session, bytes_of_string(session->last.server_text));
 }
 
 /* Returns NULL, and records the error, if the response is invalid. */
@@ -261,9 +267,9 @@ static void explain_session_rejection(struct session *session, enum client_metho
                                       const ProtobufCMessage *request)
 {
     struct buffer sentence = {0};
-    if (rejection_explain(session->error, &session->options.credentials, method, request, &sentence)) {
+    if (rejection_explain(session->last.error, &session->options.credentials, method, request, &sentence)) {
         record_error_text(session, buffer_bytes(&sentence));
-        session->explained = true;
+        session->last.explained = true;
     }
     buffer_free(&sentence);
 }
@@ -277,8 +283,8 @@ bool session_record_cancellation(struct session *session, enum client_method met
                                  const char *cancel_reason)
 {
     struct bytes text = client_cancel_reason(cancel_reason);
-    session->error = client_call_error(GRPC_INVALID_ARGUMENT, text);
-    copy_sanitized_text(text, session->server_text);
+    session->last.error = client_call_error(GRPC_INVALID_ARGUMENT, text);
+    copy_sanitized_text(text, session->last.server_text);
     record_error_text(session, text);
     explain_session_rejection(session, method, request);
     if (session->options.credentials.user == NULL || !client_needs_auth_token(text)) return false;
@@ -293,22 +299,27 @@ uint64_t session_connection_number(const struct session *session)
 
 const char *session_endpoint(const struct session *session)
 {
-    return session->endpoint;
+    return session->last.endpoint;
 }
 
 enum error session_error(const struct session *session)
 {
-    return session->error;
+    return session->last.error;
 }
 
 const char *session_error_text(const struct session *session)
 {
-    return session->server_text;
+    return session->last.server_text;
+}
+
+static bool result_is_untrusted(const struct session_result *result)
+{
+    return result->error == ERR_NETWORK && result->status == GRPC_UNAUTHENTICATED;
 }
 
 bool session_is_untrusted(const struct session *session)
 {
-    return session->error == ERR_NETWORK && session->status == GRPC_UNAUTHENTICATED;
+    return result_is_untrusted(&session->last);
 }
 
 bool session_error_is_permanent(enum error error, enum grpc_status status)
@@ -331,44 +342,45 @@ bool session_error_is_permanent(enum error error, enum grpc_status status)
 
 bool session_failed_permanently(const struct session *session)
 {
-    return session_error_is_permanent(session->error, session->status);
+    return session_error_is_permanent(session->last.error, session->last.status);
 }
 
-/* Returns the message to show for the last error: session->text if it adds information, and otherwise the standard text
+/* Returns the message to show for the last error: session->last.text if it adds information, and otherwise the standard text
    of the error code. */
 static const char *choose_error_text(const struct session *session)
 {
-    if (session->explained) return session->text;
-    switch (session->error) {
+    if (session->last.explained) return session->last.text;
+    switch (session->last.error) {
     case ERR_BAD_REQUEST:
     case ERR_INTERNAL:
     case ERR_UNSUPPORTED:
     case ERR_NOT_FOUND:
     case ERR_NO_PERMISSION:
-        return session->text[0] != '\0' ? session->text : error_text(session->error);
+        return session->last.text[0] != '\0' ? session->last.text : error_text(session->last.error);
     case ERR_TOO_LARGE: {
         /* Coracle says which limit was exceeded. The standard text names only the limit on requests. */
         static const char name[] = "coracle: ";
-        bool names_limit = strncmp(session->server_text, name, strlen(name)) == 0;
-        return names_limit ? session->server_text + strlen(name) : error_text(ERR_TOO_LARGE);
+        bool names_limit = strncmp(session->last.server_text, name, strlen(name)) == 0;
+        return names_limit ? session->last.server_text + strlen(name) : error_text(ERR_TOO_LARGE);
     }
     case ERR_PREFIX_QUOTA: {
         /* The details follow the standard text. Over gRPC, the server's name precedes it. */
-        const char *text = strstr(session->text, error_text(ERR_PREFIX_QUOTA));
+        const char *text = strstr(session->last.text, error_text(ERR_PREFIX_QUOTA));
         return text != NULL ? text : error_text(ERR_PREFIX_QUOTA);
     }
     default:
-        return error_text(session->error);
+        return error_text(session->last.error);
     }
 }
 
 const char *session_explain_error(const struct session *session, const char *what,
                                   char out[static SESSION_EXPLANATION_BYTES])
 {
-    bool is_unreachable = session->error == ERR_NETWORK;
+    bool is_unreachable = session->last.error == ERR_NETWORK;
     snprintf(out, SESSION_EXPLANATION_BYTES, "%s%s%s%s%s", what != NULL ? what : "", what != NULL ? ": " : "",
-             is_unreachable ? SESSION_UNREACHABLE_TEXT : "", is_unreachable && session->text[0] != '\0' ? ": " : "",
-             is_unreachable ? session->text : choose_error_text(session));
+             is_unreachable ? SESSION_UNREACHABLE_TEXT : "",
+             is_unreachable && session->last.text[0] != '\0' ? ": " : "",
+             is_unreachable ? session->last.text : choose_error_text(session));
     return out;
 }
 
@@ -377,6 +389,7 @@ const char *session_explain_error(const struct session *session, const char *wha
 struct blocking_call {
     struct session *session;
     bool has_message, closed;
+    struct session_result result;
 };
 
 static void session_call_message(void *user, struct bytes message)
@@ -391,6 +404,7 @@ static void session_call_closed(void *user, const struct client_outcome *outcome
     struct blocking_call *call = user;
     call->closed = true;
     record_outcome(call->session, outcome);
+    call->result = call->session->last;
     session_wake(call->session);
 }
 
@@ -426,11 +440,12 @@ static bool wait_for_response(struct session *session, struct client_request *re
     while (!call.closed && session->signal_count == 0 && session->abort_error == ERR_OK) {
         session_wait(session, TIME_NS_NEVER);
     }
-    if (call.closed && session->error == ERR_OK && !call.has_message)
+    if (call.closed) session->last = call.result;
+    if (call.closed && session->last.error == ERR_OK && !call.has_message)
         record_invalid_response(session, "it has no message");
-    if (call.closed) return session->error == ERR_OK;
+    if (call.closed) return session->last.error == ERR_OK;
     client_cancel(grpc);
-    session->error = session->abort_error;
+    session->last.error = session->abort_error;
     record_error_text(session, bytes_of("", 0));
     return false;
 }
@@ -483,12 +498,12 @@ const char *session_call_rest(struct session *session, const char *method, const
         return buffer_string(&session->response);
     }
     struct buffer sentence = {0};
-    if (rejection_explain_rest(session->error, &session->options.credentials, method, path, &sentence)) {
+    if (rejection_explain_rest(session->last.error, &session->options.credentials, method, path, &sentence)) {
         record_error_text(session, buffer_bytes(&sentence));
     }
     buffer_free(&sentence);
     /* Except after a timeout, report this message or the node's own instead of the generic error_text(). */
-    session->explained = session->error != ERR_TIMEOUT;
+    session->last.explained = session->last.error != ERR_TIMEOUT;
     return NULL;
 }
 
@@ -512,7 +527,7 @@ static bool serves_read(struct session *session, bool serializable)
     request.count_only = true;
     /* A permission error also counts as success, since it shows that the cluster is serving requests. */
     return session_call(session, serializable ? ETCD_RANGE_SERIALIZABLE : ETCD_RANGE, &request.base, 0) != NULL ||
-           session->error == ERR_DENIED;
+           session->last.error == ERR_DENIED;
 }
 
 bool session_can_serve(struct session *session)
@@ -543,8 +558,8 @@ struct session_stream {
     enum client_method method;
     const ProtobufCMessage *request; /* a copy of the first request, in `request_arena` */
     struct arena request_arena;
-    struct client_call *grpc; /* NULL once the stream has closed; see `error` */
-    enum error error;
+    struct client_call *grpc; /* NULL once the stream has closed; see `result` */
+    struct session_result result;
     struct buffer waiting; /* unread messages, each prefixed by its size as a u32 */
     size_t waiting_at;
     bool held;
@@ -571,9 +586,9 @@ static void session_stream_closed(void *user, const struct client_outcome *outco
 {
     struct session_stream *stream = user;
     stream->grpc = NULL;
-    stream->error = outcome->error;
     record_outcome(stream->session, outcome);
     if (outcome->error != ERR_OK) explain_session_rejection(stream->session, stream->method, NULL);
+    stream->result = stream->session->last;
     session_wake(stream->session);
 }
 
@@ -622,12 +637,14 @@ static void abort_stream(struct session_stream *stream)
 {
     if (stream->grpc != NULL) client_cancel(stream->grpc);
     stream->grpc = NULL;
-    stream->error = stream->session->error;
+    stream->result = stream->session->last;
     release_stream_queue(stream);
 }
 
 void *session_stream_poll(struct session_stream *stream)
 {
+    if (session_stream_ended(stream)) stream->session->last = stream->result;
+
     struct reader reader = reader_of(buffer_bytes(&stream->waiting));
     reader_bytes(&reader, stream->waiting_at);
     if (reader_left(&reader) == 0) return NULL;
@@ -652,7 +669,7 @@ static void *wait_for_stream_message(struct session_stream *stream, time_ns unti
         void *message = session_stream_poll(stream);
         if (message != NULL || stream->grpc == NULL || session->signal_count != 0) return message;
         if (session_now(session) >= until) {
-            session->error = ERR_TIMEOUT;
+            session->last.error = ERR_TIMEOUT;
             abort_stream(stream);
             return NULL;
         }
@@ -677,12 +694,13 @@ bool session_stream_ended(const struct session_stream *stream)
 
 bool session_stream_is_resumable(const struct session_stream *stream)
 {
-    if (stream->error == ERR_WITNESS && stream->session->options.endpoint_count == 1) return false;
-    bool broke = error_may_retry(stream->error) || stream->error == ERR_TIMEOUT || stream->error == ERR_LEADER_CHANGED;
+    if (stream->result.error == ERR_WITNESS && stream->session->options.endpoint_count == 1) return false;
+    bool broke = error_may_retry(stream->result.error) || stream->result.error == ERR_TIMEOUT ||
+                 stream->result.error == ERR_LEADER_CHANGED;
     /* A new stream logs in again. If this one had no response, the client has tried that already. */
-    bool token_ended = stream->error == ERR_BAD_AUTH_TOKEN || stream->error == ERR_STALE_AUTH_TOKEN;
+    bool token_ended = stream->result.error == ERR_BAD_AUTH_TOKEN || stream->result.error == ERR_STALE_AUTH_TOKEN;
     if (token_ended && stream->has_response) broke = stream->session->options.credentials.user != NULL;
-    return session_stream_ended(stream) && broke && !session_is_untrusted(stream->session);
+    return session_stream_ended(stream) && broke && !result_is_untrusted(&stream->result);
 }
 
 void session_stream_free(struct session_stream *stream)

@@ -150,7 +150,8 @@ void *session_stream_next(struct session_stream *stream);
 /* Like session_stream_next, but fails the stream with ERR_TIMEOUT if no message arrives within the session's
    timeout. */
 void *session_stream_next_with_timeout(struct session_stream *stream);
-/* Returns the next message without waiting, or NULL if none is buffered or the stream has ended. */
+/* Returns the next message without waiting, or NULL if none is buffered or the stream has ended. If it has ended,
+   session_error then has the reason, even if other requests have completed since. */
 void *session_stream_poll(struct session_stream *stream);
 bool session_stream_ended(const struct session_stream *stream);
 /* Returns true if the stream has ended, and a new one can resume it: a node or the network has failed, or the auth

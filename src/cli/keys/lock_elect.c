@@ -4,12 +4,14 @@
  */
 #include <inttypes.h>
 
+#include "base/hex.h"
 #include "base/mem.h"
 #include "base/types.h"
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/keys/subprocess.h"
 #include "cli/remote.h"
+#include "store/store_request.h"
 
 /* ==== lease keep-alive ==== */
 
@@ -194,52 +196,154 @@ struct campaign {
  * The lock is a key attached to a lease. If the lease is about to expire, or the key is deleted, the child process and
  * its descendants get SIGTERM. They get SIGKILL before the lease can expire. A separate supervisor process sends these
  * signals, so they arrive even if `coracle` itself is killed or paused.
+ *
+ * Renewing the lease says nothing about the key, so the holder also watches the key. That watch is never resumed at an
+ * old revision: while the client was disconnected, the deletion may have been compacted, or a restore may have replaced
+ * the history. Instead, each new watch starts at the present, and the holder then reads the lock's queue. The read
+ * shows what happened before the watch was created, and the watch shows what happens afterward.
  */
 
 struct holder {
     const struct campaign *campaign;
     struct session_stream *watch; /* a watch for the deletion of the lock's key */
+    struct session_stream *read;  /* the read of the queue that is in flight, or NULL */
     struct subprocess child;
-    bool lost;
+    const char *loss; /* why the lock was lost; NULL while it is held */
+    char error[SESSION_EXPLANATION_BYTES];
     time_ns kill_at; /* the SIGKILL deadline that was last sent to the child's supervisor process */
 };
 
-/* Opens a watch for the deletion of the lock's key. The watch starts at the key's create revision, so that no deletion
-   is missed if the stream has to be reopened. */
+#define KEY_DELETED "its key was deleted"
+
+/* Opens a new watch, which replaces any earlier one. */
 static void holder_watch_key(struct holder *run)
 {
+    session_stream_free(run->watch);
+    session_stream_free(run->read);
+    run->read = NULL;
+
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     Etcdserverpb__WatchCreateRequest__FilterType no_puts = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
     create.key = proto_binary(buffer_bytes(&run->campaign->key));
-    create.start_revision = run->campaign->revision;
     create.n_filters = 1;
     create.filters = &no_puts;
     Etcdserverpb__WatchRequest request = client_watch_request(&create);
     run->watch = session_stream_open(run->campaign->session, ETCD_WATCH, &request.base);
 }
 
-/* Returns true if the lock's key was deleted. If the watch on that key fails for good, for example after a compaction,
-   returns false from then on. That is tolerated, because the keep-alive loop also detects an expired lease, only a
-   little later. */
-static bool holder_key_was_deleted(struct holder *run)
+/* Starts to read the holder's key, and all older keys below the lock's name. It doesn't wait for the response, because
+   the child's deadlines must keep advancing meanwhile. */
+static void holder_read_queue(struct holder *run)
 {
-    Etcdserverpb__WatchResponse *response;
-    while (run->watch != NULL && (response = session_stream_poll(run->watch)) != NULL) {
-        if (response->n_events > 0) return true;
-    }
-    if (run->watch != NULL && session_stream_ended(run->watch)) {
-        bool again = session_stream_is_resumable(run->watch);
-        session_stream_free(run->watch);
-        run->watch = NULL;
-        if (again) holder_watch_key(run);
-    }
-    return false;
+    const struct campaign *campaign = run->campaign;
+    struct buffer prefix = {0}, end = {0};
+    buffer_append_format(&prefix, "%s/", campaign->run->arguments[0]);
+    range_append_prefix_end(buffer_bytes(&prefix), &end);
+
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = proto_binary(buffer_bytes(&prefix));
+    request.range_end = proto_binary(buffer_bytes(&end));
+    request.max_create_revision = campaign->revision;
+    request.keys_only = true;
+    session_stream_free(run->read);
+    run->read = session_stream_open(campaign->session, ETCD_RANGE, &request.base);
+    buffer_free(&prefix);
+    buffer_free(&end);
 }
 
-static bool holder_check_loss(struct holder *run)
+/* Returns true if a key below the lock's name is in its queue, which means that it continues with a lease ID. Other
+   keys, such as those of the lock "NAME/other", don't compete for this lock (api/etcd/lock_election_service.c). */
+static bool is_in_queue(const struct campaign *campaign, struct bytes key)
 {
-    if (!run->lost) run->lost = run->campaign->keep_alive->state != LEASE_KEPT || holder_key_was_deleted(run);
-    return run->lost;
+    size_t at = strlen(campaign->run->arguments[0]) + strlen("/");
+    if (at < key.size && key.data[at] == '-') at++;
+    uint64_t lease;
+    return at < key.size && hex_decode_number(bytes_of(key.data + at, key.size - at), &lease);
+}
+
+/* Returns NULL if the campaign's key is still the first in the queue, and otherwise why the lock is lost. Its existence
+   isn't enough, since a restore may have brought back the key of an earlier holder. */
+static const char *find_loss_in_queue(const struct campaign *campaign, const Etcdserverpb__RangeResponse *queue)
+{
+    bool exists = false, has_predecessor = false;
+    for (size_t i = 0; i < queue->n_kvs; i++) {
+        struct bytes key = proto_bytes(queue->kvs[i]->key);
+        if (bytes_equal(key, buffer_bytes(&campaign->key))) {
+            exists = queue->kvs[i]->create_revision == campaign->revision;
+        } else if (queue->kvs[i]->create_revision < campaign->revision && is_in_queue(campaign, key)) {
+            has_predecessor = true;
+        }
+    }
+    if (!exists) return KEY_DELETED;
+    return has_predecessor ? "the key of an earlier holder is back, as after a restore" : NULL;
+}
+
+/* A holder that would no longer notice the deletion of its key must assume that it has lost the lock. */
+static const char *holder_explain_error(struct holder *run)
+{
+    return session_explain_error(run->campaign->session, "its key can't be watched", run->error);
+}
+
+/* Starts over if `stream` has broken. If a retry can't help, returns why the lock is lost; otherwise NULL. */
+static const char *holder_handle_end(struct holder *run, const struct session_stream *stream)
+{
+    if (!session_stream_ended(stream)) return NULL;
+    if (!session_stream_is_resumable(stream)) return holder_explain_error(run);
+    holder_watch_key(run);
+    return NULL;
+}
+
+/* Handles the responses to the watch. Returns why the lock is lost, or NULL. */
+static const char *holder_poll_watch(struct holder *run)
+{
+    const struct campaign *campaign = run->campaign;
+    const Etcdserverpb__WatchResponse *response;
+    while ((response = session_stream_poll(run->watch)) != NULL) {
+        /* A node that lags may still report that a canceled request deleted the key, before it was created again. */
+        for (size_t i = 0; i < response->n_events; i++) {
+            if (response->events[i]->kv->mod_revision > campaign->revision) return KEY_DELETED;
+        }
+        if (response->canceled) {
+            bool may_retry = response->compact_revision != 0 ||
+                             session_record_cancellation(campaign->session, ETCD_WATCH, NULL, response->cancel_reason);
+            if (!may_retry) return holder_explain_error(run);
+            holder_watch_key(run);
+        } else if (response->created) {
+            holder_read_queue(run);
+        }
+    }
+    return holder_handle_end(run, run->watch);
+}
+
+/* Handles the response to the read of the queue. Returns why the lock is lost, or NULL. */
+static const char *holder_poll_read(struct holder *run)
+{
+    if (run->read == NULL) return NULL;
+    const Etcdserverpb__RangeResponse *queue = session_stream_poll(run->read);
+    if (queue == NULL) return holder_handle_end(run, run->read);
+
+    const char *loss = find_loss_in_queue(run->campaign, queue);
+    session_stream_free(run->read);
+    run->read = NULL;
+    return loss;
+}
+
+/* Returns true if the lock has been lost since the last call, and then prints why. */
+static bool holder_detect_loss(struct holder *run)
+{
+    const struct campaign *campaign = run->campaign;
+    if (run->loss != NULL) return false;
+    if (campaign->keep_alive->state != LEASE_KEPT) run->loss = "its lease couldn't be renewed";
+    if (run->loss == NULL) run->loss = holder_poll_watch(run);
+    if (run->loss == NULL) run->loss = holder_poll_read(run);
+    if (run->loss == NULL) return false;
+
+    if (campaign->run->child != NULL) {
+        cli_fail(CLI_FAILED, "%s was lost; terminating %s: %s", campaign->what, campaign->run->child[0], run->loss);
+    } else {
+        cli_fail(CLI_FAILED, "%s was lost: %s", campaign->what, run->loss);
+    }
+    return true;
 }
 
 /* Computes from the lease when the child must get SIGTERM and SIGKILL, and sends both deadlines to the child's
@@ -265,10 +369,9 @@ static void holder_supervise_child(struct holder *run)
     const struct campaign *campaign = run->campaign;
     struct subprocess *child = &run->child;
     for (;;) {
-        bool just_lost = !run->lost && holder_check_loss(run);
-        if (just_lost) cli_fail(CLI_FAILED, "%s was lost; terminating %s", campaign->what, campaign->run->child[0]);
+        bool just_lost = holder_detect_loss(run);
         if (child->exited) break;
-        if (just_lost || !run->lost) holder_update_deadlines(run, just_lost);
+        if (just_lost || run->loss == NULL) holder_update_deadlines(run, just_lost);
         subprocess_forward_signal(child);
         session_wait(campaign->session, TIME_NS_NEVER);
     }
@@ -297,12 +400,12 @@ static int holder_run(const struct campaign *campaign, char *const *variables)
     if (campaign->run->child != NULL) {
         holder_supervise_child(&run);
     } else {
-        while (session_signal(campaign->session) == 0 && !holder_check_loss(&run))
+        while (session_signal(campaign->session) == 0 && !holder_detect_loss(&run))
             session_wait(campaign->session, TIME_NS_NEVER);
-        if (run.lost) cli_fail(CLI_FAILED, "%s was lost", campaign->what);
     }
     session_stream_free(run.watch);
-    return run.lost && run.child.exit_code == 0 ? CLI_FAILED : run.child.exit_code;
+    session_stream_free(run.read);
+    return run.loss != NULL && run.child.exit_code == 0 ? CLI_FAILED : run.child.exit_code;
 }
 
 /* ==== acquiring the lock ==== */
@@ -430,14 +533,21 @@ static int campaign_print_leaders(struct campaign *campaign, const char *name)
     if (!session_can_serve(campaign->session)) return remote_fail(campaign->session, NULL);
     V3electionpb__LeaderRequest request = V3ELECTIONPB__LEADER_REQUEST__INIT;
     request.name = proto_binary(bytes_of_string(name));
-    int64_t last_revision = 0;
+    struct buffer printed = {0}, current = {0}; /* leaders, as encoded key-value pairs */
     int exit_code = CLI_OK;
     while (exit_code == CLI_OK && session_signal(campaign->session) == 0) {
         struct session_stream *stream = session_stream_open(campaign->session, ETCD_OBSERVE, &request.base);
         V3electionpb__LeaderResponse *leader;
         while ((leader = session_stream_next(stream)) != NULL) {
-            if (leader->kv == NULL || leader->kv->mod_revision == last_revision) continue;
-            last_revision = leader->kv->mod_revision;
+            if (leader->kv == NULL) continue;
+
+            /* Each new stream begins with the current leader, which may have been printed already. Its revision
+               doesn't tell, because a restored cluster may use the same revision for another leader. */
+            buffer_clear(&current);
+            protobuf_pack(&leader->kv->base, &current);
+            if (bytes_equal(buffer_bytes(&current), buffer_bytes(&printed))) continue;
+            buffer_set(&printed, buffer_bytes(&current));
+
             Etcdserverpb__RangeResponse response = ETCDSERVERPB__RANGE_RESPONSE__INIT;
             response.header = leader->header;
             response.kvs = &leader->kv;
@@ -448,6 +558,8 @@ static int campaign_print_leaders(struct campaign *campaign, const char *name)
             exit_code = remote_fail(campaign->session, NULL);
         session_stream_free(stream);
     }
+    buffer_free(&printed);
+    buffer_free(&current);
     return exit_code;
 }
 
@@ -517,8 +629,8 @@ const struct call lock_calls[] = {
          "                          protected resource, which can then reject requests with a smaller one.\n\n"
          "If the lease can't be renewed in time, COMMAND and its descendants get SIGTERM, and then SIGKILL\n"
          "before another client can acquire the lock. This also happens if coracle is killed. If the key is\n"
-         "deleted, SIGTERM is sent immediately. If COMMAND exits and leaves processes running, coracle\n"
-         "doesn't wait for them.\n",
+         "deleted, or a restore gives the lock to another client, SIGTERM is sent as soon as coracle can reach\n"
+         "the cluster. If COMMAND exits and leaves processes running, coracle doesn't wait for them.\n",
      .examples = "  coracle lock nightly-backup ./backup.sh --full\n"
                  "  coracle lock deploy --ttl=30 --wait=60 -- make deploy\n",
      .flags = CALL_FLAGS(lock_flags),

@@ -30,7 +30,8 @@ static struct {
 struct ctl_mirror {
     struct call_run *run;
     struct session *destination;
-    struct buffer key, end; /* the bounds of the key range to mirror */
+    struct watch_position written; /* of the last transaction in the destination */
+    struct buffer key, end;        /* the bounds of the key range to mirror */
     struct buffer their_key;
     struct mirror_batch batch;
     int64_t revision; /* the source revision of the changes in the batch */
@@ -38,10 +39,26 @@ struct ctl_mirror {
     time_ns next_report;
 };
 
+/* Exits the process if the destination has been restored since the last transaction. It may then lack keys that were
+   copied, and that no later change would bring back. */
+static void make_mirror_check_destination(struct ctl_mirror *mirror, const Etcdserverpb__ResponseHeader *header)
+{
+    char reason[ERROR_TEXT_BYTES];
+    if (!watch_position_is_continued(&mirror->written, header, reason)) {
+        exit(cli_fail(CTL_FAILED,
+                      "the destination was restored or replaced: %s; run make-mirror again to copy all keys", reason));
+    }
+    watch_position_advance(&mirror->written, header);
+}
+
 static enum error make_mirror_send_txn(struct ctl_mirror *mirror, const Etcdserverpb__TxnRequest *request)
 {
     for (unsigned attempt = 1;; attempt++) {
-        if (session_call(mirror->destination, ETCD_TXN, &request->base, 0) != NULL) return ERR_OK;
+        const Etcdserverpb__TxnResponse *response = session_call(mirror->destination, ETCD_TXN, &request->base, 0);
+        if (response != NULL) {
+            make_mirror_check_destination(mirror, response->header);
+            return ERR_OK;
+        }
         enum error error = session_error(mirror->destination);
         bool may_retry = error_may_retry(error) || error == ERR_TIMEOUT || error == ERR_LEADER_CHANGED;
         if (!may_retry || attempt == ATTEMPTS_MAX) return error;

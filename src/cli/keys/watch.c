@@ -18,6 +18,30 @@
 #include "client/response_text.h"
 #include "codec/json.h"
 
+/* ==== the position in a cluster's history ==== */
+
+void watch_position_advance(struct watch_position *position, const Etcdserverpb__ResponseHeader *header)
+{
+    if (header->cluster_id != 0) position->cluster_id = header->cluster_id;
+    position->revision = MAX(position->revision, header->revision);
+}
+
+bool watch_position_is_continued(const struct watch_position *position, const Etcdserverpb__ResponseHeader *header,
+                                 char reason[static ERROR_TEXT_BYTES])
+{
+    if (position->cluster_id != 0 && header->cluster_id != 0 && header->cluster_id != position->cluster_id) {
+        snprintf(reason, ERROR_TEXT_BYTES, "its ID is %" PRIx64 ", and was %" PRIx64 " before", header->cluster_id,
+                 position->cluster_id);
+        return false;
+    }
+    if (header->revision < position->revision) {
+        snprintf(reason, ERROR_TEXT_BYTES, "it is at revision %" PRId64 ", and was at %" PRId64 " before",
+                 header->revision, position->revision);
+        return false;
+    }
+    return true;
+}
+
 /* ==== a resumable watch ==== */
 
 /* The size limit of a value that is passed to the child command in an environment variable. Linux limits a variable to
@@ -85,32 +109,42 @@ static int watch_run_child(struct resumable_watch *watch, const Mvccpb__Event *e
 
 /* ---- the stream ---- */
 
-/* Handles the server's cancellation of the watch. Returns CLI_OK if the watch will be retried with a new auth token.
+/* Opens a stream at the next revision. It replaces any earlier stream. */
+static void watch_open_stream(struct resumable_watch *watch)
+{
+    Etcdserverpb__WatchRequest request = client_watch_request(&watch->create);
+    session_stream_free(watch->stream);
+    watch->stream = session_stream_open(watch->session, ETCD_WATCH, &request.base);
+}
+
+/* Handles the server's cancellation of the watch. Returns CLI_OK if the watch is retried with a new auth token.
    Otherwise prints the error and returns the exit code. */
-static int watch_handle_cancel(struct resumable_watch *watch, const Etcdserverpb__WatchRequest *request,
-                               const Etcdserverpb__WatchResponse *response)
+static int watch_handle_cancel(struct resumable_watch *watch, const Etcdserverpb__WatchResponse *response)
 {
     struct session *session = watch->session;
-    watch->cancelled = true;
     if (response->compact_revision != 0) {
         char text[256];
-        watch->compacted = true;
+        watch->cancelled = watch->compacted = true;
         snprintf(text, sizeof text,
                  "the history before revision %" PRId64 " was compacted; watch from that revision or a later one",
                  response->compact_revision);
         return remote_fail_with(session, ERR_COMPACTED, text);
     }
-    watch->again =
-        session_record_cancellation(session, ETCD_WATCH, &request->base, response->cancel_reason) && !watch->renewed;
+
+    Etcdserverpb__WatchRequest request = client_watch_request(&watch->create);
+    watch->cancelled =
+        !session_record_cancellation(session, ETCD_WATCH, &request.base, response->cancel_reason) || watch->renewed;
+    if (watch->cancelled) return remote_fail(session, NULL);
     watch->renewed = true;
-    watch->cancelled = !watch->again;
-    return watch->again ? CLI_OK : remote_fail(session, NULL);
+    watch_open_stream(watch);
+    return CLI_OK;
 }
 
 /* Handles one response: records the revision to resume at, calls `print`, and runs the child command for each event. */
 static int watch_handle_response(struct resumable_watch *watch, const Etcdserverpb__WatchResponse *response)
 {
     watch->renewed = false;
+    watch_position_advance(&watch->seen, response->header);
     watch->create.start_revision = client_watch_next(watch->create.start_revision, response);
     int exit_code = watch->print != NULL ? watch->print(watch->user, response) : CLI_OK;
     for (size_t i = 0; watch->command != NULL && exit_code == CLI_OK && !watch->stopped && i < response->n_events;
@@ -120,25 +154,77 @@ static int watch_handle_response(struct resumable_watch *watch, const Etcdserver
     return exit_code;
 }
 
-int watch_follow(struct resumable_watch *watch)
+/* Handles the first response of a stream. A cluster that was restored with its old revisions accepts a resumed watch
+   without an error, although the revisions now stand for other changes. So the client has to notice that by itself. */
+static int watch_handle_creation(struct resumable_watch *watch, const Etcdserverpb__WatchResponse *response)
 {
     struct session *session = watch->session;
-    int exit_code = CLI_OK;
-    Etcdserverpb__WatchRequest request = client_watch_request(&watch->create);
-    while (exit_code == CLI_OK && !watch->stopped && session_signal(session) == 0) {
-        watch->again = false;
-        struct session_stream *stream = session_stream_open(session, ETCD_WATCH, &request.base);
-        const Etcdserverpb__WatchResponse *response;
-        while (exit_code == CLI_OK && !watch->stopped && !watch->again &&
-               (response = session_stream_next(stream)) != NULL) {
-            exit_code = response->canceled ? watch_handle_cancel(watch, &request, response)
-                                           : watch_handle_response(watch, response);
+    const Etcdserverpb__ResponseHeader *header = response->header;
+    if (header->revision < watch->seen.revision) {
+        /* This node may merely lag. A linearizable read returns the revision of the cluster. */
+        Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+        request.key = watch->create.key;
+        request.count_only = true;
+        const Etcdserverpb__RangeResponse *current = session_call(session, ETCD_RANGE, &request.base, 0);
+        if (current == NULL && session_failed_permanently(session)) return remote_fail(session, NULL);
+        if (current == NULL) {
+            watch_open_stream(watch);
+            return CLI_OK;
         }
-        bool failed = session_stream_ended(stream) && !session_stream_is_resumable(stream) && !watch->again;
-        if (failed && exit_code == CLI_OK) exit_code = remote_fail(session, NULL);
-        session_stream_free(stream);
+        header = current->header;
     }
+
+    char reason[ERROR_TEXT_BYTES], text[2 * ERROR_TEXT_BYTES];
+    if (watch_position_is_continued(&watch->seen, header, reason)) return watch_handle_response(watch, response);
+    snprintf(text, sizeof text,
+             "can't resume the watch at revision %" PRId64 ", because the cluster was restored or replaced: %s; "
+             "read the keys again, and start a new watch",
+             watch->create.start_revision, reason);
+    return remote_fail_with(session, ERR_PRECONDITION, text);
+}
+
+/* Handles the responses that have arrived, and reopens the stream if it has broken. Returns CLI_OK if the watch
+   continues. Otherwise prints the error and returns the exit code. */
+static int watch_poll(struct resumable_watch *watch)
+{
+    int exit_code = CLI_OK;
+    const Etcdserverpb__WatchResponse *response;
+    while (exit_code == CLI_OK && !watch->stopped && (response = session_stream_poll(watch->stream)) != NULL) {
+        if (response->canceled) {
+            exit_code = watch_handle_cancel(watch, response);
+        } else if (response->created) {
+            exit_code = watch_handle_creation(watch, response);
+        } else {
+            exit_code = watch_handle_response(watch, response);
+        }
+    }
+    if (exit_code != CLI_OK || !session_stream_ended(watch->stream)) return exit_code;
+    if (!session_stream_is_resumable(watch->stream)) return remote_fail(watch->session, NULL);
+    watch_open_stream(watch);
+    return CLI_OK;
+}
+
+int watch_follow(struct resumable_watch *watch)
+{
+    int exit_code = CLI_OK;
+    watch_open_stream(watch);
+    while (exit_code == CLI_OK && !watch->stopped && session_signal(watch->session) == 0) {
+        session_wait(watch->session, TIME_NS_NEVER);
+        exit_code = watch_poll(watch);
+    }
+    session_stream_free(watch->stream);
+    watch->stream = NULL;
     return exit_code;
+}
+
+/* Returns the exit code of `etcdctl watch` for a watch that has failed. If the server has canceled the watch, first
+   prints what etcdctl does. */
+static int watch_fail_as_etcdctl(struct call_run *run, const struct resumable_watch *watch, int exit_code)
+{
+    if (!watch->cancelled) return exit_code;
+    fprintf(stderr, "watch was canceled (%s)\n",
+            watch->compacted ? "etcdserver: mvcc: required revision has been compacted" : call_ctl_error(run));
+    return cli_fail(CTL_INTERRUPTED, "watch is canceled by the server");
 }
 
 /* ==== interactive mode ==== */
@@ -155,18 +241,9 @@ struct interactive_watches {
     struct call_run *run;
     const struct resumable_watch *like;
     size_t count;
-    struct {
-        struct resumable_watch watch;
-        struct session_stream *stream;
-    } items[WATCHES_MAX];
+    struct resumable_watch items[WATCHES_MAX];
     struct buffer input; /* the last line, while it is incomplete */
 };
-
-static void interactive_open_stream(struct interactive_watches *watches, size_t i)
-{
-    Etcdserverpb__WatchRequest request = client_watch_request(&watches->items[i].watch.create);
-    watches->items[i].stream = session_stream_open(watches->run->session, ETCD_WATCH, &request.base);
-}
 
 /* Adds a watch for a line "watch KEY [END] [flags] [-- PROGRAM [ARGUMENT]...]". */
 static void interactive_add_watch(struct interactive_watches *watches, int count, char **words)
@@ -189,11 +266,11 @@ static void interactive_add_watch(struct interactive_watches *watches, int count
         buffer_append_format(problem, "the limit of %u watches is reached", WATCHES_MAX);
         return;
     }
-    struct resumable_watch *watch = &watches->items[watches->count].watch;
+    struct resumable_watch *watch = &watches->items[watches->count];
     *watch = *watches->like;
     watch->command = child;
     watch_request(&options, keys, key_count, &watches->run->arena, &watch->create, problem);
-    if (problem->size == 0) interactive_open_stream(watches, watches->count++);
+    if (problem->size == 0) watch_open_stream(&watches->items[watches->count++]);
 }
 
 static void interactive_run_line(struct interactive_watches *watches, const char *line)
@@ -238,26 +315,6 @@ static bool interactive_read_input(struct interactive_watches *watches)
     return true;
 }
 
-/* Prints the pending responses of watch i. If its stream broke, reopens the stream at another node. If the stream ended
-   and can't be resumed, exits the process. */
-static void interactive_read_stream(struct interactive_watches *watches, size_t i)
-{
-    struct session_stream *stream = watches->items[i].stream;
-    const Etcdserverpb__WatchResponse *response;
-    while ((response = session_stream_poll(stream)) != NULL) {
-        if (response->canceled) {
-            fprintf(stderr, "watch was canceled (%s)\n", response->cancel_reason);
-        } else if (watch_handle_response(&watches->items[i].watch, response) != CLI_OK) {
-            exit(CTL_FAILED);
-        }
-    }
-    if (!session_stream_ended(stream)) return;
-    bool broke = session_stream_is_resumable(stream);
-    if (!broke) exit(cli_fail(CTL_FAILED, "%s", call_ctl_error(watches->run)));
-    session_stream_free(stream);
-    interactive_open_stream(watches, i);
-}
-
 /* Runs until stdin reaches EOF or a watch fails. `like` is the template for each watch. Returns the exit code. */
 static int watch_interactive(struct call_run *run, const struct resumable_watch *like)
 {
@@ -265,13 +322,17 @@ static int watch_interactive(struct call_run *run, const struct resumable_watch 
     struct session *session = run->session;
     watches.run = run;
     watches.like = like;
-    while (interactive_read_input(&watches)) {
+    int exit_code = CLI_OK;
+    while (exit_code == CLI_OK && interactive_read_input(&watches)) {
         session_wait(session, session_now(session) + INPUT_INTERVAL);
-        for (size_t i = 0; i < watches.count; i++) interactive_read_stream(&watches, i);
+        for (size_t i = 0; i < watches.count && exit_code == CLI_OK; i++) {
+            if (watch_poll(&watches.items[i]) != CLI_OK)
+                exit_code = watch_fail_as_etcdctl(run, &watches.items[i], CTL_FAILED);
+        }
     }
     for (size_t i = 0; i < watches.count; i++) session_stream_free(watches.items[i].stream);
     buffer_free(&watches.input);
-    return cli_fail(CTL_BAD_INPUT, "end of input on stdin");
+    return exit_code != CLI_OK ? exit_code : cli_fail(CTL_BAD_INPUT, "end of input on stdin");
 }
 
 /* ==== the command ==== */
@@ -328,10 +389,7 @@ static int run_watch(struct call_run *run)
     if (interactive) return watch_interactive(run, &watch);
     if (!run->as_etcdctl && !session_can_serve(run->session)) return call_fail(run);
     int exit_code = watch_follow(&watch);
-    if (!run->as_etcdctl || !watch.cancelled) return exit_code;
-    fprintf(stderr, "watch was canceled (%s)\n",
-            watch.compacted ? "etcdserver: mvcc: required revision has been compacted" : call_ctl_error(run));
-    return cli_fail(CTL_INTERRUPTED, "watch is canceled by the server");
+    return run->as_etcdctl ? watch_fail_as_etcdctl(run, &watch, exit_code) : exit_code;
 }
 
 static const struct option_row watch_flags[] = {WATCH_ROWS(&options)};
@@ -351,7 +409,8 @@ const struct call watch_calls[] = {
      .summary = "print changes as they happen, or run a command for each",
      .description =
          "Prints the changes of a key or a range as they happen, until Ctrl-C: PUT or DELETE, the key, and the\n"
-         "value, on separate lines. No change is missed or repeated, even if nodes fail.\n\n"
+         "value, on separate lines. No change is missed or repeated, even if nodes fail. If the next changes\n"
+         "were compacted, or the cluster was restored, the command fails with a message.\n\n"
          "With a COMMAND, runs it for each change instead, one at a time, and stops if it fails. COMMAND gets\n"
          "the environment variables CORACLE_WATCH_TYPE, _KEY, _VALUE and _REVISION. Values over 60 KiB are\n"
          "omitted.\n",

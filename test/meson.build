@@ -98,6 +98,8 @@ if unit_tests
             'live_copy',
             'load',
             'local_cluster',
+            'long_command_pairs',
+            'long_commands',
             'manual',
             'members',
             'memory',

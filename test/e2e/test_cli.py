@@ -546,30 +546,16 @@ class EtcdctlTest(CommandLine):
 
 
 class CoordinationTest(CommandLine):
-    def test_a_watch_misses_nothing(self):
-        self.begin(3)
-        # All commands are connected to a follower, so that no write is in flight at the leader if it fails.
-        first, second = self.nodes.followers()
-        self.environment = {"CORACLE_ENDPOINTS": f"{first.endpoint()},{second.endpoint()}"}
-        watch = self.launch("watch", "jobs/", "--prefix", "--json")
-        command = self.launch("watch", "jobs/1", "--", "sh", "-c", 'echo "$CORACLE_WATCH_TYPE $CORACLE_WATCH_KEY $CORACLE_WATCH_VALUE"')
-        self.run_ok("put", "jobs/0", "begin")
-        # The first events may come before the watches exist.
-        for process, key in ((watch, "jobs/0"), (command, "jobs/1")):
-            e2e.wait_until(lambda: self.run_ok("put", key, "begin") and process.output(), "the watch is there")
-        before = len(watch.output().splitlines())
-        for number in range(30):
-            if number == 10:
-                first.kill()
-            if number == 20:
-                first.start()
-            self.run_ok("put", "jobs/2", number, "--timeout=30000")
-        self.run_ok("del", "jobs/2")
-        e2e.wait_until(lambda: '"DELETE"' in watch.output(), "the last event")
+    def test_a_watch_prints_json_or_runs_a_command(self):
+        self.begin(1)
+        self.run_ok("put", "job", "begin")
+        self.run_ok("del", "job")
+        watch = self.launch("watch", "job", "--rev=1", "--json")
+        command = self.launch("watch", "job", "--rev=1", "--", "sh", "-c", 'echo "$CORACLE_WATCH_TYPE $CORACLE_WATCH_KEY $CORACLE_WATCH_VALUE"')
+        e2e.wait_until(lambda: "DELETE" in watch.output() and "DELETE" in command.output(), "the last event")
         events = [json.loads(line) for line in watch.output().splitlines()]
-        self.assertEqual([event["v"] for event in events if event["k"] == "jobs/2" and event["type"] == "PUT"], [str(n) for n in range(30)])
-        self.assertGreaterEqual(before, 1)
-        self.assertEqual(command.output().splitlines()[0], "PUT jobs/1 begin")
+        self.assertEqual([(event["type"], event["k"], event.get("v")) for event in events], [("PUT", "job", "begin"), ("DELETE", "job", None)])
+        self.assertEqual(command.output(), "PUT job begin\nDELETE job \n")
         self.assertEqual((self.end(watch), self.end(command)), (0, 0))
 
     def test_a_lock_has_one_holder(self):

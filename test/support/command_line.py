@@ -25,7 +25,7 @@ class CommandLine(e2e.TestCase):
         self.assertEqual(result.returncode, code, result)
         self.assertIn(expected, result.stdout + result.stderr)
 
-    def launch(self, *arguments):
+    def launch(self, *arguments, stderr=None):
         """Starts a long-running command. Its output goes to a file, so that it can't block on a full pipe."""
         output = self.directory() / "output"
         with output.open("wb") as file:
@@ -34,6 +34,7 @@ class CommandLine(e2e.TestCase):
                 env={**e2e.clean_environment(), **self.environment},
                 stdin=subprocess.DEVNULL,
                 stdout=file,
+                stderr=stderr,
             )
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)

@@ -7,42 +7,21 @@
 
 /* Bytes per read. Reads can be large because nothing else uses the disk during startup. */
 #define RECOVERY_READ_BYTES (1024u * 1024)
-/* Files with this suffix are deleted at startup. */
-#define TEMPORARY ".tmp"
-
-static bool name_has_suffix(const char *name, const char *end)
-{
-    size_t name_size = strlen(name), end_size = strlen(end);
-    return name_size >= end_size && strcmp(name + name_size - end_size, end) == 0;
-}
 
 struct snapshot_listing {
     /* The highest epoch (file number) of any snapshot that was ever current; UINT64_MAX if unknown. */
     uint64_t last_current_epoch;
     uint64_t *epochs; /* ascending, as the directory lists them */
     uint32_t epoch_count, epoch_capacity;
-    char **temporaries;
-    uint32_t temporary_count, temporary_capacity;
 };
 
 static void collect_snapshot_file(void *user, const char *name)
 {
     struct snapshot_listing *found = user;
     uint64_t epoch;
-    if (snapshot_name_parse(name, &epoch)) {
-        MEM_GROW(found->epochs, found->epoch_count, found->epoch_capacity);
-        found->epochs[found->epoch_count++] = epoch;
-    } else if (name_has_suffix(name, TEMPORARY)) {
-        MEM_GROW(found->temporaries, found->temporary_count, found->temporary_capacity);
-        found->temporaries[found->temporary_count++] = mem_copy_string(name);
-    }
-}
-
-static void free_snapshot_listing(struct snapshot_listing *found)
-{
-    for (uint32_t i = 0; i < found->temporary_count; i++) mem_free(found->temporaries[i]);
-    mem_free(found->temporaries);
-    mem_free(found->epochs);
+    if (!snapshot_name_parse(name, &epoch)) return;
+    MEM_GROW(found->epochs, found->epoch_count, found->epoch_capacity);
+    found->epochs[found->epoch_count++] = epoch;
 }
 
 static enum error load_chunks(struct replog *replog, struct snapshot_reader *reader, bool *begun,
@@ -184,22 +163,13 @@ static enum error quarantine_snapshot(struct snapshot_store *store, uint64_t epo
     return error;
 }
 
-/* Deletes temporary files, and deletes or quarantines the snapshots that aren't current. */
+/* Deletes or quarantines the snapshots that aren't current. */
 static enum error remove_other_snapshots(struct snapshot_store *store, const struct snapshot_listing *found,
                                          const bool *corrupt, const char *corruption)
 {
     struct disk *disk = store->config.disk;
     enum error error = ERR_OK;
     bool changed = false;
-    for (uint32_t i = 0; i < found->temporary_count && error == ERR_OK; i++) {
-        char *path = path_join(store->config.directory, found->temporaries[i]);
-        error = disk_remove(disk, path);
-        /* A missing file isn't an error. Saving the metadata renames the metadata's temporary file, and that might have
-           happened since the directory was listed. */
-        if (error == ERR_NO_FILE) error = ERR_OK;
-        mem_free(path);
-        changed = true;
-    }
     for (uint32_t i = 0; i < found->epoch_count && error == ERR_OK; i++) {
         if (found->epochs[i] == store->current.epoch) continue;
         /* If no snapshot was loaded, keep the files that are newer than the last snapshot known to have been current.
@@ -337,7 +307,7 @@ enum error snapshot_store_recover(struct snapshot_store *store, struct replog *r
     if (error != ERR_OK) disk_text_copy(text, disk->error_text);
     *out = store->current;
 out:
-    free_snapshot_listing(&found);
+    mem_free(found.epochs);
     mem_free(corrupt);
     return error;
 }

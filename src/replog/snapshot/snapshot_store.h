@@ -83,8 +83,8 @@ void snapshot_store_stop(struct snapshot_store *store);
 void snapshot_store_free(struct snapshot_store *store);
 
 /*
- * Loads the newest valid snapshot into the replog at startup, synchronously and bypassing the page cache. Deletes
- * leftover *.tmp files and the other snapshots. *out is all zero if there is no snapshot. Errors, described in `text`:
+ * Loads the newest valid snapshot into the replog at startup, synchronously and bypassing the page cache. Deletes the
+ * other snapshots, and no other file. *out is all zero if there is no snapshot. Errors, described in `text`:
  * ERR_CORRUPT_FILE if a snapshot was current once but no valid one is left (the caller decides whether that is fatal),
  * ERR_BAD_VERSION, ERR_IO.
  */

@@ -109,7 +109,7 @@ enum error slot_save_run(const struct slot_save *save, struct disk *disk)
         path = buffer_string(&temporary);
     }
     struct disk_file *file;
-    enum error error = disk_open(disk, path, DISK_WRITE | (save->create ? DISK_CREATE : 0), &file);
+    enum error error = disk_open(disk, path, DISK_WRITE | (save->create ? DISK_CREATE | DISK_TRUSTED : 0), &file);
     if (error == ERR_OK) {
         if (save->sync_directory && !save->create) error = disk_sync(disk, file);
         if (error == ERR_OK) error = write_slot(save, disk, file, save->first_slot);

@@ -46,7 +46,7 @@ static uint64_t adjust_ballast(const struct member_config *config, const struct 
 {
     char *path = path_join(config->snapshot_directory, DISK_BALLAST_FILE);
     struct disk_file *file;
-    enum error error = disk_open(disk, path, DISK_WRITE | DISK_CREATE | DISK_UNCACHED, &file);
+    enum error error = disk_open(disk, path, DISK_WRITE | DISK_CREATE | DISK_UNCACHED | DISK_TRUSTED, &file);
     mem_free(path);
     if (error != ERR_OK) return 0;
 

@@ -2,12 +2,23 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <glob.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "os/disk.h"
 #include "replog/files/disk_tools.h"
+#include "replog/recovery/own_files.h"
+
+#define ETCD_GUARD_FILE "coracle.wal"
+#define RESTORE_MARKER_FILE "unfinished"
+
+bool data_dir_is_own_name(const char *name)
+{
+    static const char *const names[] = {"state.lock", "state.audit", ETCD_GUARD_FILE, RESTORE_MARKER_FILE};
+    return own_files_include(name) || text_find(name, names, ARRAY_COUNT(names)) < ARRAY_COUNT(names);
+}
 
 static enum error create_parent_directory(struct disk *disk, const char *file)
 {
@@ -42,7 +53,7 @@ static enum error create_marker_file(struct disk *disk, const char *directory, c
 static enum error create_etcd_guard_file(const struct config *config, struct disk *disk)
 {
     static const char text[] = "These are the data of Coracle. An etcd can't read them.\n";
-    char *directory = etcd_wal_directory(config), *path = path_join(directory, "coracle.wal");
+    char *directory = etcd_wal_directory(config), *path = path_join(directory, ETCD_GUARD_FILE);
     enum error error = access(path, F_OK) == 0 ? ERR_OK : create_marker_file(disk, directory, path, text);
     mem_free(path);
     mem_free(directory);
@@ -60,7 +71,7 @@ enum error data_dir_create(const struct config *config, struct disk *disk)
 
 static char *restore_marker_path(const struct config *config)
 {
-    return path_join(config->snapshot_directory, "unfinished");
+    return path_join(config->snapshot_directory, RESTORE_MARKER_FILE);
 }
 
 enum error data_dir_begin_restore(const struct config *config, struct disk *disk)
@@ -87,20 +98,31 @@ char *data_dir_failed_restore_marker(const struct config *config)
     /* A restore writes the Raft state file last. So if that file exists, the restore has completed, even if its marker
        file is still there. */
     char *path = restore_marker_path(config);
-    if (access(path, F_OK) == 0 && access(config->raft_state_file, F_OK) != 0) return path;
+    struct stat status;
+    bool has_marker = stat(path, &status) == 0 && !S_ISDIR(status.st_mode);
+    if (has_marker && access(config->raft_state_file, F_OK) != 0) return path;
     mem_free(path);
     return NULL;
 }
 
-/* Returns true if the directory has an etcd WAL file, such as "0000000000000000-0000000000000000.wal". */
+/* etcd names a WAL file after two numbers, as in "0000000000000000-0000000000000000.wal". */
+static void note_etcd_wal_file(void *user, const char *name)
+{
+    static const char digits[] = "0123456789abcdef";
+    const size_t digit_count = 16;
+    if (strspn(name, digits) != digit_count || name[digit_count] != '-') return;
+    const char *second = name + digit_count + 1;
+    if (strspn(second, digits) == digit_count && strcmp(second + digit_count, ".wal") == 0) *(bool *)user = true;
+}
+
 static bool has_etcd_wal(const char *directory)
 {
-    glob_t found;
-    char *pattern = path_join(directory, "[0-9a-f]*-[0-9a-f]*.wal");
-    bool good = glob(pattern, GLOB_NOSORT, NULL, &found) == 0;
-    if (good) globfree(&found);
-    mem_free(pattern);
-    return good;
+    bool found = false;
+    struct os_disk disk;
+    os_disk_init(&disk);
+    disk_list(&disk.port, directory, note_etcd_wal_file, &found);
+    os_disk_destroy(&disk);
+    return found;
 }
 
 bool data_dir_belongs_to_etcd(const struct config *config)

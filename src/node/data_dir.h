@@ -13,6 +13,10 @@
 #include "node/config.h"
 #include "port/disk.h"
 
+/* Returns true if a node with the default paths gives this name to one of its files. Anything else in its directories
+   is somebody else's. */
+bool data_dir_is_own_name(const char *name);
+
 /* Creates the missing directories, and the file coracle.wal that keeps etcd from starting there. Errors are described
    in disk->error_text. */
 enum error data_dir_create(const struct config *config, struct disk *disk);

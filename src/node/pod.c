@@ -1,7 +1,6 @@
 #include "node/pod.h"
 
 #include <errno.h>
-#include <ftw.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -23,7 +22,6 @@
 #define QUERY_INTERVAL (500 * TIME_NS_PER_MS)
 /* How often an unchanged reason for waiting is logged. */
 #define REPORT_INTERVAL (30 * TIME_NS_PER_S)
-#define NFTW_OPEN_FILES_MAX 8
 
 struct pod {
     const struct config *config;
@@ -101,17 +99,16 @@ struct pod_decision pod_decide(const struct pod_facts *facts)
 
 /* ---- the volume ---- */
 
-static void note_any_file(void *user, const char *name)
+static void note_own_file(void *user, const char *name)
 {
-    (void)name;
-    *(bool *)user = true;
+    if (data_dir_is_own_name(name)) *(bool *)user = true;
 }
 
-/* Returns false only if the directory is known to be empty or missing. */
+/* Returns false only if the directory is known to be missing, or to have none of a node's files. */
 static bool may_have_files(struct disk *disk, const char *directory)
 {
     bool found = false;
-    enum error error = disk_list(disk, directory, note_any_file, &found);
+    enum error error = disk_list(disk, directory, note_own_file, &found);
     return found || (error != ERR_OK && error != ERR_NO_FILE);
 }
 
@@ -170,23 +167,54 @@ static enum error pod_claim_volume(struct pod *pod)
     return error;
 }
 
-static int remove_tree_entry(const char *path, const struct stat *about, int kind, struct FTW *position)
+static void remove_if_own(void *directory, const char *name)
 {
-    (void)about;
-    (void)kind;
-    (void)position;
-    return remove(path);
+    char *path = path_join(directory, name);
+    if (data_dir_is_own_name(name)) unlink(path);
+    mem_free(path);
 }
 
-/* Moves the member's directory away in one atomic step. */
+/* Removes a node's files from the directory, and then the directory if it is empty. Follows no symbolic link. */
+static void remove_own_directory(struct disk *disk, char *path)
+{
+    struct stat about;
+    if (lstat(path, &about) != 0 || !S_ISDIR(about.st_mode)) return;
+
+    static const char *const subdirectories[] = {"log", "snapshot", "wal"};
+    for (size_t i = 0; i < ARRAY_COUNT(subdirectories); i++) {
+        char *subdirectory = path_join(path, subdirectories[i]);
+        if (lstat(subdirectory, &about) == 0 && S_ISDIR(about.st_mode)) {
+            disk_list(disk, subdirectory, remove_if_own, subdirectory);
+            rmdir(subdirectory);
+        }
+        mem_free(subdirectory);
+    }
+    disk_list(disk, path, remove_if_own, path);
+    rmdir(path);
+}
+
+/* Deletes the files that an earlier removal has set aside. Anything else among them, such as a backup that an operator
+   has saved there, is kept under another name. */
+static enum error pod_delete_removed_copy(struct pod *pod, struct logger *logger)
+{
+    struct disk *disk = &pod->disk.port;
+    struct stat about;
+    remove_own_directory(disk, pod->removed_directory);
+    if (lstat(pod->removed_directory, &about) != 0) return ERR_OK;
+
+    char *kept;
+    enum error error = disk_quarantine(disk, pod->removed_directory, "kept", &kept);
+    if (error == ERR_OK) logger_warn(logger, "kept files that this node hasn't created", "directory=%s", kept);
+    mem_free(kept);
+    return error;
+}
+
+/* Moves the member's directory away in one atomic step. It replaces the copy of an earlier removal. */
 static enum error pod_set_aside(struct pod *pod, struct logger *logger)
 {
     struct disk *disk = &pod->disk.port;
-    if (nftw(pod->removed_directory, remove_tree_entry, NFTW_OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS) != 0 &&
-        errno != ENOENT)
-        return error_format(disk->error_text, ERR_IO, "remove %s: %s", pod->removed_directory, strerror(errno));
-
-    enum error error = disk_rename(disk, pod->member_directory, pod->removed_directory);
+    enum error error = pod_delete_removed_copy(pod, logger);
+    if (error == ERR_OK) error = disk_rename(disk, pod->member_directory, pod->removed_directory);
     if (error == ERR_OK) error = disk_sync_parent(disk, pod->member_directory);
     if (error != ERR_OK) return error;
     logger_warn(logger, "set the old files aside; joining as a new member", "directory=%s", pod->removed_directory);

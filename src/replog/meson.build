@@ -77,6 +77,7 @@ replog_sources = files(
     'recovery/file_scrub.c',
     'recovery/fork.c',
     'recovery/last_seen.c',
+    'recovery/own_files.c',
     'recovery/recover_mailbox.c',
     'recovery/stale_disk.c',
     'recovery/startup_recovery.c',

@@ -52,6 +52,7 @@ FACE = {
         "replog/files/raft_state.h",
         "replog/peers/peer_query.h",
         "replog/host/member.h",
+        "replog/recovery/own_files.h",
         "replog/recovery/recover_mailbox.h",
     },
 }

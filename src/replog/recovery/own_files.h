@@ -1,0 +1,13 @@
+/*
+ * own_files.h - tells a member's files from other people's by their names.
+ */
+#ifndef CORACLE_REPLOG_RECOVERY_OWN_FILES_H
+#define CORACLE_REPLOG_RECOVERY_OWN_FILES_H
+
+#include <stdbool.h>
+
+/* Returns true if a member with the default paths gives this name to one of its files, including temporary and
+   quarantined ones. */
+bool own_files_include(const char *name);
+
+#endif

@@ -435,13 +435,24 @@ static void listener_ready(uv_poll_t *poll, int status, int events)
 
 /* ---- opening and closing ---- */
 
-/* Unlinks a Unix socket's file. This can't disturb another process that listens on it, since a node has exclusive use
-   of its data directory and sockets. */
+static bool accepts_connections(const struct sockaddr_storage *address)
+{
+    int fd = socket(address->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0) return false;
+    /* With EAGAIN, the listener's backlog is full. With EPROTOTYPE, a socket of another type is bound there. */
+    bool accepts = connect(fd, (const struct sockaddr *)address, os_address_size(address)) == 0 || errno == EAGAIN ||
+                   errno == EPROTOTYPE;
+    close(fd);
+    return accepts;
+}
+
+/* Unlinks a Unix socket's file, unless a process still listens on it. */
 static void remove_socket(const struct sockaddr_storage *address)
 {
     const char *path = ((const struct sockaddr_un *)address)->sun_path;
     struct stat status;
-    if (address->ss_family == AF_UNIX && stat(path, &status) == 0 && S_ISSOCK(status.st_mode)) unlink(path);
+    bool is_socket = address->ss_family == AF_UNIX && lstat(path, &status) == 0 && S_ISSOCK(status.st_mode);
+    if (is_socket && !accepts_connections(address)) unlink(path);
 }
 
 /* Returns a socket that listens on the address, or -1 with errno. */

@@ -8,7 +8,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/hex.h"
+
 #define READ_BYTES 65536u
+/* A random number follows, since another process may be creating the same file. */
+#define TEMPORARY_PREFIX ".unfinished-"
 
 bool os_read_all(int fd, size_t bytes_max, struct buffer *out)
 {
@@ -72,12 +76,20 @@ bool os_sync_parent(int directory_fd, const char *path)
 bool os_file_begin(struct os_file *file)
 {
     uint64_t number;
-    char name[sizeof OS_FILE_TEMPORARY_PREFIX + 2 * sizeof number];
+    char name[sizeof TEMPORARY_PREFIX + 2 * sizeof number];
     if (getrandom(&number, sizeof number, 0) != sizeof number) number = (uint64_t)getpid();
-    snprintf(name, sizeof name, OS_FILE_TEMPORARY_PREFIX "%016" PRIx64, number);
+    snprintf(name, sizeof name, TEMPORARY_PREFIX "%016" PRIx64, number);
     if (!sibling_path(file->path, name, file->temporary)) return false;
     file->fd = openat(file->directory_fd, file->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, file->mode);
     return file->fd >= 0;
+}
+
+bool os_file_is_temporary_name(const char *name)
+{
+    uint64_t number;
+    if (strncmp(name, TEMPORARY_PREFIX, strlen(TEMPORARY_PREFIX)) != 0) return false;
+    struct bytes digits = bytes_of_string(name + strlen(TEMPORARY_PREFIX));
+    return digits.size == 2 * sizeof number && hex_decode_number(digits, &number);
 }
 
 static bool file_publish(const struct os_file *file)

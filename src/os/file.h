@@ -12,9 +12,6 @@
 
 #include "base/bytes.h"
 
-/* A random part follows, since another process may be creating the same file. A crash leaves such a file behind. */
-#define OS_FILE_TEMPORARY_PREFIX ".unfinished-"
-
 enum os_file_flags {
     OS_FILE_DURABLE = 1,    /* fsync the file and its directory */
     OS_FILE_EXCLUSIVE = 2,  /* fail with EEXIST instead of replacing a file */
@@ -37,6 +34,9 @@ bool os_file_begin(struct os_file *file);
 bool os_file_end(struct os_file *file, bool is_complete);
 /* Does both, with this content. */
 bool os_file_write(const char *path, struct bytes content, mode_t mode, unsigned flags);
+
+/* Returns true for the name of a temporary file of os_file_begin. A crash leaves such a file behind. */
+bool os_file_is_temporary_name(const char *name);
 
 /* These append everything to `out`, and fail with EFBIG once that exceeds `bytes_max`. The buffer doesn't move if it has
    capacity for one byte more than that. `open_flags` may be O_NONBLOCK, so that a FIFO doesn't block. */

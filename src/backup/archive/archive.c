@@ -105,10 +105,23 @@ enum error archive_fail_missing(struct archive *archive, struct archive_object o
 
 /* ---- the listing ---- */
 
+/* Like target_list, but leaves out other people's files, such as "changes-000000000001.bak". */
+static enum error list_objects(struct archive *archive, const char *prefix, const char *after,
+                               struct target_listing *out)
+{
+    enum error error = target_list(archive->target, prefix, after, out, archive->text);
+    size_t kept = 0;
+    for (size_t i = 0; i < out->count; i++) {
+        if (archive_object_parse(out->files[i].name).kind != OBJECT_UNKNOWN) out->files[kept++] = out->files[i];
+    }
+    out->count = kept;
+    return error;
+}
+
 enum error archive_relist(struct archive *archive)
 {
     struct target_listing listing;
-    enum error error = target_list(archive->target, "", "", &listing, archive->text);
+    enum error error = list_objects(archive, "", "", &listing);
     if (error != ERR_OK) return error;
 
     archive_drop_read_ahead(archive->cache);
@@ -118,7 +131,7 @@ enum error archive_relist(struct archive *archive)
         struct listed_object listed = {archive_object_parse(listing.files[i].name), listing.files[i].size_bytes};
         /* Skip an empty merged-N-M object: readers would choose it over the individual change files N to M. */
         if (listed.object.kind == OBJECT_MERGED && listed.size_bytes == 0) continue;
-        if (listed.object.kind != OBJECT_UNKNOWN) archive->listing[archive->listing_count++] = listed;
+        archive->listing[archive->listing_count++] = listed;
     }
     mem_free(listing.files);
     return ERR_OK;
@@ -419,8 +432,6 @@ static enum error find_end_marker(struct archive *archive, const struct target_l
 {
     for (size_t i = markers->count; i > 0 && markers->count - i < ARCHIVE_CORRUPT_FILES_MAX; i--) {
         struct archive_object object = archive_object_parse(markers->files[i - 1].name);
-        if (object.kind != OBJECT_END) continue;
-
         struct archive_marker marker;
         enum error error = archive_read_marker(archive, markers->files[i - 1].name, &marker);
         if (error == ERR_NO_FILE) continue;
@@ -483,7 +494,7 @@ static enum error archive_scan_once(struct archive *archive)
     buffer_clear(&archive->cache->stray_numbers);
 
     struct target_listing markers;
-    enum error error = target_list(archive->target, ARCHIVE_END_PREFIX, "", &markers, archive->text);
+    enum error error = list_objects(archive, ARCHIVE_END_PREFIX, "", &markers);
     if (error == ERR_OK) error = archive_relist(archive);
     if (error == ERR_OK) error = archive_read_identity(archive);
     if (error == ERR_OK) error = find_newest_of(archive, OBJECT_CHANGES);
@@ -583,7 +594,7 @@ enum error archive_follow(struct archive *archive)
     struct target_listing listing;
     char after[TARGET_NAME_BYTES];
     archive_object_name(archive_object_of(OBJECT_CHANGES, archive->newest.number - 1), after);
-    enum error error = target_list(archive->target, ARCHIVE_CHANGES_PREFIX, after, &listing, archive->text);
+    enum error error = list_objects(archive, ARCHIVE_CHANGES_PREFIX, after, &listing);
     if (error == ERR_OK) error = follow_listing(archive, &listing);
     mem_free(listing.files);
     return error;

@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -792,10 +793,13 @@ static void write_archive_metrics(struct archiver_service *service, const struct
                              "# HELP coracle_archive_%s %s\n# TYPE coracle_archive_%s %s\ncoracle_archive_%s %.16g\n",
                              name, rows[i].help, name, type, name, rows[i].value);
     }
+    /* The file is replaced by a rename, which must not hit /dev/null or the link /dev/stdout. */
+    struct stat old;
+    bool is_special = lstat(path, &old) == 0 && !S_ISREG(old.st_mode);
     /* The node exporter runs as another user, whom the service's umask would lock out. */
-    if (!os_file_write(path, buffer_bytes(&text), 0644, OS_FILE_EXACT_MODE)) {
+    if (is_special || !os_file_write(path, buffer_bytes(&text), 0644, OS_FILE_EXACT_MODE)) {
         logger_warn(service->options->logger, "can't write the metrics file", "file=%s reason=\"%s\"", path,
-                    strerror(errno));
+                    is_special ? "it isn't a regular file" : strerror(errno));
     }
     buffer_free(&text);
 }

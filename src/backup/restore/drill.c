@@ -135,15 +135,22 @@ static bool drill_directory_create(struct drill_directory *out, char text[static
     return false;
 }
 
+/* Returns true if mkdtemp could have made this name from NAME_TEMPLATE. */
+static bool is_drill_directory_name(const char *name)
+{
+    static const char characters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
+    if (strlen(name) != strlen(NAME_TEMPLATE) || strncmp(name, NAME_PREFIX, strlen(NAME_PREFIX)) != 0) return false;
+    const char *random = name + strlen(NAME_PREFIX);
+    return random[strspn(random, characters)] == '\0';
+}
+
 /* Removes this user's abandoned drill directories. */
 static void drill_directory_sweep(void)
 {
     DIR *parent = opendir(drill_directory_parent());
     if (parent == NULL) return;
     for (const struct dirent *entry; (entry = readdir(parent)) != NULL;) {
-        bool is_of_a_drill = strlen(entry->d_name) == strlen(NAME_TEMPLATE) &&
-                             strncmp(entry->d_name, NAME_PREFIX, strlen(NAME_PREFIX)) == 0;
-        if (!is_of_a_drill) continue;
+        if (!is_drill_directory_name(entry->d_name)) continue;
 
         char *path = path_join(drill_directory_parent(), entry->d_name);
         int lock_fd = lock_own_directory(path);

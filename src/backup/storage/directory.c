@@ -55,6 +55,17 @@ static void directory_unpin(struct storage *storage)
     directory->pinned_fd = -1;
 }
 
+/* Call this after following `name` has failed. The archiver creates no symbolic links, so one that leads nowhere must
+   not fail the listing. Preserves errno. */
+static bool is_broken_link(int directory_fd, const char *name)
+{
+    int number = errno;
+    struct stat status;
+    bool is_link = fstatat(directory_fd, name, &status, AT_SYMLINK_NOFOLLOW) == 0 && S_ISLNK(status.st_mode);
+    errno = number;
+    return is_link;
+}
+
 static enum error directory_list(struct storage *storage, const char *prefix, const char *after,
                                  struct target_listing *out, char *text)
 {
@@ -78,7 +89,8 @@ static enum error directory_list(struct storage *storage, const char *prefix, co
         if (!storage_name_matches(entry->d_name, prefix, after)) continue;
         struct stat status;
         if (fstatat(dirfd(entries), entry->d_name, &status, 0) != 0) {
-            if (errno != ENOENT) error = storage_fail_system(text, entry->d_name);
+            if (errno != ENOENT && !is_broken_link(dirfd(entries), entry->d_name))
+                error = storage_fail_system(text, entry->d_name);
         } else if (S_ISREG(status.st_mode)) {
             storage_add_file(out, entry->d_name, (uint64_t)status.st_size);
         }
@@ -160,9 +172,10 @@ static void remove_if_abandoned(void *directory, const char *name)
 {
     char path[PATH_MAX];
     struct stat status;
-    if (strncmp(name, OS_FILE_TEMPORARY_PREFIX, strlen(OS_FILE_TEMPORARY_PREFIX)) != 0) return;
+    if (!os_file_is_temporary_name(name)) return;
     snprintf(path, sizeof path, "%s/%.127s", ((struct directory *)directory)->path, name);
-    if (lstat(path, &status) == 0 && status.st_mtime < time(NULL) - ABANDONED_AFTER_S) unlink(path);
+    bool is_file = lstat(path, &status) == 0 && S_ISREG(status.st_mode);
+    if (is_file && status.st_mtime < time(NULL) - ABANDONED_AFTER_S) unlink(path);
 }
 
 static enum error prepare_for_writes(struct directory *directory, char *text)

@@ -149,16 +149,16 @@ TEST_WITH(listings_are_sorted_and_leftovers_are_removed, enter_directory, leave_
     create(target, "b-2", 2);
     create(target, "a-1", 1);
     create(target, "b-1", 3);
-    write_file("a/b/.unfinished-old", bytes_of_string("x"));
-    write_file("a/b/.unfinished-new", bytes_of_string("x"));
-    assert_int_equal(utimes("a/b/.unfinished-old", (struct timeval[2]){{1, 0}, {1, 0}}), 0);
+    write_file("a/b/.unfinished-000000000000001d", bytes_of_string("x"));
+    write_file("a/b/.unfinished-00000000000000e3", bytes_of_string("x"));
+    assert_int_equal(utimes("a/b/.unfinished-000000000000001d", (struct timeval[2]){{1, 0}, {1, 0}}), 0);
     assert_listing(target, "", "", "a-1:1 b-1:3 b-2:2 ");
     assert_listing(target, "b-", "", "b-1:3 b-2:2 ");
     assert_listing(target, "", "b-1", "b-2:2 ");
     target_close(target);
     target_close(open_with(NULL));
-    assert_int_equal(access("a/b/.unfinished-old", F_OK), -1);
-    assert_int_equal(access("a/b/.unfinished-new", F_OK), 0);
+    assert_int_equal(access("a/b/.unfinished-000000000000001d", F_OK), -1);
+    assert_int_equal(access("a/b/.unfinished-00000000000000e3", F_OK), 0);
 }
 
 TEST_WITH(a_pin_outlasts_a_swap_of_the_directory, enter_directory, leave_directory)

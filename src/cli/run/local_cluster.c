@@ -98,8 +98,7 @@ static bool write_and_free(const char *path, struct buffer text)
     return good;
 }
 
-/* Writes a new cluster secret, readable only by the file's owner. Replaces a file that an interrupted `cluster init`
-   might have left behind. */
+/* Writes a new cluster secret, readable only by the file's owner. */
 static bool create_secret(const char *directory)
 {
     char *path = local_cluster_path(directory, SECRET, NULL);
@@ -218,14 +217,36 @@ static bool check_no_cluster_exists(const char *cluster_file, const char *direct
                      directory);
 }
 
+static bool check_file_is_new(const char *directory, const char *first, const char *second)
+{
+    struct stat status;
+    char *path = local_cluster_path(directory, first, second);
+    bool is_new =
+        lstat(path, &status) != 0 ||
+        cli_error("%s already exists, and was not overwritten; remove it, or use another --cluster-dir", path);
+    mem_free(path);
+    return is_new;
+}
+
+/* The directory may be one in which the user keeps the secret or the settings of a real cluster. */
+static bool check_nothing_is_overwritten(const char *directory, const struct configuration *members)
+{
+    bool good = check_file_is_new(directory, SECRET, NULL);
+    for (uint32_t i = 0; good && i < members->count; i++) {
+        good = check_file_is_new(directory, members->items[i].node_id, "config.json");
+    }
+    return good;
+}
+
 bool local_cluster_create(const char *directory, const struct configuration *members)
 {
     if (!create_cluster_directories(directory)) return false;
     char *base = resolve_existing_path(directory);
     if (base == NULL) return cli_error("can't find %s: %s", directory, strerror(errno));
     char *cluster_file = local_cluster_path(base, "cluster.json", NULL);
-    bool good = check_no_cluster_exists(cluster_file, directory) && create_secret(base);
+    bool good = check_no_cluster_exists(cluster_file, directory) && check_nothing_is_overwritten(base, members);
     if (good && local_cluster_is_secure(members)) good = create_certificates(base, members);
+    good = good && create_secret(base);
     for (uint32_t i = 0; good && i < members->count; i++) {
         good = create_node(base, cluster_file, &members->items[i]);
     }

@@ -61,6 +61,7 @@ def generated_files():
 if __name__ == "__main__":
     files = generated_files()
     for stale in set(DEPLOY.glob("kubernetes/*.yaml")) - set(files):
-        stale.unlink()
+        if stale.read_text().startswith(NOTICE):
+            stale.unlink()
     for file, content in files.items():
         file.write_text(content)

@@ -504,7 +504,8 @@ def main(program):
     written = pages(str(pathlib.Path(program).resolve()))
     (DIRECTORY / "commands").mkdir(exist_ok=True)
     for old in DIRECTORY.glob("commands/*.md"):
-        old.unlink()
+        if "*This page is generated from" in old.read_text():
+            old.unlink()
     for path, text in written.items():
         (DIRECTORY / path).write_text(text)
 

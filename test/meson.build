@@ -82,6 +82,7 @@ if unit_tests
             'embed',
             'endurance',
             'evidence',
+            'foreign_files',
             'fork',
             'deleted_files',
             'full_disk',

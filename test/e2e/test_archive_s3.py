@@ -21,6 +21,7 @@ import time
 
 from support import cluster as e2e
 from support import s3_servers
+from support.foreign_files import ARCHIVE_NAMES, ForeignFiles
 
 TARGET = "s3://backups/prod"
 KILL_SECONDS = 15 if e2e.QUICK else 60 * float(os.environ.get("CORACLE_TEST_MINUTES", "60"))
@@ -156,6 +157,16 @@ class ArchiveTest(e2e.TestCase):
 
     def put(self, key, value):
         return self.source.nodes[0].request("POST", "/v1/data", {"k": key, "v": value}).json()["revision"]
+
+    def test_foreign_objects_are_ignored_and_kept(self):
+        prefix = self.server.bucket / "prod"
+        neighbors = [self.server.bucket / name / "changes-000000000001" for name in ("", "prod2")]
+        foreign = ForeignFiles(self, "file", [*(prefix / name for name in ARCHIVE_NAMES), *neighbors])
+        self.start_cluster(1)
+        self.start_archiver("--copy-every=1s", "--keep=1s")
+        e2e.wait_until(lambda: self.put("key", "value") and "removed expired files" in self.log.read_text(), "objects expire")
+        self.wait_until_safe(self.put("key", "last"))
+        foreign.assert_untouched()
 
     def test_old_objects_that_are_cold_or_locked_stop_nothing(self):
         self.start_cluster(1)

@@ -10,6 +10,7 @@ import unittest
 from support import cluster as e2e
 from support.archiver import Archiver, next_second
 from support.members import stop_once_it_says
+from support.foreign_files import ForeignFiles
 from support.pods import HOOK_ENVIRONMENT, ID, NAMESPACE, SERVICE, Pods, Release
 
 
@@ -271,6 +272,29 @@ class ReleaseTest(e2e.TestCase):
         os.utime(release.nodes[last].data / "state", (0, 0))
         release.restart(last)
         self.assertEqual(release.check(most), cluster_id)
+
+    def test_foreign_files_on_a_volume_are_ignored_and_kept(self):
+        release = Release(self, 2, most=2)
+        first, second = release.nodes
+        removed = second.data_dir / "removed"
+        foreign = ForeignFiles(self, "file", [first.data / "snapshot/backup.snap", second.data / "log/notes.tmp", removed / "log/notes", removed / "x/state"])
+        (removed / "log/metadata").touch()
+        release.publish(0)
+        release.create(0)
+        release.wait_for_log(0, "no DNS record yet")  # as on any empty volume, it doesn't bootstrap while another pod may have data
+        release.publish(0, 1)
+        release.create(1)
+        cluster_id = release.check(2)
+        foreign.assert_untouched()
+
+        release.scale_hook(1)
+        release.wait_for_log(1, "this pod was removed")
+        release.delete(1)
+        release.create(1)
+        self.assertEqual(release.check(2), cluster_id)
+        kept = second.data_dir / "removed.kept-1"
+        self.assertEqual({str(path.relative_to(kept)) for path in kept.rglob("*")}, {"log", "log/notes", "x", "x/state"})
+        self.assertTrue((removed / "log/notes.tmp").exists())
 
     def test_a_pod_joins_during_a_scale_down(self):
         release = Release(self, 2, most=2)

@@ -3,8 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/mem.h"
 #include "cli/commands.h"
 #include "cli/run/local_cluster.h"
+#include "cli/terminal.h"
 #include "os/net/tls.h"
 
 static const char default_endpoints[] = "127.0.0.1:7777";
@@ -149,8 +151,8 @@ uint32_t remote_endpoints(const struct remote_options *options, struct client_en
     struct buffer problem = {0};
     uint32_t count = client_endpoints_parse(options->endpoints, CLIENT_PORT_DEFAULT, out, &problem);
     if (count == 0) {
-        cli_fail(CLI_USAGE, "--endpoints, CORACLE_ENDPOINTS or ETCDCTL_ENDPOINTS: %.*s", (int)problem.size,
-                 (const char *)problem.data);
+        const char *origin = options->origin == REMOTE_FROM_VARIABLE ? remote_endpoints_variable() : "--endpoints";
+        cli_fail(CLI_USAGE, "%s: %.*s", origin, (int)problem.size, (const char *)problem.data);
     }
     buffer_free(&problem);
     return count;
@@ -191,6 +193,67 @@ bool remote_tls_new(const struct remote_options *options, const char *protocol, 
     *out = os_tls_new(&settings, &logger_none, text);
     if (*out == NULL) report_setup_failure(&options->tls, text);
     return *out != NULL;
+}
+
+/* ---- suggested commands ---- */
+
+static void append_flag(const char *flag, const char *value, struct buffer *out)
+{
+    if (value == NULL) return;
+    buffer_append_format(out, " --%s=", flag);
+    terminal_append_shell_word(out, value);
+}
+
+/* Returns `path` if it comes from a flag, and otherwise NULL. As in remote_choose_endpoints, the pointers tell. */
+static const char *path_from_flag(const char *path, const char *variable, const char *of_local_cluster)
+{
+    return path != getenv_connection_setting(variable) && path != of_local_cluster ? path : NULL;
+}
+
+void remote_append_flags(const struct remote_options *options, struct buffer *out)
+{
+    const struct remote_tls *tls = &options->tls;
+    if (options->origin == REMOTE_FROM_ARGUMENT) append_flag("endpoints", options->endpoints, out);
+    append_flag("cacert", path_from_flag(tls->ca_file, "CACERT", local.cluster.ca_file), out);
+    append_flag("cert", path_from_flag(tls->certificate, "CERT", local.cluster.certificate), out);
+    append_flag("key", path_from_flag(tls->key, "KEY", local.cluster.key), out);
+    if (tls->skips_verification) buffer_append_string(out, " --insecure-skip-verify");
+
+    const char *user = options->credentials.from[CREDENTIALS_FLAGS].user;
+    if (user != NULL) {
+        char *name = mem_format("%.*s", (int)strcspn(user, ":"), user); /* a password may follow the colon */
+        append_flag("user", name, out);
+        mem_free(name);
+    }
+    append_flag("password-file", options->credentials.from[CREDENTIALS_FLAGS].password_file, out);
+}
+
+bool remote_flags_apply_to(const char *command)
+{
+    static const char program[] = "coracle ";
+    static const char *const without_flags[] = {"cert",    "cluster", "debug",   "etcd",    "etcdctl",
+                                                "etcdutl", "help",    "recover", "restore", "serve"};
+    if (strncmp(command, program, strlen(program)) != 0) return false;
+    const char *name = command + strlen(program);
+    for (size_t i = 0; i < ARRAY_COUNT(without_flags); i++) {
+        if (bytes_equal(bytes_of(name, strcspn(name, " `")), bytes_of_string(without_flags[i]))) return false;
+    }
+    return true;
+}
+
+char *remote_complete_commands(const struct remote_options *options, const char *message)
+{
+    struct buffer out = {0};
+    const char *opening, *closing;
+    while ((opening = strchr(message, '`')) != NULL && (closing = strchr(opening + 1, '`')) != NULL) {
+        buffer_append(&out, message, (size_t)(closing - message));
+        if (remote_flags_apply_to(opening + 1)) remote_append_flags(options, &out);
+        buffer_append_byte(&out, '`');
+        message = closing + 1;
+    }
+    char *completed = mem_format("%s%s", buffer_string(&out), message);
+    buffer_free(&out);
+    return completed;
 }
 
 /* ---- sessions ---- */
@@ -247,7 +310,9 @@ int remote_fail_with(const struct session *session, enum error error, const char
     /* Omit the endpoint for a network error, whose message already names each endpoint that was tried. */
     const char *where = error != ERR_NETWORK && endpoint[0] != '\0' ? endpoint : NULL;
     bool json = remote_format(options) != REMOTE_TEXT;
-    int exit_code = cli_print_failure(json, error, where, text != NULL ? text : error_text(error));
+    char *message = remote_complete_commands(options, text != NULL ? text : error_text(error));
+    int exit_code = cli_print_failure(json, error, where, message);
+    mem_free(message);
     if (error == ERR_NETWORK && !json) print_endpoints_origin(options);
     return exit_code;
 }

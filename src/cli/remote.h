@@ -121,6 +121,19 @@ void remote_keep_scheme(struct remote_options *options);
    names Unix sockets and the command has credentials. */
 bool remote_may_query(const struct remote_options *options, const char *address);
 
+/*
+ * A command that is suggested to the user must reach the same cluster as the one that suggests it. So it repeats the
+ * connection flags that the user has typed, except for passwords and auth tokens. What came from the environment or
+ * from the local cluster applies to the next command by itself.
+ */
+
+/* Appends these flags, each after a space, and quoted for a shell. */
+void remote_append_flags(const struct remote_options *options, struct buffer *out);
+/* Returns true if `command` is a `coracle` command that takes the connection flags. */
+bool remote_flags_apply_to(const char *command);
+/* Returns a copy of `message` in which each such command between backticks has the flags; owned by the caller. */
+char *remote_complete_commands(const struct remote_options *options, const char *message);
+
 /* Parses the endpoints into `out`, which must hold CLIENT_ENDPOINTS_MAX, and returns their count. On failure, prints
    the error and returns 0; the command then exits with CLI_USAGE. */
 uint32_t remote_endpoints(const struct remote_options *options, struct client_endpoint *out);

@@ -535,7 +535,7 @@ class WhoTest(Audited):
         CommandLine.begin(self, 1)
         self.nodes.nodes[0].process.send_signal(signal.SIGUSR1)
         self.run_ok("put", "app/a", "1")
-        self.assertIn("they run without --audit-log", self.history().stderr)
+        self.assertIn("they keep no audit log", self.history().stderr)
 
 
 if __name__ == "__main__":

@@ -78,7 +78,7 @@ class DoctorTest(CommandLine):
         expected = rf"(?s)warning  User alice at \S+ \(greedy\) is being rejected by {rejecting.name} .*--max-txn-ops.*top --client=alice"
         self.assertRegex(doctor("root", other), expected)
         self.assertIn("A client (only root sees which) is being rejected", doctor("alice", other))
-        self.assertNotRegex(doctor("alice", other), "alice|greedy")
+        self.assertNotRegex(doctor("alice", other), "(?<!--user=)alice|greedy")  # a suggested command repeats her own flag
 
     def test_commands_fit_the_platform(self):
         """Two of three members are down. The other one is started in several ways."""

@@ -60,7 +60,7 @@ struct archive *archive_open_to_read(const char *location, const char *key_file,
     if (archive_scan(archive) != ERR_OK) {
         snprintf(text, ERROR_TEXT_BYTES, "%s", archive->text);
     } else if (archive->last_number == 0) {
-        snprintf(text, ERROR_TEXT_BYTES, "%.200s has no archive; create one with `coracle archive %.200s`", location,
+        snprintf(text, ERROR_TEXT_BYTES, "%.200s has no archive; check the target, or start an archiver for it",
                  location);
     } else {
         return archive;

@@ -275,11 +275,12 @@ static void print_wrapped(const char *text)
 /* Prints the shell command that a node suggests. The node is untrusted, so a command that has any shell syntax besides
    single quotes is quoted as a whole. The operator can still read it, but a shell treats it as a single word, so
    pasting it is harmless. */
-static void print_suggested_command(const char *command)
+static void print_suggested_command(const struct remote_options *options, const char *command)
 {
     struct buffer text = {0};
     if (terminal_is_plain_for_shell(command, " '")) {
         buffer_append_string(&text, command);
+        if (remote_flags_apply_to(command)) remote_append_flags(options, &text);
     } else {
         terminal_append_shell_word(&text, command);
     }
@@ -287,7 +288,7 @@ static void print_suggested_command(const char *command)
     buffer_free(&text);
 }
 
-static void print_diagnostics(const json_t *response, const char *endpoint)
+static void print_diagnostics(const struct remote_options *options, const json_t *response, const char *endpoint)
 {
     printf("%s\n", json_get_text(response, "sentence"));
     size_t index;
@@ -296,7 +297,7 @@ static void print_diagnostics(const json_t *response, const char *endpoint)
         printf("\n%-*s%s\n", TEXT_INDENT, json_get_text(diagnostic, "level"), json_get_text(diagnostic, "what"));
         print_wrapped(json_get_text(diagnostic, "why"));
         const char *command = json_get_text(diagnostic, "command");
-        if (command[0] != '\0') print_suggested_command(command);
+        if (command[0] != '\0') print_suggested_command(options, command);
     }
     printf("\nReported by %s.", endpoint);
 }
@@ -381,7 +382,7 @@ static int diagnose(struct call_run *run)
             buffer_append_byte(&out, '\n');
             cli_print_and_free(&out);
         } else {
-            print_diagnostics(response, endpoint);
+            print_diagnostics(&run->remote, response, endpoint);
             puts(is_level_bad(response) ? " If other nodes are running, check them too, with --endpoints." : "");
         }
     }

@@ -33,7 +33,7 @@ static void check_deletion(struct call_run *run)
             run->arguments[0], run->arguments[1], run->arguments[1]);
     } else if (!all && run->arguments[0][0] == '\0') {
         call_reject(run, CTL_BAD_ARGUMENTS,
-                    "KEY is empty; is a shell variable unset? To delete all keys, use `coracle del --all`");
+                    "KEY is empty; is a shell variable unset? To delete all keys, give --all instead of KEY");
     } else if (range->end != NULL && range->end[0] == '\0') {
         call_reject(run, CTL_BAD_ARGUMENTS,
                     "--range is empty; is a shell variable unset? To delete all keys from KEY on, use --from-key");

@@ -105,11 +105,7 @@ void history_append_extent(const json_t *page, struct buffer *out)
     char text[CALENDAR_TEXT_BYTES];
     int64_t oldest = json_get_integer(page, "oldest_revision");
     const char *since = history_time_text(page, "oldest_time", text);
-    if (json_object_get(page, "archive") != NULL) {
-        buffer_append_string(out, "`coracle archive check ");
-        terminal_append_shell_word(out, json_get_text(page, "archive"));
-        buffer_append_string(out, "` shows how far back the archive goes.\n");
-    } else if (oldest > 1) {
+    if (oldest > 1) {
         buffer_append_format(out, "The history goes back to revision %" PRId64 "%s%s. " RETENTION_ADVICE ".\n", oldest,
                              since != NULL ? ", with timestamps since " : "", since != NULL ? since : "");
     } else {
@@ -123,6 +119,18 @@ void history_append_extent(const json_t *page, struct buffer *out)
 /*
  * With --archive, changes come from the archive's change files, converted to the page format of GET /v1/history.
  */
+
+/* Appends the command that lists what the archive contains. */
+static void append_archive_check(const struct history_archive *archive, struct buffer *out)
+{
+    buffer_append_string(out, "`coracle archive check ");
+    terminal_append_shell_word(out, archive->location);
+    if (archive->key_file != NULL) {
+        buffer_append_string(out, " --key-file=");
+        terminal_append_shell_word(out, archive->key_file);
+    }
+    buffer_append_byte(out, '`');
+}
 
 /* An iterator over an archive's changes. The caller sets the first four fields, and zeroes the rest. */
 struct archived_changes {
@@ -187,8 +195,8 @@ static bool archived_changes_open(struct call_run *run, struct archived_changes 
     const struct catalog *catalog = &query->archive->catalog;
     uint64_t timeline = query->from->timeline;
     if (timeline > query->archive->newest.timeline) {
-        run->exit_code = cli_fail(CLI_FAILED, "%s has no timeline %" PRIu64 "; `coracle archive check` lists them",
-                                  query->from->location, timeline);
+        run->exit_code = cli_fail(CLI_FAILED, "%s has no timeline %" PRIu64 "; the newest one is %" PRIu64,
+                                  query->from->location, timeline, query->archive->newest.timeline);
         return false;
     }
     query->number = query->archive->last_number;
@@ -563,7 +571,7 @@ static void writers_append_note(const struct writers *writers, struct buffer *ou
     } else if (writers->is_denied) {
         buffer_append_string(out, "Only root may see who made a change.\n");
     } else if (!writers->has_log && without->size > 0 && unreachable->size == 0) {
-        buffer_append_string(out, "The nodes don't record who made a change, because they run without --audit-log.\n");
+        buffer_append_string(out, "The nodes don't record who made a change, because they keep no audit log.\n");
     } else {
         if (without->size > 0)
             buffer_append_format(out, "Members without an audit log: %.*s. ", (int)without->size, without->data);
@@ -679,7 +687,12 @@ static int run_history(struct call_run *run)
             buffer_append_string(&note, is_prefix ? "No changes under this prefix. "
                                                   : "No versions of this key; to search by prefix, add --prefix. ");
         if (is_cut) buffer_append_string(&note, "There are older changes; --limit=0 prints all. ");
-        history_append_extent(page, &note);
+        if (archive.location != NULL) {
+            append_archive_check(&archive, &note);
+            buffer_append_string(&note, " shows how far back the archive goes.\n");
+        } else {
+            history_append_extent(page, &note);
+        }
         writers_append_note(writers, &note);
         fwrite(note.data, 1, note.size, stderr);
     }

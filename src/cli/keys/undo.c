@@ -447,7 +447,7 @@ static int undo_check_quotas(struct call_run *run, const struct undo_plan *plan)
         cli_flush();
         fprintf(stderr,
                 "Warning: space is short, so this undo may cause revision %" PRId64 " to be compacted. If it is then\n"
-                "interrupted, it can't be finished. To be safe, run `coracle backup` first.\n",
+                "interrupted, it can't be finished. To be safe, take a backup first.\n",
                 plan->then);
     }
 
@@ -581,9 +581,11 @@ static void append_for_shell(struct bytes text, struct buffer *out)
     buffer_append_byte(out, '\'');
 }
 
-static void undo_append_way_back(const struct undo_plan *plan, struct buffer *out)
+static void undo_append_way_back(const struct call_run *run, const struct undo_plan *plan, struct buffer *out)
 {
-    buffer_append_format(out, "To revert this undo: coracle undo --rev=%" PRId64 " ", plan->now);
+    buffer_append_format(out, "To revert this undo: coracle undo --rev=%" PRId64, plan->now);
+    remote_append_flags(&run->remote, out);
+    buffer_append_byte(out, ' ');
     if (plan->includes_leased) buffer_append_string(out, "--include-leased ");
     if (all) buffer_append_string(out, "--all");
     if (!all && plan->prefix.data[0] == '-') buffer_append_string(out, "-- ");
@@ -592,15 +594,15 @@ static void undo_append_way_back(const struct undo_plan *plan, struct buffer *ou
 }
 
 /* Says this before the first change, since the process may be killed, or lose its terminal. */
-static void undo_print_ways_out(const struct undo_plan *plan)
+static void undo_print_ways_out(const struct call_run *run, const struct undo_plan *plan)
 {
     struct buffer out = {0};
     buffer_append_format(&out, "To finish after an interruption, " UNDO_FINISH_ADVICE, plan->then);
-    undo_append_way_back(plan, &out);
+    undo_append_way_back(run, plan, &out);
     cli_print_and_free(&out);
 }
 
-static void undo_print_outcome(const struct undo_plan *plan)
+static void undo_print_outcome(const struct call_run *run, const struct undo_plan *plan)
 {
     struct buffer out = {0};
     uint64_t counts[UNDO_ACTION_COUNT];
@@ -613,7 +615,7 @@ static void undo_print_outcome(const struct undo_plan *plan)
     uint64_t left = plan->done - undo_change_count(counts);
     if (left > 0) buffer_append_format(&out, ", %" PRIu64 " skipped", left);
     buffer_append_string(&out, ".\n");
-    undo_append_way_back(plan, &out);
+    undo_append_way_back(run, plan, &out);
     cli_print_and_free(&out);
 }
 
@@ -664,7 +666,7 @@ static int undo_execute(struct call_run *run, struct undo_plan *plan)
     for (size_t i = 0; i < plan->count; i++) planned[i] = (uint8_t)plan->steps[i].action;
     if (!undo_plan_run(plan, run->session, true)) return remote_fail(run->session, "nothing was changed");
 
-    if (plan->txn_count > 1 && !run->remote.json) undo_print_ways_out(plan);
+    if (plan->txn_count > 1 && !run->remote.json) undo_print_ways_out(run, plan);
     cli_flush();
     bool good = undo_plan_run(plan, run->session, false);
     for (size_t i = 0; i < plan->count; i++) {
@@ -673,7 +675,7 @@ static int undo_execute(struct call_run *run, struct undo_plan *plan)
     int exit_code = !good ? call_fail(run) : out.size > 0 ? CLI_FAILED : CLI_OK;
     if (!run->remote.json) {
         cli_print(buffer_bytes(&out));
-        undo_print_outcome(plan);
+        undo_print_outcome(run, plan);
     }
     buffer_free(&out);
     return exit_code;

@@ -366,8 +366,8 @@ static int check_ca_renewable(const struct cert_files *files, const char *path)
     if (!old->is_self_signed || strcmp(old->subject, subject) != 0) {
         exit_code = cli_fail_with(files->json, ERR_CONFIG,
                                   "%s was created by another tool; renew it with that tool, and then renew the other "
-                                  "certificates with `coracle cert node|client NAME --renew`",
-                                  path);
+                                  "certificates with `coracle cert node|client NAME --renew --cert-dir=%s`",
+                                  path, files->directory);
     }
     certificate_free(old);
     return exit_code;

@@ -495,8 +495,9 @@ static int inject_node_fault(struct local_cluster *cluster, struct remote_option
     if (cluster->nodes[i].pid == 0) return cli_fail(CLI_FAILED, "%s isn't running", name);
     bool cuts = fault == FAULT_CUT;
     if (cuts && cluster->nodes[i].is_cut) {
-        return cli_fail(CLI_FAILED, "%s is already partitioned; reconnect it with `coracle cluster start %s`", name,
-                        name);
+        return cli_fail(CLI_FAILED,
+                        "%s is already partitioned; reconnect it with `coracle cluster start %s --cluster-dir=%s`",
+                        name, name, cluster->directory);
     }
     time_ns begin = clock_now();
     if (!(cuts ? local_cluster_set_cut(cluster, i, true) : local_cluster_kill_node(cluster, i))) return CLI_FAILED;

@@ -227,9 +227,11 @@ bool credentials_find(const struct credentials_options *options, struct client_c
     }
     out->user = (const char *)kept.user.data;
     if (choice.password == NULL && kept.password.size == 0) {
-        good = choice.password_file != NULL
-                   ? password_read(choice.password_file, &kept.password)
-                   : password_prompt(out->user, false, "--password-file or CORACLE_PASSWORD", &kept.password);
+        /* etcdctl passes its user as if it came from ETCDCTL_USER. It has neither --password-file nor our variables. */
+        bool is_from_etcdctl = (const char *)choice.user.data == options->from[CREDENTIALS_ETCDCTL].user;
+        const char *instead = is_from_etcdctl ? "ETCDCTL_PASSWORD" : "--password-file or CORACLE_PASSWORD";
+        good = choice.password_file != NULL ? password_read(choice.password_file, &kept.password)
+                                            : password_prompt(out->user, false, instead, &kept.password);
         if (!good) buffer_clear(&kept.password);
     }
     if (choice.password_file != NULL && strcmp(choice.password_file, "-") != 0)

@@ -56,7 +56,7 @@ class UsersTest(CommandLine):
         self.assertEqual(self.run_ok("auth", "status").splitlines()[0], "authentication is off")
         self.run_failing(3, "`coracle user add root`", "auth", "enable")
         self.enable()
-        self.run_failing(1, "add --user=NAME, or set CORACLE_USER", "get", "message")
+        self.run_failing(1, "add --user=NAME", "get", "message")
         self.run_as("root")
         self.assertEqual(self.run_ok("auth", "status").splitlines()[0], "authentication is on")
         self.assertEqual(self.run_ok("user", "get", "root"), "root\n")
@@ -193,7 +193,7 @@ write      keys from "x" onward
     def test_commands_that_speak_rest(self):
         self.enable()
         for command in ("status", "member list"):
-            self.run_failing(1, "add --user=NAME, or set CORACLE_USER", *command.split())
+            self.run_failing(1, "add --user=NAME", *command.split())
             self.run_failing(1, 'the password of "eve" is wrong', *command.split(), f"--password-file={self.password_file('eve')}", "--user=eve")
         self.run_as("alice")
         self.run_failing(1, "it requires the root role", "upgrade", "finish")

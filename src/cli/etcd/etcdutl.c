@@ -67,7 +67,7 @@ static int etcdutl_snapshot_status(int argument_count, char **arguments)
     char text[ERROR_TEXT_BYTES];
     enum error error = snapshot_file_read(path, NULL, NULL, &summary, text);
     if (error == ERR_OK && !summary.is_etcd) {
-        return cli_fail(CLI_FAILED, "%s is in Coracle's own format; use `coracle backup --check`", path);
+        return cli_fail(CLI_FAILED, "%s is in Coracle's own format; use `coracle backup FILE --check`", path);
     }
     char *database = error == ERR_OK ? etcd_data_find(path) : NULL;
     if (error == ERR_OK) error = etcd_data_describe(database != NULL ? database : path, &status, text);

@@ -9,8 +9,7 @@ static void fill_compact(struct call_run *run, void *message)
     Etcdserverpb__CompactionRequest *request = message;
     uint64_t revision = 0;
     if (!options_parse_number(run->arguments[0], &revision) || revision == 0 || revision > INT64_MAX) {
-        call_reject(run, CTL_FAILED, "invalid revision \"%s\"; `coracle status` shows the current revision",
-                    run->arguments[0]);
+        call_reject(run, CTL_FAILED, "invalid revision \"%s\"; use a positive number", run->arguments[0]);
     }
     request->revision = (int64_t)revision;
     request->physical = physical;

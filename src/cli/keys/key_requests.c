@@ -32,7 +32,7 @@ bool range_read(const struct range_options *options, const char *const *keys, si
     const char *second = key_count > 1 ? keys[1] : NULL;
     *key = proto_binary(bytes_of_string(key_count > 0 ? keys[0] : ""));
     if (options->prefix + options->from_key + (options->end != NULL) + (second != NULL) > 1) {
-        return buffer_fail(problem, "--prefix, --from-key, --range and a second key are mutually exclusive");
+        return buffer_fail(problem, "--prefix, --from-key and the end of a range are mutually exclusive");
     }
     const char *last = second != NULL ? second : options->end;
     bool open = options->from_key || (last != NULL && last[0] == '\0');
@@ -123,7 +123,8 @@ Etcdserverpb__PutRequest *put_request(const struct put_options *options, const c
     } else if (options->lease != NULL && options->ignore_lease) {
         buffer_append_string(problem, "--lease and --ignore-lease are mutually exclusive");
     } else if (options->lease != NULL && !lease_id_read(options->lease, &request->lease)) {
-        buffer_append_format(problem, "--lease: invalid lease ID \"%s\"; see `coracle lease list`", options->lease);
+        buffer_append_format(problem, "--lease: invalid lease ID \"%s\"; use up to 16 hexadecimal digits",
+                             options->lease);
     } else {
         return request;
     }

@@ -22,7 +22,8 @@ static int64_t parse_lease_argument(struct call_run *run)
 {
     int64_t id = 0;
     if (!lease_id_read(run->arguments[0], &id)) {
-        call_reject(run, CTL_BAD_ARGUMENTS, "invalid lease ID \"%s\"; see `coracle lease list`", run->arguments[0]);
+        call_reject(run, CTL_BAD_ARGUMENTS, "invalid lease ID \"%s\"; use up to 16 hexadecimal digits",
+                    run->arguments[0]);
     }
     return id;
 }

@@ -159,7 +159,7 @@ bool rejection_explain(enum error error, const struct client_credentials *who, e
         return true;
     }
     case ERR_ANONYMOUS:
-        buffer_append_string(out, "authentication is on, and no user was given; add --user=NAME, or set CORACLE_USER");
+        buffer_append_string(out, "authentication is on, and no user was given; add --user=NAME");
         return true;
     case ERR_BAD_PASSWORD:
         buffer_append_format(out, "the password of \"%s\" is wrong, or there is no such user",

@@ -360,6 +360,7 @@ paths:
                   memory_full: {const: true, description: This member has no memory for new data}
                   last_term: {type: integer, description: Term of the last entry of this member's log}
                   revision: {$ref: '#/components/schemas/Revision'}
+                  runs_as_etcd: {const: true, description: This node runs as `coracle etcd`}
                   admission: {$ref: '#/components/schemas/Admission'}
                   unencrypted_ports:
                     type: array
@@ -1259,6 +1260,7 @@ components:
                 description: What the machine of a removed member can still use. `coracle member remove` says what to do about each
                 type: array
                 items: {enum: [address, cluster_secret, certificate, token_secret, jwt_key, password_hashes]}
+              runs_as_etcd: {const: true, description: The responding node runs as `coracle etcd`}
               admission: {$ref: '#/components/schemas/Admission'}
               members: {$ref: '#/components/schemas/Members'}
     MemberConflict:

@@ -42,7 +42,7 @@ static inline struct bytes api_path_below(const struct http1_request *request, c
     return bytes_of(request->path.data + strlen(root), request->path.size - strlen(root));
 }
 
-/* Appends the fields "admission" and "members" to a JSON object that has other fields already. */
+/* Appends the fields "runs_as_etcd", "admission" and "members" to a JSON object that has other fields already. */
 void api_write_members(const struct api *api, struct buffer *out);
 
 /* Returns the client URLs that `member` has advertised since this node started. If it has advertised none, returns its

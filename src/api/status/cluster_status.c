@@ -584,6 +584,7 @@ static void write_member_json(struct buffer *out, const struct api *api, const s
 void api_write_members(const struct api *api, struct buffer *out)
 {
     const struct replog_status *status = api_log(api);
+    if (api->host->platform.runs_as_etcd) json_append_format(out, ",'runs_as_etcd':true");
     json_append_format(out, ",'admission':{'policy':%s,'secret':%hhd},'members':[",
                        status->members->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials",
                        (bool)!public_key_is_none(&status->members->secret_key));

@@ -126,7 +126,8 @@ static void warn_of_remaining_access(const json_t *root)
     static const struct {
         const char *name, *text;
     } credentials[] = {
-        {"address", "its address, which can admit it again: give all nodes a --cluster-secret-file"},
+        {"address",
+         "its address, which can admit it again: give all nodes a cluster secret (docs/reference/admission.md)"},
         {"cluster_secret", "the cluster secret, which admits it again: rotate it (docs/guides/certificates.md)"},
         {"certificate", "its certificate, which can admit it again: list it in the nodes' --peer-crl-file, or replace "
                         "the CA (docs/guides/certificates.md)"},
@@ -240,14 +241,18 @@ static const char *address_to_join(const json_t *now)
 }
 
 /* If the member's node hasn't started, explains how to replace a lost join token. */
-static void explain_lost_token(const json_t *member)
+static void explain_lost_token(const struct call_run *run, const json_t *member)
 {
     const char *id = json_get_text(member, "member_id");
     if (member_has_started(member) || !terminal_is_plain_for_shell(id, "")) return;
-    fprintf(stderr,
-            "the node of the new member %s hasn't started; if its join token is lost, run `coracle member remove %s`, "
-            "and then repeat this command\n",
-            id, id);
+    struct buffer flags = {0};
+    remote_append_flags(&run->remote, &flags);
+    fprintf(
+        stderr,
+        "the node of the new member %s hasn't started; if its join token is lost, run `coracle member remove %s%s`, "
+        "and then repeat this command\n",
+        id, id, buffer_string(&flags));
+    buffer_free(&flags);
 }
 
 /* Returns true if `address` occurs in `urls`, a comma-separated list whose items may have a scheme. */
@@ -258,6 +263,21 @@ static bool has_address(const char *urls, const char *address)
         if ((at == urls || at[-1] == ',' || at[-1] == '/') && (at[size] == ',' || at[size] == '\0')) return true;
     }
     return false;
+}
+
+/* Prints the settings for the node of the new member `id`. It is assumed to be started like the responding node, except
+   that only `coracle serve` can run a witness. */
+static void print_how_to_start(const char *id, const json_t *now, const char *token)
+{
+    bool as_etcd = json_get_flag(now, "runs_as_etcd");
+    if (as_etcd && !witness) {
+        printf("added %s; start its node within an hour, with all members in its initial cluster, and with "
+               "--initial-cluster-state=existing and the variable CORACLE_JOIN_TOKEN=%s\n",
+               id, token);
+    } else {
+        printf("added %s; start its node within an hour, %swith %s--join=%s --join-token=%s\n", id,
+               as_etcd ? "as `coracle serve` " : "", witness ? "--witness " : "", address_to_join(now), token);
+    }
 }
 
 /* Adds a member with the peer addresses `urls`, and prints how to start its node. `now` is the current member list.
@@ -275,15 +295,14 @@ static int add_member_with_token(struct call_run *run, const char *urls, const j
     if (root == NULL) {
         for (size_t i = 0; session_error(run->session) == ERR_URL_IN_USE && (member = member_json_at(now, i)) != NULL;
              i++) {
-            if (has_address(urls, json_get_text(member, "rpc_address"))) explain_lost_token(member);
+            if (has_address(urls, json_get_text(member, "rpc_address"))) explain_lost_token(run, member);
         }
         return run->exit_code;
     }
     if (run->remote.json) {
         print_members_json(root, token);
     } else {
-        printf("added %s; start its node within an hour, with %s--join=%s --join-token=%s\n",
-               json_get_text(root, "member_id"), witness ? "--witness " : "", address_to_join(now), token);
+        print_how_to_start(json_get_text(root, "member_id"), now, token);
     }
     /* Flush now, because `member replace` next waits for the new node, and the operator needs the printed join token to
        start that node. */
@@ -348,7 +367,7 @@ static int wait_for_replacement(struct call_run *run, const char *old_id)
 {
     static const char *const messages[] = {
         [REPLACEMENT_PENDING] = "waiting",
-        [REPLACEMENT_NOT_STARTED] = "waiting for the new node: start it with --join and its --join-token",
+        [REPLACEMENT_NOT_STARTED] = "waiting for the new node: start it with its join token",
         [REPLACEMENT_CATCHING_UP] = "the new member is catching up",
         [REPLACEMENT_VOTING] = "the new member is a voter; removing the old one",
         [REPLACEMENT_DONE] = "done: the old member has left",
@@ -379,9 +398,9 @@ static int run_member_replace(struct call_run *run)
     const json_t *successor = find_member_json(root, member, true);
     bool begun = successor != NULL && (with == NULL || strcmp(json_get_text(successor, "rpc_address"), with) == 0);
     begun = begun && json_get_flag(successor, "witness") == witness;
-    if (old_id[0] == '\0') return cli_fail(CLI_NOT_FOUND, "member \"%s\" not found; see `coracle member list`", member);
+    if (old_id[0] == '\0') return cli_fail(CLI_NOT_FOUND, "member \"%s\" not found", member);
     if (begun) {
-        explain_lost_token(successor);
+        explain_lost_token(run, successor);
     } else {
         struct buffer body = {0};
         json_append_format(&body, "{");
@@ -442,8 +461,8 @@ const struct call member_calls[] = {
          "node with the flags that this command prints. They include a join token, which is valid for one node\n"
          "and one hour; keep it secret. A node that has the cluster secret (--cluster-secret-file) needs no\n"
          "join token: it adds itself if you set its --join flag to the peer address of any member.\n"
-         "Don't give the new node --cluster-config-path. If it runs as `coracle etcd`, omit the printed flags:\n"
-         "pass --initial-cluster-state=existing, and set CORACLE_JOIN_TOKEN.\n",
+         "Don't give the new node --cluster-config-path. If the responding node runs as `coracle etcd`, the\n"
+         "printed settings are those for `coracle etcd`, too.\n",
      .examples = "  coracle member add 10.0.0.4:6666\n"
                  "  coracle serve --id=node-4 --join=10.0.0.1:6666 --join-token=…    # on 10.0.0.4\n",
      .flags = CALL_FLAGS(add_flags),

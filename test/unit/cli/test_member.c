@@ -280,7 +280,7 @@ TEST(a_replacement_is_followed_to_its_end)
         node.requested[1],
         "POST /v1/cluster/members {\"peer_urls\":[\"10.0.0.4:6666\"],\"replaces\":\"0000000000000003\"}");
     assert_string_equal(node.requested[5], "GET /v1/cluster/members");
-    assert_string_equal(printed[1], "waiting for the new node: start it with --join and its --join-token\n"
+    assert_string_equal(printed[1], "waiting for the new node: start it with its join token\n"
                                     "the new member is catching up\n"
                                     "the new member is a voter; removing the old one\n"
                                     "done: the old member has left\n");

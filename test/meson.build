@@ -89,6 +89,7 @@ if unit_tests
             'guides_data',
             'handshake_cost',
             'hardening',
+            'hints',
             'history',
             'interface',
             'hostile_server',

@@ -44,5 +44,6 @@ api_sources = files(
     'status/member_report.c',
     'status/metrics.c',
     'status/rejections.c',
+    'status/setting_names.c',
     'status/usage_report.c',
 )

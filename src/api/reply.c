@@ -54,7 +54,7 @@ static const char *advice_of(enum error error)
         [ERR_SHUTTING_DOWN] = "; try another node",
         [ERR_TIMEOUT] = "; read the key to check whether the write was applied",
         [ERR_LEADER_CHANGED] = "; read the key to check whether the write was applied",
-        [ERR_QUOTA] = ": delete keys, or raise --quota-bytes on all nodes; then run `coracle alarm disarm`",
+        [ERR_QUOTA] = ": delete keys, or raise the storage quota on all nodes; then run `coracle alarm disarm`",
         [ERR_ANONYMOUS] = "; send a user name and password (HTTP Basic), or an auth token (Bearer)",
         [ERR_DENIED] =
             "; `coracle user get` and `coracle role get` show the user's permissions, and root can grant more",

@@ -166,7 +166,7 @@ static void retention_report_early(struct kv *kv)
         const char *event, *remedy;
     } texts[] = {
         [HISTORY_BOUND_SETTINGS] = {"compacting history early because it exceeds its memory budget",
-                                    "raise --history-bytes or --quota-bytes"},
+                                    "raise its budget or the storage quota; `coracle doctor` names the settings"},
         [HISTORY_BOUND_MEMORY] = {"compacting history early because memory is short", "give this member more memory"},
         [HISTORY_BOUND_DISK] = {"compacting history early because disk space is short", "enlarge this member's disk"},
     };

@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "api/status/setting_names.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "codec/json.h"
@@ -502,9 +503,10 @@ enum error audit_writer_open(const struct config *config, struct os_loop *loop, 
     struct audit_writer *writer = audit_writer_new(config, target);
     int error = audit_open_target(writer);
     if (error != 0) {
-        snprintf(text, ERROR_TEXT_BYTES, "can't write the audit log to %s: %s; %s", writer->path, strerror(error),
-                 writer->is_syslog ? "start a syslog daemon, or set --audit-log to a file"
-                                   : "set --audit-log to a file in a directory that this user can write to");
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "can't write the audit log to %s: %s; %sset %s to a file in a directory that this user can write to",
+                 writer->path, strerror(error), writer->is_syslog ? "start a syslog daemon, or " : "",
+                 setting_name(NAME_OF_AUDIT_LOG, config->runs_as_etcd));
         audit_writer_free(writer);
         return ERR_CONFIG;
     }

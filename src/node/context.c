@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "api/status/setting_names.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/release.h"
@@ -163,9 +164,9 @@ static enum error apply_open_files_limit(struct context *context, char text[stat
     server->connections_max = (uint32_t)capacity;
     if (capacity < wanted) {
         logger_warn(context->logger, "the open files limit is low",
-                    "limit=%" PRIu64 " wanted=%" PRIu64 " connections=%" PRIu64
-                    " remedy=\"%s; or lower max_connections\"",
-                    limit, (wanted + reserve), capacity, OS_OPEN_FILES_REMEDY);
+                    "limit=%" PRIu64 " wanted=%" PRIu64 " connections=%" PRIu64 " remedy=\"%s; or lower %s\"", limit,
+                    (wanted + reserve), capacity, OS_OPEN_FILES_REMEDY,
+                    setting_name(NAME_OF_MAX_CONNECTIONS, context->config->runs_as_etcd));
     }
     return ERR_OK;
 }
@@ -267,7 +268,8 @@ static void warn_about_missing_tls(struct context *context)
     }
     if (config->peer_tls.is_optional) {
         logger_warn(context->logger, "peer certificates are optional",
-                    "remedy=\"remove --peer-tls-optional once all members have their certificates\"");
+                    "remedy=\"remove %s once all members have their certificates\"",
+                    setting_name(NAME_OF_PEER_TLS_OPTIONAL, config->runs_as_etcd));
     } else if (tls_config_is_enabled(config, TLS_PEER_PORT) &&
                !tls_config_requires_certificates(config, TLS_PEER_PORT)) {
         logger_warn(context->logger, "certificates of connecting peers aren't verified",
@@ -278,6 +280,9 @@ static void warn_about_missing_tls(struct context *context)
 static struct platform detect_platform(const struct config *config)
 {
     struct platform platform = {.kind = PLATFORM_UNKNOWN, .runs_as_etcd = config->runs_as_etcd};
+    /* Such a node runs in a service or a pod that was made for etcd, and whose name it doesn't know. */
+    if (config->runs_as_etcd) return platform;
+
     char host_name[NODE_ID_BYTES_MAX + 1] = "";
     gethostname(host_name, sizeof host_name - 1);
 
@@ -623,7 +628,7 @@ static void warn_if_unreachable(const struct context *context)
         logger_warn(
             context->logger,
             "this node listens only on loopback, but its cluster has remote members; restart it with its original "
-            "--join or --cluster-config-path",
+            "settings, which name the other members",
             "member=%s", members->items[i].node_id);
         return;
     }

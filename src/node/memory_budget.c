@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "api/status/setting_names.h"
 #include "os/limits.h"
 #include "server/server_config.h"
 
@@ -45,9 +46,10 @@ void memory_budget_apply(const struct config *config, uint64_t limit_bytes, stru
     if (limit_bytes < LIMIT_BYTES_ADVISED) {
         logger_warn(logger, "the memory limit is low",
                     "limit_bytes=%" PRIu64 " advised_bytes=%" PRIu64
-                    " remedy=\"%s; all keys and values are kept in memory\"",
+                    " remedy=\"%s%s; all keys and values are kept in memory\"",
                     limit_bytes, (uint64_t)LIMIT_BYTES_ADVISED,
-                    is_configured ? "raise --memory-limit-bytes" : "give the machine or container more memory");
+                    is_configured ? "raise " : "give the machine or container more memory",
+                    is_configured ? setting_name(NAME_OF_MEMORY_LIMIT, config->runs_as_etcd) : "");
     }
 
     struct member_config *member = &server->member;

@@ -248,7 +248,7 @@ class KeysTest(CommandLine):
         responses = (node.request("PUT", f"/v1/data/old/{i}", b"x" * 100000) for i in range(20))
         rejected = next(response for response in responses if response.status != 200)
         self.assertEqual((rejected.status, rejected.json()["error"]["code"]), (507, "quota_exceeded"))
-        remedy = "delete keys, or raise --quota-bytes on all nodes; then run `coracle alarm disarm`"
+        remedy = "delete keys, or raise the storage quota on all nodes; then run `coracle alarm disarm`"
         self.assertIn(remedy, rejected.json()["error"]["message"])
         self.assertEqual(node.request("GET", "/health").json()["reason"], "ALARM NOSPACE")
         self.assertEqual(node.metrics()["coracle_disk_full"], 0)

@@ -317,7 +317,7 @@ class MembersTest(e2e.TestCase):
         self.assertIn("can't be a learner", member_command("add", "127.0.0.1:1", "--witness", "--learner", nodes=[one]).stderr)
         self.assertIn("can't be set for a witness", e2e.coracle("serve", "--id=a", "--witness", "--learner", "--join=127.0.0.1:1", cwd=self.directory()).stderr)
         stop_once_it_says(second, "in_use", "already has a witness")
-        for node, flags, advice in ((witness, witness.flags[:-1], "start it with --witness"), (two, [*two.flags, "--witness"], "without --witness")):
+        for node, flags, advice in ((witness, witness.flags[:-1], "`coracle serve --witness`"), (two, [*two.flags, "--witness"], "without --witness")):
             node.kill()
             node.flags, before = flags, node.flags
             node.start()
@@ -365,7 +365,7 @@ class MembersTest(e2e.TestCase):
         stop_once_it_says(witness, "no_credential", f"coracle member add {peer_address(witness)} --witness")
         printed = self.invite([one], "add", peer_address(witness), "--witness", f"--user={ROOT}")
         machines.start(witness, "node-3", *printed[1:])
-        self.assert_exits(witness, "start it with --witness")
+        self.assert_exits(witness, "start it with `coracle serve --witness`")
         machines.start(witness, "node-3", *printed)
         wait_for_members([one, two, witness])
         one.kill()

@@ -2,6 +2,7 @@
 #include "api/status/backup_diagnostics.h"
 #include "api/status/client_diagnostics.h"
 #include "api/status/diagnostic_builder.h"
+#include "api/status/setting_names.h"
 #include "base/types.h"
 #include "kv/memory_policy.h"
 
@@ -324,16 +325,21 @@ static void check_audit_losses(const struct cluster_state *cluster, const struct
     }
 }
 
+static const char *name_of(const struct cluster_state *cluster, enum named_setting setting)
+{
+    return setting_name(setting, cluster->platform.runs_as_etcd);
+}
+
 static void check_audit_level(const struct cluster_state *cluster, const struct member_state *state,
                               struct diagnostics *out)
 {
-    static const struct symptom no_log = {DIAGNOSTIC_WARNING, "", .after = " run without --audit-log"};
-    static const struct symptom no_reads = {DIAGNOSTIC_WARNING, "", .after = " run without --audit-reads"};
+    static const struct symptom no_log = {DIAGNOSTIC_WARNING, "", .after = " run without an audit log"};
+    static const struct symptom no_reads = {DIAGNOSTIC_WARNING, "", .after = " run without auditing reads"};
     uint64_t level = state->report->audit_level;
     for (uint32_t i = 0; i < cluster->member_count && !state->member->witness; i++) {
         const struct member_state *other = &cluster->members[i];
         if (other->report == NULL || other->report->audit_level <= level) continue;
-        const char *flag = level == 0 ? "--audit-log" : "--audit-reads";
+        const char *flag = name_of(cluster, level == 0 ? NAME_OF_AUDIT_LOG : NAME_OF_AUDIT_READS);
         struct diagnostic *diagnostic =
             symptom_add(out, level == 0 ? &no_log : &no_reads, state, 0, "%s runs without %s, unlike %s",
                         member_label(state), flag, member_label(other));
@@ -345,7 +351,7 @@ static void check_audit_level(const struct cluster_state *cluster, const struct 
     }
 }
 
-static void check_memory(const struct member_state *state, struct diagnostics *out)
+static void check_memory(const struct cluster_state *cluster, const struct member_state *state, struct diagnostics *out)
 {
     static const struct symptom full = {DIAGNOSTIC_BAD, "The memory of ", " is full", .unit = "MiB"};
     static const struct symptom high = {DIAGNOSTIC_WARNING, "", " have used much of their memory", .unit = "%"};
@@ -360,9 +366,9 @@ static void check_memory(const struct member_state *state, struct diagnostics *o
             " MiB, and counts as full at 75 %%. Unless a majority has free memory, new keys are rejected. At 100 %%, "
             "updates are rejected, too. Delete keys until less than %" PRIu64
             " MiB remain, or raise the limit of its container, "
-            "and --memory-limit-bytes if that is set, to at least %" PRIu64 " MiB.",
+            "and %s if that is set, to at least %" PRIu64 " MiB.",
             member_label(state), used_mib, limit_mib, limit_mib * MEMORY_RESUME_PERCENT / 100,
-            (used_mib + 1) * 100 / MEMORY_RESUME_PERCENT + 1);
+            name_of(cluster, NAME_OF_MEMORY_LIMIT), (used_mib + 1) * 100 / MEMORY_RESUME_PERCENT + 1);
         COMMAND(diagnostic, "coracle usage");
     } else if (report->memory_limit_bytes > 0 && report->memory_used_bytes > report->memory_limit_bytes / 5 * 3) {
         uint64_t percent = percent_of(report->memory_used_bytes, report->memory_limit_bytes);
@@ -404,21 +410,30 @@ static void check_memory_fit(const struct member_state *state, struct diagnostic
     }
 }
 
-static const char *advice_for_history(uint64_t bound)
+#define EARLY_COMPACTION "Writes aren't affected, but clients that read old revisions may find them compacted. "
+
+static void explain_early_compaction(const struct cluster_state *cluster, uint64_t bound, struct diagnostic *diagnostic)
 {
     switch (bound) {
     case HISTORY_BOUND_SETTINGS:
-        return "The history exceeded its configured size. To keep more, raise --history-bytes or --quota-bytes.";
+        WHY(diagnostic, EARLY_COMPACTION "The history exceeded its configured size. To keep more, raise %s or %s.",
+            name_of(cluster, NAME_OF_HISTORY), name_of(cluster, NAME_OF_QUOTA));
+        break;
     case HISTORY_BOUND_MEMORY:
-        return "The member's memory can't hold more history. To keep more, give it more memory.";
+        WHY(diagnostic,
+            EARLY_COMPACTION "The member's memory can't hold more history. To keep more, give it more memory.");
+        break;
     case HISTORY_BOUND_DISK:
-        return "The member's disk can't hold more history. To keep more, enlarge it, or remove other files.";
+        WHY(diagnostic, EARLY_COMPACTION
+            "The member's disk can't hold more history. To keep more, enlarge it, or remove other files.");
+        break;
     default: /* another release */
-        return "The member's log says why.";
+        WHY(diagnostic, EARLY_COMPACTION "The member's log says why.");
     }
 }
 
-static void check_store_limits(const struct member_state *state, struct diagnostics *out)
+static void check_store_limits(const struct cluster_state *cluster, const struct member_state *state,
+                               struct diagnostics *out)
 {
     static const struct symptom quota = {DIAGNOSTIC_WARNING, "", " have used most of their quota", .unit = "%"};
     static const struct symptom compacted = {DIAGNOSTIC_NOTE, "", " have compacted the history early",
@@ -429,15 +444,14 @@ static void check_store_limits(const struct member_state *state, struct diagnost
         uint64_t percent = percent_of(report->quota_used_bytes, report->quota_bytes);
         diagnostic = symptom_add(out, &quota, state, percent, "%s has used %" PRIu64 " %% of its quota",
                                  member_label(state), percent);
-        WHY(diagnostic,
-            "Once the quota is exceeded, puts are rejected. Delete keys, or raise --quota-bytes on all nodes.");
+        WHY(diagnostic, "Once the quota is exceeded, puts are rejected. Delete keys, or raise %s on all nodes.",
+            name_of(cluster, NAME_OF_QUOTA));
     }
     if (report->early_compactions > 0) {
         diagnostic = symptom_add(out, &compacted, state, report->early_compactions,
                                  "%s has compacted the history early %" PRIu64 " time%s", member_label(state),
                                  report->early_compactions, plural_suffix(report->early_compactions));
-        WHY(diagnostic, "Writes aren't affected, but clients that read old revisions may find them compacted. %s",
-            advice_for_history(report->early_bound));
+        explain_early_compaction(cluster, report->early_bound, diagnostic);
     }
 }
 
@@ -522,7 +536,7 @@ static void check_access(const struct cluster_state *cluster, const struct membe
     }
 }
 
-static void check_secret(const struct member_state *state, struct diagnostics *out)
+static void check_secret(const struct cluster_state *cluster, const struct member_state *state, struct diagnostics *out)
 {
     static const struct symptom differs = {DIAGNOSTIC_WARNING, "The cluster secret configured on ",
                                            .after = " differs from the cluster's"};
@@ -530,8 +544,9 @@ static void check_secret(const struct member_state *state, struct diagnostics *o
     struct diagnostic *diagnostic =
         symptom_add(out, &differs, state, 0, "%s%s%s", differs.before, member_label(state), differs.after);
     WHY(diagnostic,
-        "If such a member loses its disk, it can't rejoin with that secret. Correct its --cluster-secret-file. If you "
-        "are rotating the secret, restart the other members with the new one, too.");
+        "If such a member loses its disk, it can't rejoin with that secret. Correct its %s. If you "
+        "are rotating the secret, restart the other members with the new one, too.",
+        name_of(cluster, NAME_OF_CLUSTER_SECRET));
 }
 
 static void check_clock(const struct cluster_state *cluster, const struct member_state *state, struct diagnostics *out)
@@ -566,9 +581,11 @@ static void check_admission(const struct cluster_state *cluster, struct diagnost
     }
     struct diagnostic *diagnostic = diagnostic_add(out, is_exposed ? DIAGNOSTIC_WARNING : DIAGNOSTIC_NOTE,
                                                    "The cluster admits new nodes by address alone");
-    WHY(diagnostic, "Anyone who takes over the address of a stopped member, or the name of a pod in k8s mode, becomes "
-                    "a member and receives all data. To require credentials, restart the nodes one by one with the "
-                    "same --cluster-secret-file, or enable authentication. The command generates a secret.");
+    WHY(diagnostic,
+        "Anyone who takes over the address of a stopped member, or the name of a pod in k8s mode, becomes "
+        "a member and receives all data. To require credentials, restart the nodes one by one with the "
+        "same %s, or enable authentication. The command generates a secret.",
+        name_of(cluster, NAME_OF_CLUSTER_SECRET));
     COMMAND(diagnostic, "openssl rand -hex 32");
 }
 
@@ -715,7 +732,8 @@ static void check_alarms(const struct cluster_state *cluster, struct diagnostics
     if (cluster->is_over_quota) {
         struct diagnostic *diagnostic =
             diagnostic_add(out, DIAGNOSTIC_BAD, "The storage quota was exceeded, so puts are rejected");
-        WHY(diagnostic, "Delete keys, or raise --quota-bytes on all nodes. Then disarm the alarm.");
+        WHY(diagnostic, "Delete keys, or raise %s on all nodes. Then disarm the alarm.",
+            name_of(cluster, NAME_OF_QUOTA));
         COMMAND(diagnostic, "coracle alarm disarm");
     }
     if (cluster->is_corrupt) {
@@ -874,13 +892,13 @@ void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostic
         check_disk(cluster, state, out);
         check_audit_losses(cluster, state, out);
         check_audit_level(cluster, state, out);
-        check_memory(state, out);
+        check_memory(cluster, state, out);
         check_memory_fit(state, out);
-        check_store_limits(state, out);
+        check_store_limits(cluster, state, out);
         check_process_limits(cluster, state, out);
         diagnostics_check_certificate(cluster, state, out);
         check_access(cluster, state, out);
-        check_secret(state, out);
+        check_secret(cluster, state, out);
         check_clock(cluster, state, out);
     }
     check_prefix_quotas(cluster, out);

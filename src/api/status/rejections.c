@@ -2,6 +2,8 @@
 
 #include <inttypes.h>
 
+#include "api/status/setting_names.h"
+
 /* A client's lead is limited, so that another one soon replaces it once it has stopped. */
 #define VOTES_MAX 100u
 
@@ -12,31 +14,30 @@
 static const struct {
     const char *name;
     const char *remedy;
-    const char *flag, *etcd_flag; /* the end of the remedy, if `coracle etcd` has another name for the setting */
+    enum named_setting setting; /* its name completes the remedy */
 } limit_texts[LIMIT_COUNT] = {
-    [LIMIT_CONNECTIONS] = {"connections", "raise the open files limit and, if it is set, ", "--max-connections",
-                           "CORACLE_MAX_CONNECTIONS"},
-    [LIMIT_MEMORY] = {"memory", SPREAD_CLIENTS, "--connection-memory-bytes", "CORACLE_CONNECTION_MEMORY_BYTES"},
-    [LIMIT_REQUESTS] = {"requests", "send fewer or smaller requests at once", "", ""},
-    [LIMIT_WATCHES] = {"watches", SPREAD_CLIENTS, "--connection-memory-bytes", "CORACLE_CONNECTION_MEMORY_BYTES"},
-    [LIMIT_LEASES] = {"leases", "revoke unused leases, add memory, or, if it is set, raise ", "--quota-bytes",
-                      "--quota-backend-bytes"},
-    [LIMIT_LOGINS] = {"logins", "reuse auth tokens, use client certificates, or lower --bcrypt-cost", "", ""},
-    [LIMIT_QUOTA] = {"quota", "delete keys and compact, or raise ", "--quota-bytes", "--quota-backend-bytes"},
+    [LIMIT_CONNECTIONS] = {"connections", "raise the open files limit and, if it is set, ", NAME_OF_MAX_CONNECTIONS},
+    [LIMIT_MEMORY] = {"memory", SPREAD_CLIENTS, NAME_OF_CONNECTION_MEMORY},
+    [LIMIT_REQUESTS] = {"requests", "send fewer or smaller requests at once", NAME_OF_NO_SETTING},
+    [LIMIT_WATCHES] = {"watches", SPREAD_CLIENTS, NAME_OF_CONNECTION_MEMORY},
+    [LIMIT_LEASES] = {"leases", "revoke unused leases, add memory, or, if it is set, raise ", NAME_OF_QUOTA},
+    [LIMIT_LOGINS] = {"logins", "reuse auth tokens, use client certificates, or lower --bcrypt-cost",
+                      NAME_OF_NO_SETTING},
+    [LIMIT_QUOTA] = {"quota", "delete keys and compact, or raise ", NAME_OF_QUOTA},
     [LIMIT_PREFIX_QUOTA] = {"prefix_quota", "delete keys below the prefix, or raise its limit with `coracle quota set`",
-                            "", ""},
-    [LIMIT_MEMORY_FULL] = {"memory_full", "delete keys, add memory, or, if it is set, raise ", "--memory-limit-bytes",
-                           "CORACLE_MEMORY_LIMIT_BYTES"},
-    [LIMIT_DISK_FULL] = {"disk_full", "free disk space, or delete keys and compact", "", ""},
-    [LIMIT_REQUEST_SIZE] = {"request_size", "send smaller requests or, for large values, raise --max-request-bytes", "",
-                            ""},
-    [LIMIT_TXN_OPS] = {"txn_ops", "split the transactions, or raise --max-txn-ops", "", ""},
-    [LIMIT_COST] = {"cost", "read or change fewer keys in one request", "", ""},
-    [LIMIT_STREAMS] = {"streams", "use more connections or, if it is set, raise --max-concurrent-streams", "", ""},
-    [LIMIT_SNAPSHOTS] = {"snapshots", "read the snapshot faster, or add memory for the history that it holds back", "",
-                         ""},
+                            NAME_OF_NO_SETTING},
+    [LIMIT_MEMORY_FULL] = {"memory_full", "delete keys, add memory, or, if it is set, raise ", NAME_OF_MEMORY_LIMIT},
+    [LIMIT_DISK_FULL] = {"disk_full", "free disk space, or delete keys and compact", NAME_OF_NO_SETTING},
+    [LIMIT_REQUEST_SIZE] = {"request_size", "send smaller requests or, for large values, raise --max-request-bytes",
+                            NAME_OF_NO_SETTING},
+    [LIMIT_TXN_OPS] = {"txn_ops", "split the transactions, or raise --max-txn-ops", NAME_OF_NO_SETTING},
+    [LIMIT_COST] = {"cost", "read or change fewer keys in one request", NAME_OF_NO_SETTING},
+    [LIMIT_STREAMS] = {"streams", "use more connections or, if it is set, raise --max-concurrent-streams",
+                       NAME_OF_NO_SETTING},
+    [LIMIT_SNAPSHOTS] = {"snapshots", "read the snapshot faster, or add memory for the history that it holds back",
+                         NAME_OF_NO_SETTING},
     [LIMIT_HANDSHAKES] = {"handshakes", "keep connections open, and block hosts that don't finish their TLS handshakes",
-                          "", ""},
+                          NAME_OF_NO_SETTING},
 };
 
 const char *limit_name(enum limit limit)
@@ -46,8 +47,7 @@ const char *limit_name(enum limit limit)
 
 void limit_append_remedy(enum limit limit, bool as_etcd, struct buffer *out)
 {
-    const char *flag = as_etcd ? limit_texts[limit].etcd_flag : limit_texts[limit].flag;
-    buffer_append_format(out, "%s%s", limit_texts[limit].remedy, flag);
+    buffer_append_format(out, "%s%s", limit_texts[limit].remedy, setting_name(limit_texts[limit].setting, as_etcd));
 }
 
 /* Finds the client that has most of the rejections, by the Boyer-Moore majority vote. A table of all clients would grow

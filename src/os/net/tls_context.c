@@ -142,7 +142,7 @@ static void explain_verify_error(struct tls_verdict *verdict, const struct certi
             set_verify_error(
                 verdict,
                 "the certificate of %s is self-signed, and isn't in %s; give that node --peer-cert-file, and "
-                "until then start this one with --peer-tls-optional",
+                "until then start this one with CORACLE_PEER_TLS_OPTIONAL=true",
                 certificate->subject, ca_source_text(settings));
             break;
         }

@@ -64,8 +64,9 @@ bool member_config_is_compatible(const struct member_config *config, const struc
                  release, config->version, release);
     } else if (listed != NULL && listed->witness && !is_witness) {
         snprintf(text, ERROR_TEXT_BYTES,
-                 "this node is the cluster's witness and has no data: start it with --witness. To replace it with a "
-                 "data member, run `coracle member replace %.100s`, and start a node with an empty directory",
+                 "this node is the cluster's witness and has no data: start it with `coracle serve --witness`. To "
+                 "replace it with a data member, run `coracle member replace %.100s`, and start a node with an empty "
+                 "directory",
                  config->node_id);
     } else if (listed != NULL && !listed->witness && is_witness) {
         snprintf(text, ERROR_TEXT_BYTES,

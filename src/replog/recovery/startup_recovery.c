@@ -268,7 +268,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         return error_format(
             text, ERR_REMOVED,
             "%s shows that this node was removed from its cluster. To add it again as a new member, move its data "
-            "directory away and start it with the flags that `coracle member add` prints",
+            "directory away and start it with the settings that `coracle member add` prints",
             config->raft_state_file);
     }
     bool has_other_name = strcmp(state->node_id, config->node_id) != 0;
@@ -281,7 +281,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         return error_format(
             text, ERR_CONFIG,
             "%s is from the single-node cluster of \"%.100s\", and was copied or renamed, but the settings list other "
-            "members. To keep the data, start the node once with only itself in the list, and the others with --join. "
+            "members. To keep the data, start the node once with only itself in the list, and let the others join it. "
             "If this machine was made from an image, move the data directory away",
             config->raft_state_file, state->node_id);
     }
@@ -296,7 +296,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         return error_format(
             text, ERR_CONFIG,
             "%s shows that this node was stopped before it finished joining its cluster. To continue, start it "
-            "again with --join, set to a member's peer address (HOST:PORT). To run it as a single node, use an empty "
+            "again with the settings that named a member to join. To run it as a single node, use an empty "
             "directory",
             config->raft_state_file);
     }
@@ -313,7 +313,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         return error_format(
             text, ERR_CONFIG,
             "%s shows that this node is a single-node cluster, but the configuration lists %u members. To add the "
-            "others, start this node without that list, and start them with the flags that `coracle member add` "
+            "others, start this node without that list, and start them with the settings that `coracle member add` "
             "prints. If the data was restored or imported, repeat the restore or import with this configuration",
             config->raft_state_file, config->members.count);
     }

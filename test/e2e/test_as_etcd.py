@@ -4,6 +4,7 @@
 import base64
 import json
 import pathlib
+import re
 import socket
 import ssl
 import subprocess
@@ -11,8 +12,10 @@ import urllib.error
 import urllib.request
 
 from support import cluster as e2e
+from support.guide import Page
 from support.name_server import NameServer
 from support.upgrades import THIS_RELEASE
+from support.writer import Writer
 
 
 class AsEtcd(e2e.TestCase):
@@ -200,6 +203,55 @@ class AsEtcd(e2e.TestCase):
             self.wait_until_ready(f"m{i}")
             listed = post(i, "list", {})["members"]
             self.assertEqual({member["name"]: member["peerURLs"] for member in listed}, {f"m{j}": [peers[j]] for j in range(3)})
+
+    def test_old_members_join_a_fork(self):
+        """Follows step 5 of docs/guides/lost-quorum.md twice, while a client writes. The last member uses what `coracle member add` prints."""
+        self.assertIn("members.md#under-coracle-etcd", Page(None, "guides/lost-quorum").text)
+        steps = Page(None, "guides/members").text.partition("## Under `coracle etcd`")[2].partition("\n## ")[0]
+        add, replaced_flags = re.search(r"`(etcdctl member add .*?)`", steps)[1], re.findall(r"`(--initial-[a-z-]+)`", steps)
+        clients, peers = e2e.free_ports(3), [f"http://127.0.0.1:{port}" for port in e2e.free_ports(3)]
+        members = ",".join(f"m{i}={url}" for i, url in enumerate(peers))
+        flags = [
+            {"--listen-client-urls": f"http://127.0.0.1:{clients[i]}", "--listen-peer-urls": peers[i], "--initial-advertise-peer-urls": peers[i]}
+            | {"--initial-cluster": members, "--initial-cluster-state": "new"}
+            for i in range(3)
+        ]
+
+        def start(i, **variables):
+            variables |= {"CORACLE_RPC_TIMEOUT": "300", "CORACLE_STRICT_RECONFIG_CHECK": "false"}
+            return self.start(f"m{i}", *(f"{flag}={value}" for flag, value in flags[i].items()), environment=variables)
+
+        def add_with_etcdctl(i, endpoints):
+            done = e2e.coracle(*add.replace("NAME", f"m{i}").replace("URL", peers[i]).split(), endpoints)
+            self.assertEqual(done.returncode, 0, done)
+            printed = {"--" + name.lower().replace("_", "-"): value for name, value in re.findall(r'^ETCD_(\w+)="(.*)"', done.stdout, re.M)}
+            flags[i] |= {flag: printed[flag] for flag in replaced_flags}
+            return start(i)
+
+        def add_with_coracle(i, endpoints):
+            done = e2e.coracle("member", "add", peers[i], endpoints)
+            self.assertEqual(done.returncode, 0, done)
+            flags[i] |= {"--initial-cluster": members} | dict(re.findall(r"(--[a-z-]+)=(\S+)", done.stdout))
+            return start(i, **dict(re.findall(r"(CORACLE_\w+)=(\S+)", done.stdout)))
+
+        processes = [start(i) for i in range(3)]
+        with Writer(clients) as writer:
+            for survivor, lost in (0, (1, 2)), (1, (0, 2)):
+                for i in lost:
+                    writer.wait_for_progress()  # so that the survivor has every acknowledged write
+                    processes[i].kill()
+                    processes[i].wait()
+                recover = "recover", "--run", "--gone=m{},m{}".format(*lost), f"--data-dir={self.work_dir}/m{survivor}.etcd"
+                e2e.wait_until(lambda: e2e.coracle(*recover).returncode == 0, "the fork", interval=0.2)
+                for i, add_member in zip(lost, (add_with_etcdctl, add_with_coracle)):
+                    writer.wait_for_progress()
+                    (self.work_dir / f"m{i}.etcd/member").rename(self.work_dir / f"m{i}.etcd/member.old-{survivor}")
+                    processes[i] = add_member(i, f"--endpoints=127.0.0.1:{clients[survivor]}")
+                    self.wait_until_ready(f"m{i}")
+                    e2e.wait_until(lambda: "isLearner" not in str(self.post(clients[survivor], "/v3/cluster/member/list", {})), f"m{i} votes")
+            writer.wait_for_progress()
+        for port in clients:
+            self.assertEqual(writer.missing(port), set())
 
     def test_members_move(self):
         """The --initial- flags describe a new cluster. So they mustn't undo later changes of the peer URLs, which other moved members

@@ -3,12 +3,14 @@
 # needs: nginx
 
 import json
+import re
 import shutil
 
 from support import cluster as e2e
 from support.guide import Page
 from support.loopback_hosts import Hosts
 from support.members import members
+from support.writer import Writer
 
 NGINX = shutil.which("nginx") or str(e2e.REPOSITORY / "build/nginx/usr/sbin/nginx")
 NGINX_CONFIGURATION = """
@@ -60,12 +62,23 @@ class Clients(e2e.TestCase):
     def test_undo(self):
         page = Page(self, "guides/undo")
         self.serve()
-        *preparations, undo = page.remaining()
-        for block in preparations:
+        mistake, *preparations, undo = page.remaining()
+        menu = {"menu/soup": "tomato", "menu/dessert": "cake"}
+        for block in mistake, *preparations:
             self.paste(block)
         self.assertEqual(self.keys(), {})
         self.paste(undo)
-        self.assertEqual(self.keys(), {"menu/soup": "tomato", "menu/dessert": "cake"})
+        self.assertEqual(self.keys(), menu)
+
+        # The page lets the clients of other keys keep running, and with --only-deleted also those below the prefix.
+        for prefix, flag in ("other/", ""), ("menu/written/", " --only-deleted"):
+            self.paste(mistake)
+            with Writer([self.node.api_port], prefix) as writer:
+                writer.wait_for_progress()
+                self.paste(undo.replace("--yes", f"--yes{flag}"))
+                writer.wait_for_progress()
+            self.assertEqual(writer.missing(self.node.api_port), set())
+            self.assertLessEqual(menu.items(), self.keys().items())
 
     def test_storage(self):
         def history_bytes():
@@ -199,7 +212,7 @@ class Machines(e2e.TestCase):
 
         self.hosts = Hosts(self)
         old, new = self.hosts.add("10.0.0.3"), self.hosts.add("10.0.0.9")
-        first, _ = self.first_site(2)
+        first, second = self.first_site(2)
 
         def wait_for_witness(host):
             def witnesses():
@@ -208,12 +221,22 @@ class Machines(e2e.TestCase):
 
             e2e.wait_until(lambda: witnesses() == [str(host.node.rpc_port)], f"the witness is at {host.address}")
 
-        old.serve(page.block("coracle serve"))
-        wait_for_witness(old)
-        self.assertRegex(first.paste(page.block("member list")), r"node-3 .* witness")
-        printed = first.paste(page.block("member replace")).replace("localhost", "127.0.0.1")
-        new.serve("coracle serve " + " ".join(word for word in printed.split() if word.startswith("--")))
-        wait_for_witness(new)
+        def move_witness(host):
+            printed = first.paste(page.block("member replace").replace("10.0.0.9", host.address)).replace("localhost", "127.0.0.1")
+            host.serve("coracle serve --id=node-3 " + " ".join(word for word in printed.split() if word.startswith("--")))
+            wait_for_witness(host)
+
+        with Writer([first.node.api_port, second.node.api_port]) as writer:
+            stop_old = old.serve(page.block("coracle serve"))
+            wait_for_witness(old)
+            self.assertRegex(first.paste(page.block("member list")), r"node-3 .* witness")
+            writer.wait_for_progress()
+            move_witness(new)
+            stop_old()
+            old.paste("mv node-3.coracle node-3.old")
+            move_witness(old)
+            writer.wait_for_progress()
+        self.assertEqual(writer.missing(first.node.api_port), set())
 
     def try_a_witness(self, block):
         host = self.hosts.add("localhost")
@@ -237,13 +260,26 @@ class Machines(e2e.TestCase):
         page = Page(self, "guides/second-site")
         far = self.hosts.add("10.0.0.9")
         (voter,) = self.first_site(1)
-        far.serve(page.block("coracle serve"))
+        stop_learner = far.serve(page.block("coracle serve"))
         self.assertEqual({row["node_id"]: row["learner"] for row in members(voter.node)}, {"node-1": False, "far": True})
-        output, _ = far.start(page.block("coracle watch"))
+        output, stop_watcher = far.start(page.block("coracle watch"))
         e2e.wait_until(lambda: far.node.metrics()["etcd_debugging_mvcc_watcher_total"] > 0, "the watch has begun")
         for block in page.remaining():
             far.paste(block)
         e2e.wait_until(lambda: output() == "PUT\nmessage\nhello\n", "the watcher has the change")
+        stop_watcher()
+
+        # The learner's disk is lost, twice.
+        remove = re.search(r"`(coracle member remove .*?)`", page.text)[1]
+        with Writer([voter.node.api_port, far.node.api_port]) as writer:
+            for _ in range(2):
+                writer.wait_for_progress()
+                stop_learner()
+                shutil.rmtree(far.home / "far.coracle")
+                voter.paste(f"{remove} --endpoints=10.0.0.1:7777")
+                stop_learner = far.serve(page.block("coracle serve"))
+            writer.wait_for_progress()
+        self.assertEqual(writer.missing(far.node.api_port), set())
 
 
 if __name__ == "__main__":

@@ -27,9 +27,9 @@ class Page:
         if test:
             test.addCleanup(lambda: test.assertEqual(self.untaken, [], f"these commands of docs/{name}.md weren't run"))
 
-    def block(self, containing, language="sh"):
-        """Returns the one block of this language that contains the text."""
-        found = [body for kind, body in self.blocks if kind == language and containing in body]
+    def block(self, containing, language="sh", is_all=False):
+        """Returns the one block of this language that contains the text or, with `is_all`, that consists of it."""
+        found = [body for kind, body in self.blocks if kind == language and (containing == body if is_all else containing in body)]
         assert len(found) == 1, f"docs/{self.name}.md has {len(found)} {language} blocks with {containing!r}"
         self.untaken = [body for body in self.untaken if body != found[0]]
         return found[0]

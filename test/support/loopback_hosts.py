@@ -110,12 +110,13 @@ class Host:
         return output, stop
 
     def serve(self, block):
-        """Starts a block that runs a node, and waits until the node is ready."""
-        output, _ = self.start(block)
+        """Starts a block that runs a node, and waits until the node is ready. Returns a function that stops it."""
+        output, stop = self.start(block)
         try:
             e2e.wait_until(lambda: output() and self.is_ready(), f"the node at {self.address} is ready")
         except e2e.TimedOut:
             self.test.fail(f"the node doesn't get ready: {block}\n{output()}")
+        return stop
 
     def is_ready(self):
         self.node.assert_alive()

@@ -2,6 +2,8 @@
 
 Only scp is a stand-in, and timeouts are longer. The commands are those of the pages, except for a time and a weekday. Between blocks,
 the operator waits for what the text says to wait for, causes the failures that a guide is about, and checks the outcome.
+
+During each guide that restores or recovers, an application keeps writing. Each such guide is followed at least twice on the same machines.
 """
 
 import concurrent.futures
@@ -34,6 +36,17 @@ alarm* | "archive check" | "archive forget" | auth* | backup* | del* | doctor* |
     set -- "$@" --timeout=60000 ;;
 esac
 exec /usr/bin/coracle "$@"
+"""
+
+# The application puts a new key through each node in turn. It rereads the endpoints, since some guides change them.
+WRITER = r"""#!/bin/bash
+while . ./admin.env; do
+    for endpoint in ${CORACLE_ENDPOINTS//,/ }; do
+        key=app/written/$((++count))
+        /usr/bin/coracle put $key 1 --endpoints=$endpoint --timeout=1000 --cert=certs/alice.crt --key=certs/alice.key && echo $key >>acknowledged
+        sleep 0.2
+    done
+done
 """
 
 READY = "curl -fsS http://localhost:8888/readyz"
@@ -95,10 +108,53 @@ class Machine(booted.Booted, Terminal):
         e2e.run_ip("-n", self.namespace, "addr", "del", f"{self.address}/24", "dev", "ethp")
         e2e.run_ip("-n", self.namespace, "addr", "add", f"{address}/24", "dev", "ethp")
         self.address = address
-        (self.root.parent / address).symlink_to(self.root.name)
+        link = self.root.parent / address
+        if not link.exists():
+            link.symlink_to(self.root.name)
+
+    def route_to(self, others, verb):
+        """The verb "add" makes the packets to these machines vanish, and "del" ends that."""
+        for other in others:
+            e2e.run_ip("-n", self.namespace, "route", verb, "blackhole", other.address)
 
     def try_paste(self, commands):
         return self.attempt(f". /run/shell; trap 'export -p >/run/shell' EXIT; exec 2>&1\n{commands}", shell="bash")
+
+
+class Writer:
+    """An application that writes for as long as the context lasts. At its end, the cluster must have every acknowledged write that wasn't given up."""
+
+    def __init__(self, test, computer):
+        self.test, self.computer = test, computer
+        self.backed_up = set()  # the keys that a restore must bring back
+        self.given_up = set()  # the keys that may be lost, as the guide has said
+
+    def __enter__(self):
+        (self.computer.root / "root/writer").write_text(WRITER)
+        self.computer.run("chmod +x writer; : >acknowledged; systemd-run --unit=writer --same-dir -p StandardOutput=null ./writer")
+        return self
+
+    def acknowledged(self):
+        return set((self.computer.root / "root/acknowledged").read_text().split("\n")[:-1])
+
+    def wait_for_progress(self):
+        """Returns the writes that have been acknowledged. At least one of them was sent after this call began."""
+        goal = len(self.acknowledged()) + 3
+        e2e.wait_until(lambda: len(self.acknowledged()) >= goal, "acknowledged writes", interval=0.1)
+        return self.acknowledged()
+
+    def stop(self):
+        self.computer.attempt("systemctl stop writer")
+
+    def missing(self):
+        acknowledged = self.acknowledged()
+        return acknowledged - set(self.computer.paste_until("coracle get app/written/ --prefix --keys-only").split())
+
+    def __exit__(self, failure, *_):
+        self.stop()
+        if failure is None:
+            self.test.assertEqual(self.missing() - self.given_up, set())
+            self.computer.paste_until("coracle del app/written/ --prefix")
 
 
 def at_once(machines, commands):
@@ -132,14 +188,30 @@ class Operator:
         self.start_archive(archive)
         self.drill()
         self.observe()
-        self.restore_point_in_time(restore)
+        self.restore_point_in_time(restore, timeline=2, next_color="green")
+        self.restore_point_in_time(restore, timeline=3, next_color="yellow")
         self.retire_archive(archive)
         self.archive_to_s3(restore, s3_host)
         self.replace_secrets()
         self.restart_and_upgrade(next_binary)
         self.troubleshoot()
-        self.recover_lost_quorum()
+        self.recover_from_disasters(restore)
+
+    def recover_from_disasters(self, restore):
+        """Each step meets what the earlier ones have left on the machines."""
+        lost_quorum = Page(self.test, "guides/lost-quorum")
+        one, two, three = self.nodes
+        self.recover_lost_quorum(lost_quorum, survivor=one)
+        self.recover_lost_quorum(lost_quorum, survivor=three)
+        self.restore_after_deleted_files(restore)
+        self.undo_wrong_recovery(lost_quorum, wrong=two)
+        self.undo_wrong_recovery(lost_quorum, wrong=two, emptied=three)
+        self.change_all_addresses(lost_quorum, ["10.0.0.11", "10.0.0.12", "10.0.0.13"])
+        self.change_all_addresses(lost_quorum, ["10.0.0.1", "10.0.0.2", "10.0.0.3"])
+        self.restore_on_new_machines(restore)
         self.add_and_remove_member()
+        self.spare.move_to("10.0.0.5")
+        self.replace_machine()
         self.replace_machine()
 
     def wait_until_ready(self):
@@ -191,21 +263,61 @@ class Operator:
         self.test.assertRegex(self.computer.paste(page.block("mkdir -p backups")), "keys 1 ")
         self.test.assertRegex(self.nodes[2].paste(page.block("saved.snap")), "keys 1 ")
 
-    def restore(self, page, color):
-        """Restores the computer's restore.snap, which has this color, after the color has changed."""
+    def restore(self, page, color, writer=None):
+        """Restores the computer's restore.snap, which has this color, after the color has changed.
+
+        A writer stands for a client that the operator has forgotten to stop. It may lose writes only until the old nodes have stopped.
+        """
         self.computer.paste(page.block("scp restore.snap"))
-        shown = at_once(self.nodes, page.block("chown"))
+        at_once(self.nodes, page.block("systemctl disable"))
+        if writer:
+            self.computer.paste("sleep 1")  # for a response that is in flight
+            writer.given_up = writer.acknowledged() - writer.backed_up
+        shown = [node.paste(page.block("chown")) for node in self.nodes]
         self.test.assertEqual(len({re.search(r"the new cluster is \w+", text)[0] for text in shown}), 1)
-        at_once(self.nodes, page.block("systemctl start coracle\n"))
+        at_once(self.nodes, page.block("systemctl enable"))
         self.wait_until_ready()
         self.computer.paste_until(page.block("coracle get"), f"^{color}\n")
         self.assert_color(color)
+
+    def restore_after_deleted_files(self, page):
+        """Follows 'Files were deleted' in docs/guides/troubleshooting.md. Two nodes have the setting `join` by now."""
+        with Writer(self.test, self.computer) as writer:
+            writer.wait_for_progress()
+            for node in self.nodes[:2]:
+                node.paste("rm /var/lib/coracle/member/log/metadata")
+                node.wait_for_log("files of this node were deleted or replaced")
+            self.computer.paste("coracle backup restore.snap")
+            writer.wait_for_progress()
+            writer.stop()
+            self.computer.paste("coracle backup restore.snap")
+            self.restore(page, "orange")
+
+    def restore_on_new_machines(self, page):
+        with Writer(self.test, self.computer) as writer:
+            writer.backed_up = writer.wait_for_progress()
+            self.computer.paste("coracle backup restore.snap")
+            writer.wait_for_progress()
+            at_once(self.nodes, "systemctl stop coracle; rm -r /var/lib/coracle /etc/coracle/* /root/*")
+            self.computer.paste("sleep 1")  # for a response that is in flight
+            before_the_loss = writer.acknowledged()
+
+            self.computer.paste(Page(None, "guides/three-machines").block("cert init"))
+            at_once(self.nodes, page.block("apt install"))
+            self.test.assertNotEqual(self.nodes[0].try_paste(page.block("systemctl enable") + "systemctl is-active coracle").returncode, 0)
+            self.restore(page, "orange", writer)
+            self.test.assertLessEqual(writer.given_up, before_the_loss)
+            writer.wait_for_progress()
+            self.test.assertTrue(writer.missing())  # those between the backup and the loss
 
     def restore_backup(self, page):
         self.put_color("red")
         nightly = min((self.computer.root / "root/backups").iterdir())
         self.computer.paste(page.block("cp backups/").replace("Monday.snap", nightly.name))
-        self.restore(page, "blue")
+        with Writer(self.test, self.computer) as writer:
+            writer.wait_for_progress()
+            self.restore(page, "blue", writer)
+            writer.wait_for_progress()
 
     def start_archive(self, page):
         node = self.nodes[0]
@@ -245,7 +357,7 @@ class Operator:
         shown = self.computer.paste_until(page.block("coracle usage"), "app/")
         self.test.assertEqual(len(re.findall(r"^coracle_\w+_bytes \d", shown, re.M)), 4, shown)
 
-    def restore_point_in_time(self, page):
+    def restore_point_in_time(self, page, timeline, next_color):
         node = self.nodes[0]
         point = int(time.time()) + 1  # the archive already has green
         e2e.wait_until(lambda: time.time() > point, "the next second")
@@ -253,9 +365,10 @@ class Operator:
         node.paste(page.block("--at=").replace("14:02:17", time.strftime("%FT%T+00:00", time.gmtime(point))))
         self.computer.paste(page.block(":point.snap"))
         self.restore(page, "green")
-        node.wait_for_log("--new-timeline=2", "coracle-archive")
-        node.paste(page.block("--new-timeline"))
-        self.put_and_await_archive("yellow")
+        node.wait_for_log(f"--new-timeline={timeline}", "coracle-archive")
+        node.paste(page.block("--new-timeline").replace("timeline=2", f"timeline={timeline}"))
+        self.test.assertEqual(node.run("cat /etc/coracle/archive.env").count("--new-timeline"), 1)
+        self.put_and_await_archive(next_color)
         self.computer.paste_until("coracle archive list", "node-1:")
 
     def retire_archive(self, page):
@@ -336,21 +449,28 @@ class Operator:
         one.paste_until(page.block("debug log") + "cat entries.txt", "purple")
 
         # As if node-3 had diverged: its data is saved, and it is wiped.
-        three.paste(page.block("diverged.snap"))
-        three.paste("coracle backup diverged.snap --check")
-        three.paste(page.block("member.old-"))
+        with Writer(self.test, self.computer) as writer:
+            for _ in range(2):
+                writer.wait_for_progress()
+                three.paste(page.block("diverged.snap"))
+                three.paste(page.block("member.old-"))
+        self.test.assertEqual(three.paste("for saved in diverged-*; do coracle backup $saved/diverged.snap --check; done").count("keys"), 2)
         for line in page.block("was wiped", "text").splitlines():
             three.wait_for_log(line)
         self.test.assertIn("disk was wiped", three.paste(page.block("WARN|ERROR")))
 
         # A snapshot is corrupt. The node could repair it, so the rescue has nothing to lose.
-        three.paste("systemctl stop coracle")
-        snapshot = max((three.root / "var/lib/coracle/member/snapshot").glob("*.snap"))
-        snapshot.write_bytes(snapshot.read_bytes()[:-8] + b"corrupt!")
-        self.test.assertIn("missing:\nsnapshot: ", three.paste(page.block("--damaged")))
-        self.test.assertIn("keys 1 ", three.paste("coracle backup rescued.snap --check"))
-        three.paste("systemctl start coracle")
-        self.wait_until_ready()
+        for _ in range(2):
+            with Writer(self.test, self.computer) as writer:
+                written = writer.wait_for_progress()
+                self.assert_color("purple")  # node-3 has these writes
+                three.paste("systemctl stop coracle")
+                snapshot = max((three.root / "var/lib/coracle/member/snapshot").glob("*.snap"))
+                snapshot.write_bytes(snapshot.read_bytes()[:-8] + b"corrupt!")
+                self.test.assertIn("missing:\nsnapshot: ", three.paste(page.block("--damaged")))
+                self.test.assertLessEqual({"app/color", *written}, self.keys_in_backup(three, "rescued.snap"))
+                three.paste("systemctl start coracle")
+                self.wait_until_ready()
         self.test.assertIn(".damaged-", three.paste(page.block("df -h")))
         self.assert_color("purple")
 
@@ -362,33 +482,112 @@ class Operator:
         self.computer.paste_until(f"coracle status --endpoints=https://{one.address}:7777", r"(?s)( yes .*){3}")
         at_once((two, three), "systemctl stop coracle")
         one.paste_until("curl -s http://localhost:8888/readyz", "reason: no_quorum")  # a leader would send them its log
+        self.computer.paste(page.block("snapshot save"))
+        self.test.assertIn("app/color", self.keys_in_backup(self.computer, "last.snap"))
         at_once((two, three), "rm -r /var/lib/coracle/member; mv copy /var/lib/coracle/member; systemctl start --no-block coracle")
         for node in two, three:
             node.wait_for_log("stale disk")
         one.paste_until("curl -s http://localhost:8888/readyz", "reason: data_lost")
         one.paste("coracle recover --run")
-        self.join_fork(Page(None, "guides/lost-quorum"))
+        self.join(Page(None, "guides/lost-quorum"), one, (two, three))
         self.assert_color("orange")  # node-1 has kept it
 
-    def join_fork(self, page):
-        self.nodes[0].paste_until(READY)
-        for node in self.nodes[1:]:
-            node.paste(page.block("member.old-"))
+    def keys_in_backup(self, machine, backup):
+        """Restores the backup into a single node beside the machine's own."""
+        node = "--id=reader --data-dir=reader --api-port=17777 --rpc-port=16666"
+        machine.paste(f"rm -rf reader; coracle restore {backup} --without-users {node}; systemd-run --unit=reader --same-dir coracle serve {node}")
+        keys = machine.paste_until("CORACLE_CACERT= CORACLE_CERT= CORACLE_KEY= coracle get app/ --prefix --keys-only --endpoints=127.0.0.1:17777")
+        machine.paste("systemctl stop reader")
+        return set(keys.split())
+
+    def others(self, node):
+        return [other for other in self.nodes if other is not node]
+
+    def fork(self, page, survivor):
+        """Takes step 3."""
+        named, gone = survivor_and_gone(survivor.paste(page.block("coracle recover --data-dir")))
+        self.test.assertEqual(named, survivor.name)
+        survivor.paste(page.block("cp -a"))
+        self.test.assertEqual(survivor.run("find /var/lib/coracle.before-fork* -mindepth 1 -name coracle"), "")  # not inside an earlier copy
+        self.test.assertIn(f"{survivor.name} has forked", survivor.paste(page.block("--gone").replace("NAME,NAME", ",".join(gone))))
+        survivor.paste_until(READY)
+
+    def join(self, page, member, nodes):
+        """Takes step 5."""
+        member.paste_until(READY)
+        for node in nodes:
+            node.paste(page.block("member.old-").replace("10.0.0.1:", f"{member.address}:"))
             node.paste_until(READY)
 
-    def recover_lost_quorum(self):
-        page = Page(self.test, "guides/lost-quorum")
-        at_once(self.nodes[1:], "systemctl stop coracle; rm -r /var/lib/coracle/member")
-        self.computer.paste_until("! coracle status")
-        self.nodes[0].paste_until(page.block("readyz"), "missing: node-2,node-3")
-        self.test.assertRegex(self.computer.paste_until(f"! {page.block('coracle doctor').strip()}"), "sees only 1 of 3")
-        survivor, gone = survivor_and_gone(self.nodes[0].paste(page.block("coracle recover --data-dir")))
-        self.test.assertEqual(survivor, "node-1")
-        command = page.block("--gone").replace("NAME,NAME", ",".join(gone))
-        self.nodes[0].paste(page.block("cp -a"))
-        self.test.assertIn("node-1 has forked", self.nodes[0].paste(command))
-        self.computer.paste_until(page.block("recovered.snap"))
-        self.join_fork(page)
+    def recover_lost_quorum(self, page, survivor):
+        with Writer(self.test, self.computer) as writer:
+            # The guide gives up the writes that never reached the survivor. Since the others fail one after the other, there are none.
+            for node in self.others(survivor):
+                writer.wait_for_progress()
+                node.paste("systemctl stop coracle; rm -r /var/lib/coracle/member")
+            self.computer.paste_until("! coracle status")
+            survivor.paste_until(page.block("readyz"), r"missing: node-\d,node-\d")
+            self.computer.paste_until(f"! {page.block('coracle doctor').strip()}", "sees only 1 of 3")
+            self.fork(page, survivor)
+            self.computer.paste_until(page.block("recovered.snap"))
+            self.join(page, survivor, self.others(survivor))
+            writer.wait_for_progress()
+        self.assert_color("orange")
+
+    def undo_wrong_recovery(self, page, wrong, emptied=None):
+        """The writer reaches both sides. The operator forgets to stop it, and may already have let the node `emptied` join the fork."""
+        majority = self.others(wrong)
+        with Writer(self.test, self.computer) as writer:
+            wrong.route_to(majority, "add")
+            wrong.paste_until("curl -s http://localhost:8888/readyz", "reason: no_quorum")
+            self.fork(page, wrong)
+            writer.wait_for_progress()
+            writer.wait_for_progress()
+            wrong.route_to(majority, "del")
+            for node in majority:
+                node.paste_until("curl -s http://localhost:8888/readyz", "reason: forked")
+            fork = [wrong, emptied] if emptied else [wrong]
+            self.join(page, wrong, fork[1:])
+            writer.wait_for_progress()
+
+            for node in fork:
+                node.paste(page.block('coracle backup "fork-'))
+                writer.given_up |= self.keys_in_backup(node, node.run("ls fork-*.snap | tail -n 1"))
+            if emptied:
+                emptied.paste("cd /var/lib/coracle; mv member member.fork; mv $(ls -d member.old-* | tail -n 1) member")
+            at_once(majority, page.block("systemctl restart coracle\n", is_all=True))
+            self.join(page, majority[0], [wrong])
+            writer.wait_for_progress()
+            self.test.assertTrue(writer.missing())  # these are only in the backup
+        self.assert_color("orange")
+
+    def change_all_addresses(self, page, addresses):
+        """The page moves 10.0.0.N to 10.0.0.1N. The way back swaps the two."""
+        commands = page.block("--renew")
+        if self.nodes[0].address != "10.0.0.1":
+            commands = re.sub(r"(s/10\\.0\\.0\\.)(\d):/10.0.0.1\d:", r"\g<1>1\2:/10.0.0.\2:", commands).replace("10.0.0.1$i", "10.0.0.$i")
+        with Writer(self.test, self.computer) as writer:
+            # The first node falls behind, so the choice of the survivor matters.
+            for node, address in zip(self.nodes, addresses):
+                if node is not self.nodes[2]:
+                    writer.wait_for_progress()
+                node.paste("systemctl stop coracle")
+                node.move_to(address)
+            at_once(self.nodes, "systemctl start --no-block coracle")
+
+            self.computer.paste(commands)
+            at_once(self.nodes, page.block("install -o coracle"))
+            for node in self.nodes:
+                node.paste_until("curl -s http://localhost:8888/readyz", "reason: addresses_changed")
+            self.computer.paste_until(f"! {page.block('coracle doctor').strip()}", "address")
+            rows = [re.search(r" (\d+) +(\d+) .*\(this node\)", shown) for shown in at_once(self.nodes, page.block("coracle recover --data-dir"))]
+            logs = [(int(row[1]), int(row[2])) for row in rows]
+            survivor = self.nodes[logs.index(max(logs))]
+            self.test.assertIsNot(survivor, self.nodes[0])
+            at_once(self.others(survivor), "systemctl stop coracle")
+            self.fork(page, survivor)
+            self.join(page, survivor, self.others(survivor))
+            writer.wait_for_progress()
         self.assert_color("orange")
 
     def wait_for_voters(self, commands, addresses):
@@ -417,13 +616,22 @@ class Operator:
         self.wait_for_voters(page.block("member list"), first)
 
     def replace_machine(self):
+        """The spare machine replaces node-3, and the old machine becomes the spare one, with its files and its running node."""
         page = Page(self.test, "guides/replace-machine")
-        self.spare.move_to("10.0.0.5")
-        self.computer.paste(page.block("join.json"))
-        self.computer.paste_until(page.block("member replace"), "--join-token")
-        self.spare.paste(page.block("apt install"))
-        self.wait_for_voters(page.block("member list"), ["10.0.0.1", "10.0.0.2", "10.0.0.5"])
-        self.nodes[2].wait_for_log("this member was removed from the cluster")
-        self.nodes[2] = self.spare
+        old, new = self.nodes[2], self.spare
+        addresses = {"3": old.address[-1], "5": new.address[-1]}
+
+        def block(containing):
+            return re.sub(r"(10\\?\.0\\?\.0\\?\.)([35])", lambda found: found[1] + addresses[found[2]], page.block(containing))
+
+        with Writer(self.test, self.computer) as writer:
+            writer.wait_for_progress()
+            self.computer.paste(block("join.json"))
+            self.computer.paste_until(block("member replace"), "--join-token")
+            new.paste(block("apt install"))
+            self.wait_for_voters(block("member list"), ["10.0.0.1", "10.0.0.2", new.address])
+            old.paste_until("curl -s http://localhost:8888/readyz", "reason: removed")
+            writer.wait_for_progress()
+        self.nodes[2], self.spare = new, old
         self.assert_color("orange")
-        self.test.assertIn("10.0.0.5:", self.computer.paste("echo $CORACLE_ENDPOINTS"))
+        self.test.assertIn(f"{new.address}:", self.computer.paste("echo $CORACLE_ENDPOINTS"))

@@ -24,6 +24,12 @@ ETCDCTL = f"etcdctl {ETCD} --dial-timeout=30s --command-timeout=30s"
 SHOP = f"{KUBECTL} get deployments,pods,secrets --namespace=shop --output=custom-columns=:.kind,:.metadata.uid,:.data"
 # One informer keeps trying to reconnect. The other is paused while the API is down, as if it were cut off, and so gets no error that makes it list again.
 INFORMERS = "running", "paused"
+# A client that keeps creating objects, and notes those that were acknowledged.
+WRITER = f"""
+while sleep 1; do
+    {KUBECTL} create configmap written-$(date +%s) --request-timeout=5s --output=name >>/run/acknowledged
+done
+"""
 
 
 class GuideTest(e2e.TestCase):
@@ -150,12 +156,16 @@ class GuideTest(e2e.TestCase):
             self.assertEqual(self.first.paste(re.sub(r"export at=\S+", f"export at={time}", self.page.block("export at="))), phase)
 
     def restore(self, flags=""):
+        """The guide gives up what is written until the API servers stop. A client that isn't stopped must lose nothing else."""
+        (self.first.root / "root/writer").write_text(WRITER)
+        self.first.paste("systemd-run --unit=writer bash /root/writer")
         print(self.first.paste(self.page.block("coracle backup").replace("$archive", f"$archive {flags}")))
         for output in at_once(self.machines, self.page.block("etcdutl")):
             self.assertIn("restored snapshot", output.splitlines()[-1])
 
         self.first.paste("systemctl kill --signal=STOP paused")
         at_once(self.machines, self.page.block("crictl ps"))
+        self.first.paste("sleep 1; : >/run/acknowledged")
         at_once(self.machines, self.page.block("mv stopped/"))
         kubeadm_machines.wait_for_api_servers(self.machines)
         self.first.paste("systemctl kill --signal=CONT paused")
@@ -163,6 +173,10 @@ class GuideTest(e2e.TestCase):
         for machine in self.machines:
             machine.paste_until(self.page.block("/health\n"), '"health":"true"')
         at_once(self.machines, self.page.block("restart kubelet"))
+
+        self.first.paste_until("cat /run/acknowledged", "configmap/")
+        acknowledged = self.first.paste("systemctl stop writer; cat /run/acknowledged").split()
+        self.assertLessEqual(set(acknowledged), set(self.first.paste(f"{KUBECTL} get configmaps --output=name").split()))
 
     # ---- Observations ----
 

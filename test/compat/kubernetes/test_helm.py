@@ -475,6 +475,7 @@ class OtherValuesTest(OwnReleasesTest):
         when = datetime.datetime.fromisoformat(terminal.paste(page.block("when=") + 'echo "$when"').strip())
         self.assertTrue(chosen < when + datetime.timedelta(minutes=10) <= now(), when)
         terminal.environment["when"] = chosen.strftime("%Y-%m-%dT%H:%M:%SZ")
+        paste("--replicas=0")  # the test's own writer goes on, to show what a client loses that isn't stopped
 
         paste("helm install")
         new = Release(self.namespace, "coracle-restored")

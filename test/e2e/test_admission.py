@@ -476,7 +476,7 @@ class PolicyTest(AdmissionCase):
 
     def assert_join_fails(self, node, member):
         self.join_without_settings(node, "uninvited", member)
-        stop_once_it_says(node, "no_credential", f"coracle member add {peer_address(node)}")
+        stop_once_it_says(node, "no_credential", "See 'A node isn't admitted'")
         node.wipe()
 
     def restart_with_secret(self, node, secret):
@@ -529,7 +529,7 @@ class PolicyTest(AdmissionCase):
         wiped.wipe()
         wiped.start()
         self.wait_for_log(wiped, REJECTED)
-        self.assertIn(f"coracle member replace {wiped.name}", wiped.log())
+        self.assertIn("See 'A node isn't admitted'", wiped.log())
 
     def test_etcdctl_member_add_admits_the_first_key_at_the_url(self):
         nodes = self.begin()
@@ -594,7 +594,7 @@ class PolicyTest(AdmissionCase):
 
         away.start()
         wait_for_obstacle(away, "no_quorum")  # it can't tell the new members from attackers
-        self.assertIn(b"or run `coracle member replace` there", away.request("GET", "/readyz").body)
+        self.assertIn(b"or only cut off from it and still serving", away.request("GET", "/readyz").body)
         away.stop()
         away.wipe()
         token = self.command(new[0], "member", "replace", away.name, "--detach").split()[-1]

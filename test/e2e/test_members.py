@@ -403,7 +403,7 @@ class OperatorTest(e2e.TestCase):
         e2e.wait_until_writable(one)
         self.enable_authentication(one)
         machines.join(two, "node-2", [one])
-        stop_once_it_says(two, "no_credential", f"coracle member add {peer_address(two)}")
+        stop_once_it_says(two, "no_credential", "See 'A node isn't admitted'")
         self.assertNotIn("node-2", one.request("GET", "/v1/cluster", headers=root).body.decode())
         added = one.request("POST", "/v1/cluster/members", {"peer_urls": [peer_address(two)], "force": True}, headers=root)
         self.assertEqual(added.status, 200, added)
@@ -427,7 +427,7 @@ class OperatorTest(e2e.TestCase):
         wait_for_members(rest)
 
         leaves.start()
-        stop_once_it_says(leaves, "removed", "move its data aside, and start it with the printed flags")
+        stop_once_it_says(leaves, "removed", "See 'A node isn't admitted'")
         # A new name doesn't make it another node.
         machines.join(leaves, "node-4", rest)
         stop_once_it_says(leaves, "removed")

@@ -362,7 +362,7 @@ class MembersTest(e2e.TestCase):
         enable_authentication(one)
         one.user = two.user = ROOT
         witness = machines.join(machines.nodes[2], "node-3", [one], "--witness")
-        stop_once_it_says(witness, "no_credential", f"coracle member add {peer_address(witness)} --witness")
+        stop_once_it_says(witness, "no_credential", "See 'A node isn't admitted'")
         printed = self.invite([one], "add", peer_address(witness), "--witness", f"--user={ROOT}")
         machines.start(witness, "node-3", *printed[1:])
         self.assert_exits(witness, "start it with `coracle serve --witness`")

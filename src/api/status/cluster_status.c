@@ -622,6 +622,7 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
                        "{'cluster_id':'%016" PRIx64 "','node_id':%s,'member_id':'%016" PRIx64
                        "','version':%s,'cluster_release':%s",
                        status->cluster_id, api->host->node_id, status->self, api->host->version, release);
+    json_append_format(out, ",'fork_id':%u", (unsigned)status->members->fork_id);
     write_leader(out, status);
     json_append_format(out,
                        ",'role':%s,'term':%" PRIu64 ",'commit_index':%" PRIu64 ",'applied_index':%" PRIu64

@@ -78,6 +78,7 @@ if unit_tests
             'deploy',
             'dns',
             'doctor',
+            'doctor_endpoints',
             'drill',
             'embed',
             'endurance',

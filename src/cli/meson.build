@@ -25,6 +25,7 @@ cli_sources = files(
     'cluster/move_leader.c',
     'cluster/node_view.c',
     'cluster/status.c',
+    'cluster/survey.c',
     'cluster/top.c',
     'cluster/top_table.c',
     'cluster/usage.c',

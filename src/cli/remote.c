@@ -303,10 +303,8 @@ static void print_endpoints_origin(const struct remote_options *options)
     }
 }
 
-int remote_fail_with(const struct session *session, enum error error, const char *text)
+int remote_print_failure(const struct remote_options *options, enum error error, const char *endpoint, const char *text)
 {
-    const struct remote_options *options = session_options_of(session)->context;
-    const char *endpoint = session_endpoint(session);
     /* Omit the endpoint for a network error, whose message already names each endpoint that was tried. */
     const char *where = error != ERR_NETWORK && endpoint[0] != '\0' ? endpoint : NULL;
     bool json = remote_format(options) != REMOTE_TEXT;
@@ -315,6 +313,11 @@ int remote_fail_with(const struct session *session, enum error error, const char
     mem_free(message);
     if (error == ERR_NETWORK && !json) print_endpoints_origin(options);
     return exit_code;
+}
+
+int remote_fail_with(const struct session *session, enum error error, const char *text)
+{
+    return remote_print_failure(session_options_of(session)->context, error, session_endpoint(session), text);
 }
 
 int remote_fail(const struct session *session, const char *what)

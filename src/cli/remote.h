@@ -150,5 +150,8 @@ struct session *remote_connect(const struct remote_options *options, bool signal
 int remote_fail(const struct session *session, const char *what);
 /* Like remote_fail, for an error that the caller found in a response. `text` defaults to error_text(error). */
 int remote_fail_with(const struct session *session, enum error error, const char *text);
+/* Like remote_fail_with, without a session. `endpoint` has reported the error, or is "". */
+int remote_print_failure(const struct remote_options *options, enum error error, const char *endpoint,
+                         const char *text);
 
 #endif

@@ -42,12 +42,8 @@ class DoctorTest(CommandLine):
         for node in self.nodes.running()[1:]:
             node.kill()
         e2e.wait_until(lambda: "sees only 1 of 3" in e2e.coracle("doctor", environment=self.environment).stdout, "a bad cluster")
-        # A partitioned node reports the same. The doctor then prefers an endpoint that has a quorum, here one of another cluster.
+        # A partitioned node reports the same.
         self.assertIn("check them too", e2e.coracle("doctor", environment=self.environment).stdout)
-        other = self.cluster(1).start()
-        other.wait_until_writable()
-        self.wait_for_level("note", other.nodes[0], f"--endpoints={other.endpoints()}")
-        self.assertIn("The only member serves.", self.run_ok("doctor", f"--endpoints={alone.endpoint()},{other.endpoints()}"))
         alone.kill()
         for flags in [], ["--user=root:secret"]:
             done = e2e.coracle("doctor", "--timeout=200", *flags, environment=self.environment)

@@ -149,6 +149,10 @@ def json_values(kind, new):
     return lambda name, value: new if type(value) is kind else value
 
 
+def json_field(field, new):
+    return lambda name, value: new if name == field else value
+
+
 PROTOBUF_LIES = {
     "no header": without(1),
     "no second field": without(2),
@@ -231,6 +235,28 @@ class HostileServerTest(e2e.TestCase):
         for (name, lie), command in itertools.product(REST_LIES.items(), REST_COMMANDS):
             with self.subTest(lie=name, command=command):
                 self.assert_harmless(self.run_through(command, rest=lie)[1])
+
+    def test_a_node_without_a_fork_id_is_on_no_side(self):
+        """A node of release 0.8 reports none, also while its cluster is being upgraded."""
+
+        def status(*fork_ids):
+            with contextlib.ExitStack() as stack:
+                proxies = [stack.enter_context(contextlib.closing(Proxy(self.node, rest=json_field("fork_id", one)))) for one in fork_ids]
+                done = e2e.coracle("status", "--endpoints=" + ",".join(proxy.endpoint for proxy in proxies))
+            return done.returncode, "different forks" in done.stdout
+
+        self.assertEqual(status(7, None), (0, False))
+        self.assertEqual(status(None, 7, 8), (1, True))
+
+    def test_no_rest_response_reaches_the_terminal_through_a_comparison_of_endpoints(self):
+        for (name, lie), command in itertools.product(REST_LIES.items(), ("status", "doctor", "status --json", "doctor --json")):
+            with self.subTest(lie=name, command=command), contextlib.closing(Proxy(self.node, rest=lie)) as proxy:
+                done = e2e.coracle(*command.split(), f"--endpoints={proxy.endpoint},{self.node.endpoint()}", binary=e2e.BINARY_CHECKED)
+                self.assertIn(done.returncode, (0, 1), done)
+                self.assertEqual(done.stderr, "")
+                self.assert_harmless(done.stdout)
+                if "--json" in command:
+                    self.assertIn("findings", json.loads(done.stdout))
 
     def test_no_report_of_the_load_crashes_top_or_reaches_the_terminal(self):
         e2e.wait_until(lambda: self.node.request("GET", "/v1/load?since=900").json()["prefixes"], "the report of the load")

@@ -1,10 +1,12 @@
 /*
  * doctor.c - `coracle doctor`: prints the cluster's problems and how to fix them. The nodes evaluate the rules in
- * api/status/diagnostics.h, so this command and the console always agree.
+ * api/status/diagnostics.h, so this command and the console agree. survey.h chooses the node whose report is printed,
+ * and adds what only a comparison of the endpoints shows.
  */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/utsname.h>
 #include <time.h>
 #include <unistd.h>
@@ -17,12 +19,12 @@
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/cluster/doctor.h"
-#include "cli/cluster/node_view.h"
+#include "cli/cluster/survey.h"
 #include "cli/run/local_cluster.h"
 #include "cli/terminal.h"
+#include "client/blocking/response_check.h"
 #include "codec/json.h"
 #include "node/config.h"
-#include "replog/host/obstacle.h"
 
 /* ==== the support bundle ==== */
 
@@ -62,24 +64,28 @@ static bool tar_append_file(struct new_file *tar, const char *directory, const c
 
 /* ---- data from the nodes ---- */
 
+/* The files of each node. The first is its view, which lists the members. */
+static const struct {
+    const char *path, *name;
+} node_files[] = {
+    {NODE_VIEW_PATH, "cluster.json"},
+    {SURVEY_REPORT_PATH "?hide_prefixes=true", "findings.json"},
+    {"/v1/load?since=900&hide_prefixes=true", "load.json"},
+    {"/readyz?verbose", "readyz.txt"},
+    {"/metrics", "metrics.txt"},
+};
+
 /* Appends the client addresses of the members that aren't in --endpoints. Skips those to which the command may not send
    its credentials. */
-static void append_member_endpoints(const struct remote_options *options, struct buffer *endpoints)
+static void append_member_endpoints(const struct remote_options *options, const struct node_view *view,
+                                    struct buffer *endpoints)
 {
-    struct node_response responses[CLIENT_ENDPOINTS_MAX];
-    struct node_view view = {0};
-    uint32_t count = query_nodes(options, NODE_VIEW_PATH, responses);
-    for (uint32_t i = 0; i < count && view.member_count == 0; i++) {
-        if (responses[i].error == ERR_OK) node_view_read(responses[i].text, &view);
-    }
-    node_responses_free(responses, count);
-    for (uint32_t i = 0; i < view.member_count && count < CLIENT_ENDPOINTS_MAX; i++) {
-        const struct member_view *member = &view.members[i];
+    for (uint32_t i = 0; i < view->member_count; i++) {
+        const struct member_view *member = &view->members[i];
         bool is_known =
-            strcmp(member->node_id, view.node_id) == 0 || strstr(options->endpoints, member->api_address) != NULL;
+            strcmp(member->node_id, view->node_id) == 0 || strstr(options->endpoints, member->api_address) != NULL;
         if (is_known || !node_view_may_query(options, member)) continue;
-        buffer_append_format(endpoints, ",%s", member->api_address);
-        count++;
+        buffer_append_format(endpoints, "%s%s", endpoints->size > 0 ? "," : "", member->api_address);
     }
 }
 
@@ -105,39 +111,55 @@ static char *bundle_node_directory(uint32_t index, const char *endpoint)
     return mem_format("%u-%.*s", index + 1, DIRECTORY_ENDPOINT_BYTES_MAX, slash != NULL ? slash + 1 : endpoint);
 }
 
-/* Adds a file for each node, with its response to GET `path` or the error. */
-static bool bundle_append_responses(struct new_file *tar, const struct remote_options *options, const char *path,
-                                    const char *name)
+/* Adds a file with the node's response, or with the error. */
+static bool bundle_append_response(struct new_file *tar, uint32_t index, const char *name,
+                                   const struct node_response *response)
 {
-    struct node_response responses[CLIENT_ENDPOINTS_MAX];
-    uint32_t count = query_nodes(options, path, responses);
-    bool good = true;
-    for (uint32_t i = 0; i < count && good; i++) {
-        char *directory = bundle_node_directory(i, responses[i].endpoint);
-        struct buffer text = {0};
-        if (responses[i].error != ERR_OK) buffer_append_format(&text, "%s: ", error_text(responses[i].error));
-        append_without_prefix_metrics(responses[i].text, &text);
-        good = tar_append_file(tar, directory, name, buffer_bytes(&text));
-        mem_free(directory);
-        buffer_free(&text);
+    char *directory = bundle_node_directory(index, response->endpoint);
+    struct buffer text = {0};
+    if (response->error != ERR_OK) buffer_append_format(&text, "%s: ", error_text(response->error));
+    append_without_prefix_metrics(response->text, &text);
+    bool good = tar_append_file(tar, directory, name, buffer_bytes(&text));
+    mem_free(directory);
+    buffer_free(&text);
+    return good;
+}
+
+/* Adds the files of each endpoint, and counts the endpoints in *node_count. Fills *view from the first endpoint that
+   has one, unless it is filled already. */
+static bool bundle_append_endpoints(struct new_file *tar, const struct remote_options *options, uint32_t *node_count,
+                                    struct node_view *view)
+{
+    struct node_query queries[ARRAY_COUNT(node_files)];
+    for (size_t file = 0; file < ARRAY_COUNT(node_files); file++) queries[file].path = node_files[file].path;
+    uint32_t count = query_nodes_at_once(options, queries, ARRAY_COUNT(node_files), NULL);
+    for (uint32_t i = 0; i < count && view->member_count == 0; i++) {
+        if (queries[0].responses[i].error == ERR_OK) node_view_read(queries[0].responses[i].text, view);
     }
-    node_responses_free(responses, count);
+
+    bool good = true;
+    for (size_t file = 0; file < ARRAY_COUNT(node_files); file++) {
+        for (uint32_t i = 0; i < count && good; i++)
+            good = bundle_append_response(tar, *node_count + i, node_files[file].name, &queries[file].responses[i]);
+        node_responses_free(queries[file].responses, count);
+    }
+    *node_count += count;
     return good;
 }
 
 static bool bundle_append_nodes(struct new_file *tar, const struct remote_options *given)
 {
-    struct remote_options options = *given;
+    struct node_view view = {0};
+    uint32_t node_count = 0;
+    bool good = bundle_append_endpoints(tar, given, &node_count, &view);
+
+    struct remote_options to_members = *given;
     struct buffer endpoints = {0};
-    buffer_append_string(&endpoints, given->endpoints);
-    append_member_endpoints(given, &endpoints);
-    remote_keep_scheme(&options);
-    options.endpoints = buffer_string(&endpoints);
-    bool good = bundle_append_responses(tar, &options, NODE_VIEW_PATH, "cluster.json") &&
-                bundle_append_responses(tar, &options, "/v1/findings?hide_prefixes=true", "findings.json") &&
-                bundle_append_responses(tar, &options, "/v1/load?since=900&hide_prefixes=true", "load.json") &&
-                bundle_append_responses(tar, &options, "/readyz?verbose", "readyz.txt") &&
-                bundle_append_responses(tar, &options, "/metrics", "metrics.txt");
+    append_member_endpoints(given, &view, &endpoints);
+    bool has_other_members = endpoints.size > 0;
+    remote_keep_scheme(&to_members);
+    to_members.endpoints = buffer_string(&endpoints);
+    if (good && has_other_members) good = bundle_append_endpoints(tar, &to_members, &node_count, &view);
     buffer_free(&endpoints);
     return good;
 }
@@ -250,7 +272,6 @@ static int write_report(void *user, struct new_file *tar)
 
 /* ==== the command ==== */
 
-#define DIAGNOSTICS_PATH "/v1/findings"
 /* The first and last column of a diagnostic's text. */
 #define TEXT_INDENT 9
 #define TEXT_END 100
@@ -288,7 +309,7 @@ static void print_suggested_command(const struct remote_options *options, const 
     buffer_free(&text);
 }
 
-static void print_diagnostics(const struct remote_options *options, const json_t *response, const char *endpoint)
+static void print_diagnostics(const struct remote_options *options, const json_t *response)
 {
     printf("%s\n", json_get_text(response, "sentence"));
     size_t index;
@@ -299,44 +320,108 @@ static void print_diagnostics(const struct remote_options *options, const json_t
         const char *command = json_get_text(diagnostic, "command");
         if (command[0] != '\0') print_suggested_command(options, command);
     }
-    printf("\nReported by %s.", endpoint);
 }
 
-static bool is_level_bad(const json_t *response)
+/* ---- the verdict: the best endpoint's report, merged with the survey's diagnostics ---- */
+
+static const char *const levels[] = {"note", "warning", "bad"};
+enum { LEVEL_NOTE, LEVEL_WARNING, LEVEL_BAD };
+
+/* An unknown level counts as the worst. */
+static int level_of(const char *name)
 {
-    return strcmp(json_get_text(response, "level"), "bad") == 0;
+    return strcmp(name, levels[LEVEL_NOTE]) == 0      ? LEVEL_NOTE
+           : strcmp(name, levels[LEVEL_WARNING]) == 0 ? LEVEL_WARNING
+                                                      : LEVEL_BAD;
 }
 
-/* Returns true if the node only reports why it is outside the cluster. A member knows more. */
-static bool is_about_one_node(const json_t *response)
+/* Returns NULL if no report describes the endpoints as a whole. */
+static const json_t *verdict_report(const struct survey *survey)
 {
-    const char *reason = json_get_text(json_object_get(response, "obstacle"), "reason");
-    return reason[0] != '\0' && strcmp(reason, obstacle_code(OBSTACLE_NO_LEADER)) != 0 &&
-           strcmp(reason, obstacle_code(OBSTACLE_NO_QUORUM)) != 0 &&
-           strcmp(reason, obstacle_code(OBSTACLE_UNRESOLVED)) != 0 &&
-           strcmp(reason, obstacle_code(OBSTACLE_DATA_LOST)) != 0;
+    return survey->is_divided ? NULL : survey->best->report;
 }
 
-/* Fetches the diagnostics from one endpoint after another, until a node reports a level other than "bad". A partitioned
-   node reports "bad" even if the rest of the cluster is healthy. If no node reports a better level, returns the first
-   response that is about the cluster. Returns NULL if no node responds. */
-static const json_t *query_diagnostics(struct session *session, const struct remote_options *options,
-                                       struct arena *arena, char endpoint[CLIENT_ENDPOINT_TEXT_BYTES])
+static void append_verdict_sentence(const struct survey *survey, struct buffer *out)
 {
-    struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
-    uint32_t left = remote_endpoints(options, endpoints);
-    const json_t *first = NULL;
-    for (; left > 0 && (first == NULL || is_level_bad(first)); left--) {
-        if (first != NULL) session_use_next_node(session);
-        const json_t *response = session_call_json(session, "GET", DIAGNOSTICS_PATH, "", "findings", arena);
-        if (response == NULL) break;
-        if (first != NULL && is_level_bad(response) && (is_about_one_node(response) || !is_about_one_node(first)))
-            continue;
-        first = response;
-        snprintf(endpoint, CLIENT_ENDPOINT_TEXT_BYTES, "%s", session_endpoint(session));
+    const json_t *report = verdict_report(survey);
+    if (survey->is_divided) {
+        buffer_append_format(out, "%s.", survey->diagnostics[0].what);
+    } else if (!survey->best->serves && level_of(json_get_text(report, "level")) != LEVEL_BAD) {
+        buffer_append_string(out, "No endpoint has confirmed that the cluster has a quorum.");
+    } else if (report == NULL) {
+        buffer_append_string(out, "A leader has a quorum, but no endpoint that serves has sent a report.");
+    } else {
+        buffer_append_string(out, json_get_text(report, "sentence"));
     }
-    return first;
 }
+
+/* Appends the diagnostics, most severe first. Returns the worst level among those of the survey. */
+static int append_verdict_diagnostics(const struct survey *survey, struct buffer *out)
+{
+    const json_t *report = verdict_report(survey);
+    /* A report begins with its node's obstacle, so the survey needn't repeat that. */
+    const struct surveyed_endpoint *explained = json_object_get(report, "obstacle") != NULL ? survey->best : NULL;
+    int worst = LEVEL_NOTE;
+    for (int level = LEVEL_BAD; level >= LEVEL_NOTE; level--) {
+        size_t index;
+        const json_t *reported;
+        json_array_foreach (json_object_get(report, "findings"), index, reported) {
+            if (level_of(json_get_text(reported, "level")) != level) continue;
+            json_append_format(out, ",");
+            json_append_value(out, reported, "");
+        }
+        for (uint32_t i = 0; i < survey->diagnostic_count; i++) {
+            const struct survey_diagnostic *own = &survey->diagnostics[i];
+            if (level_of(own->level) != level || (explained != NULL && own->endpoint == explained)) continue;
+            survey_append_json(own, out);
+            worst = MAX(worst, level);
+        }
+    }
+    return worst;
+}
+
+/* Appends the verdict in the format of GET /v1/findings. Returns its level. */
+static int append_verdict(const struct survey *survey, struct buffer *out)
+{
+    const json_t *report = verdict_report(survey), *obstacle = json_object_get(report, "obstacle");
+    struct buffer sentence = {0}, diagnostics = {0};
+    buffer_append_byte(&diagnostics, '[');
+    int own_level = append_verdict_diagnostics(survey, &diagnostics);
+    int reported_level = report != NULL ? level_of(json_get_text(report, "level")) : LEVEL_WARNING;
+    int level = survey->best->serves ? MAX(own_level, reported_level) : LEVEL_BAD;
+    append_verdict_sentence(survey, &sentence);
+    if (level == LEVEL_WARNING && reported_level == LEVEL_NOTE)
+        buffer_append_string(&sentence, " But an endpoint needs attention.");
+
+    json_append_format(out, "{'sentence':%s,'level':%s", buffer_string(&sentence), levels[level]);
+    if (obstacle != NULL) {
+        json_append_format(out, ",'obstacle':");
+        json_append_value(out, obstacle, "");
+    }
+    buffer_append_format(out, ",\"findings\":%s]}\n", buffer_string(&diagnostics));
+    buffer_free(&sentence);
+    buffer_free(&diagnostics);
+    return level;
+}
+
+static int print_verdict(const struct survey *survey, struct arena *arena)
+{
+    struct buffer verdict = {0};
+    int exit_code = append_verdict(survey, &verdict) == LEVEL_NOTE ? CLI_OK : CLI_FAILED;
+    if (survey->options->json) {
+        cli_print_and_free(&verdict);
+        return exit_code;
+    }
+
+    print_diagnostics(survey->options, response_parse_json(buffer_string(&verdict), arena));
+    buffer_free(&verdict);
+    if (verdict_report(survey) == NULL) return exit_code;
+    printf("\nReported by %s.%s\n", survey->best->address,
+           survey->best->serves ? "" : " If other nodes are running, check them too, with --endpoints.");
+    return exit_code;
+}
+
+/* ---- if no node sends a report ---- */
 
 /* No node can say what it runs on, so this looks at the host of the command. */
 static const char *advice_without_nodes(void)
@@ -359,32 +444,21 @@ static bool has_user(const struct remote_options *remote)
 
 static int diagnose(struct call_run *run)
 {
-    struct session *session = run->session;
-    char endpoint[CLIENT_ENDPOINT_TEXT_BYTES];
-    const json_t *response = query_diagnostics(session, &run->remote, &run->arena, endpoint);
-    int exit_code;
-    if (response == NULL) {
-        exit_code = remote_fail(session, NULL);
-        if (exit_code == CLI_UNAVAILABLE && !run->remote.json) {
-            fputs("Start the nodes that are down, or try others with --endpoints.\n", stderr);
-            if (has_user(&run->remote)) {
-                fputs("If the password was changed recently, a node without a quorum might still expect the old one;\n"
-                      "its log and /readyz say what to do.\n",
-                      stderr);
-            }
-            fputs(advice_without_nodes(), stderr);
+    const struct survey *survey = survey_take(&run->remote, &run->arena);
+    if (survey == NULL) return CLI_USAGE;
+    bool has_verdict = survey->is_divided;
+    for (uint32_t i = 0; i < survey->endpoint_count; i++) has_verdict |= survey->endpoints[i].report != NULL;
+    if (has_verdict) return print_verdict(survey, &run->arena);
+
+    int exit_code = survey_fail(survey);
+    if (exit_code == CLI_UNAVAILABLE && !run->remote.json) {
+        fputs("Start the nodes that are down, or try others with --endpoints.\n", stderr);
+        if (has_user(&run->remote)) {
+            fputs("If the password was changed recently, a node without a quorum might still expect the old one;\n"
+                  "its log and /readyz say what to do.\n",
+                  stderr);
         }
-    } else {
-        exit_code = strcmp(json_get_text(response, "level"), "note") == 0 ? CLI_OK : CLI_FAILED;
-        if (run->remote.json) {
-            struct buffer out = {0};
-            json_append_value(&out, response, "");
-            buffer_append_byte(&out, '\n');
-            cli_print_and_free(&out);
-        } else {
-            print_diagnostics(&run->remote, response, endpoint);
-            puts(is_level_bad(response) ? " If other nodes are running, check them too, with --endpoints." : "");
-        }
+        fputs(advice_without_nodes(), stderr);
     }
     return exit_code;
 }
@@ -393,7 +467,7 @@ static int run_doctor(struct call_run *run)
 {
     if (bundle == NULL && (config_file != NULL || log_file != NULL))
         return cli_fail(CLI_USAGE, "--config-file and --log require --bundle=FILE");
-    if (bundle == NULL) return call_connect(run, false) ? diagnose(run) : run->exit_code;
+    if (bundle == NULL) return diagnose(run);
 
     /* The bundle is written even if no node responds. */
     int exit_code = new_file_create(bundle, run->remote.json, write_report, &run->remote);
@@ -414,9 +488,12 @@ static const struct option_row doctor_flags[] = {
 const struct call doctor_calls[] = {
     {.usage = "doctor",
      .summary = "diagnose the cluster and suggest fixes, or collect data for a bug report",
-     .description = "Prints the cluster's problems, most severe first, each with a command that helps to fix it.\n"
-                    "The console shows the same diagnostics. --json prints the response of GET " DIAGNOSTICS_PATH ".\n"
-                    "Exit code 0: nothing needs attention; 1: something does; 4: no node responded.\n",
+     .description =
+         "Asks all endpoints at once, and prints the cluster's problems, most severe first. If the endpoints\n"
+         "belong to different clusters or forks, says that first. Otherwise prints the diagnostics of a node\n"
+         "that serves, if there is one, and names each endpoint that doesn't serve or doesn't respond.\n"
+         "--json prints the same in the format of GET " SURVEY_REPORT_PATH ".\n"
+         "Exit code 0: nothing needs attention; 1: something does; 4: no node responded.\n",
      .examples = "  coracle doctor\n"
                  "  coracle doctor --endpoints=10.0.0.1:7777,10.0.0.2:7777\n"
                  "  coracle doctor --bundle=report.tar --config-file=/etc/coracle/coracle.json\n",

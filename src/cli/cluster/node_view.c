@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "client/blocking/rejection.h"
 #include "client/blocking/response_check.h"
 #include "codec/json.h"
 
@@ -15,7 +16,8 @@ struct node_clients {
     uint32_t count;
 };
 
-struct node_query {
+struct node_call {
+    const char *path;
     struct node_response *response;
     struct session *session;
     uint32_t *missing; /* the number of outstanding responses */
@@ -28,15 +30,21 @@ static char *copy_as_string(struct bytes text)
 
 static void query_nodes_on_response(void *user, struct bytes body)
 {
-    ((struct node_query *)user)->response->text = copy_as_string(body);
+    ((struct node_call *)user)->response->text = copy_as_string(body);
 }
 
 static void query_nodes_on_close(void *user, const struct client_outcome *outcome)
 {
-    struct node_query *call = user;
+    struct node_call *call = user;
     struct node_response *response = call->response;
     response->error = outcome->error;
-    if (response->text == NULL) response->text = copy_as_string(outcome->text);
+    if (response->text == NULL) {
+        struct buffer advice = {0};
+        const struct client_credentials *who = &session_options_of(call->session)->credentials;
+        bool has_advice = rejection_explain_rest(outcome->error, who, "GET", call->path, &advice);
+        response->text = copy_as_string(has_advice ? buffer_bytes(&advice) : outcome->text);
+        buffer_free(&advice);
+    }
     if (response->error != ERR_OK) utf8_sanitize(response->text);
     client_endpoint_text(outcome->endpoint, response->endpoint);
     (*call->missing)--;
@@ -54,34 +62,51 @@ static time_ns query_nodes_poll(void *user)
     return deadline;
 }
 
-uint32_t query_nodes(const struct remote_options *options, const char *path,
-                     struct node_response out[CLIENT_ENDPOINTS_MAX])
+uint32_t query_nodes_at_once(const struct remote_options *options, struct node_query *queries, uint32_t query_count,
+                             uint64_t *elapsed_ms)
 {
     static const struct client_handler handler = {.message = query_nodes_on_response, .closed = query_nodes_on_close};
     struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
     struct node_clients all = {.session = remote_connect(options, false)};
     if (all.session == NULL) return 0;
     all.count = remote_endpoints(options, endpoints);
-    uint32_t missing = all.count;
-    struct node_query calls[CLIENT_ENDPOINTS_MAX];
+    time_ns started_at = session_now(all.session);
+
+    uint32_t missing = 0;
+    struct node_call *calls = mem_alloc(all.count * query_count * sizeof *calls);
     for (uint32_t i = 0; i < all.count; i++) {
-        out[i] = (struct node_response){0};
-        calls[i] = (struct node_query){&out[i], all.session, &missing};
-        struct client_request request = {.method = "GET",
-                                         .path = path,
-                                         .handler = &handler,
-                                         .user = &calls[i],
-                                         .timeout = session_timeout(all.session),
-                                         .once = true,
-                                         .idempotent = true};
         all.clients[i] = session_connect(all.session, &endpoints[i], 1);
-        client_end(client_open(all.clients[i], &request));
+        for (struct node_query *query = queries; query < queries + query_count; query++) {
+            struct node_call *call = &calls[missing++];
+            query->responses[i] = (struct node_response){0};
+            *call = (struct node_call){query->path, &query->responses[i], all.session, &missing};
+            struct client_request request = {.method = "GET",
+                                             .path = query->path,
+                                             .handler = &handler,
+                                             .user = call,
+                                             .timeout = session_timeout(all.session),
+                                             .once = true,
+                                             .idempotent = true};
+            client_end(client_open(all.clients[i], &request));
+        }
     }
     session_set_background_work(all.session, query_nodes_poll, &all);
     while (missing > 0) session_wait(all.session, TIME_NS_NEVER);
+    if (elapsed_ms != NULL) *elapsed_ms = (uint64_t)((session_now(all.session) - started_at) / TIME_NS_PER_MS);
+
     for (uint32_t i = 0; i < all.count; i++) client_free(all.clients[i]);
     session_free(all.session);
+    mem_free(calls);
     return all.count;
+}
+
+uint32_t query_nodes(const struct remote_options *options, const char *path,
+                     struct node_response out[CLIENT_ENDPOINTS_MAX])
+{
+    struct node_query query = {.path = path};
+    uint32_t count = query_nodes_at_once(options, &query, 1, NULL);
+    memcpy(out, query.responses, count * sizeof out[0]);
+    return count;
 }
 
 void node_responses_free(struct node_response *responses, uint32_t count)
@@ -137,6 +162,8 @@ bool node_view_read(const char *text, struct node_view *out)
     const json_t *root = node_view_parse(text, &arena);
     *out = (struct node_view){0};
     view_copy_text(root, "cluster_id", out->cluster_id, sizeof out->cluster_id);
+    out->has_fork_id = json_is_integer(json_object_get(root, "fork_id"));
+    out->fork_id = (uint32_t)json_get_integer(root, "fork_id");
     view_copy_text(root, "version", out->version, sizeof out->version);
     view_copy_text(root, "cluster_release", out->cluster_release, sizeof out->cluster_release);
     view_copy_text(root, "node_id", out->node_id, sizeof out->node_id);
@@ -174,6 +201,11 @@ const char *node_view_query(struct session *session)
     if (text == NULL || !node_view_read(text, &view) || !view.is_witness) return text;
     session_use_next_node(session);
     return session_call_rest(session, "GET", NODE_VIEW_PATH, "");
+}
+
+bool node_views_are_divided(const struct node_view *a, const struct node_view *b)
+{
+    return strcmp(a->cluster_id, b->cluster_id) != 0 || (a->has_fork_id && b->has_fork_id && a->fork_id != b->fork_id);
 }
 
 bool node_view_json(const char *text, const char *endpoint, struct buffer *out)

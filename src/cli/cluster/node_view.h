@@ -1,5 +1,5 @@
 /*
- * node_view.h - parses a node's view of itself and the cluster (GET /v1/cluster), and sends a REST request to several
+ * node_view.h - parses a node's view of itself and the cluster (GET /v1/cluster), and sends REST requests to several
  * nodes in parallel.
  */
 #ifndef CORACLE_CLI_CLUSTER_NODE_VIEW_H
@@ -26,6 +26,8 @@ struct member_view {
 
 struct node_view {
     char cluster_id[32];
+    bool has_fork_id; /* false if the node runs release 0.8 */
+    uint32_t fork_id; /* a fork keeps the cluster ID, and draws a new fork ID */
     char version[32]; /* the version of the node's binary; "" if not reported */
     char cluster_release[32];
     char node_id[NODE_ID_BYTES_MAX + 1];
@@ -49,6 +51,9 @@ const char *node_view_query(struct session *session);
 /* Parses a response of GET /v1/cluster. Returns false if it is malformed. */
 bool node_view_read(const char *text, struct node_view *out);
 
+/* Returns true if the two nodes are known to belong to different clusters, or to different forks of one. */
+bool node_views_are_divided(const struct node_view *a, const struct node_view *b);
+
 /* Appends the response as a JSON object, with an added field "endpoint". Returns false if it is malformed. */
 bool node_view_json(const char *text, const char *endpoint, struct buffer *out);
 
@@ -69,6 +74,16 @@ struct node_response {
    CLI_USAGE. */
 uint32_t query_nodes(const struct remote_options *options, const char *path,
                      struct node_response out[CLIENT_ENDPOINTS_MAX]);
+
+struct node_query {
+    const char *path;
+    struct node_response responses[CLIENT_ENDPOINTS_MAX];
+};
+/* Like query_nodes, for several paths, which share one timeout. An endpoint gets them over one connection, so that a
+   load balancer passes them to the same node. `elapsed_ms` may be NULL. It excludes a prompt for the password. */
+uint32_t query_nodes_at_once(const struct remote_options *options, struct node_query *queries, uint32_t query_count,
+                             uint64_t *elapsed_ms);
+
 /* Frees the texts. Zeroed entries are allowed. */
 void node_responses_free(struct node_response *responses, uint32_t count);
 

@@ -1,5 +1,5 @@
 /*
- * status.c - `coracle status`: prints the cluster as one of its nodes and its leader see it.
+ * status.c - `coracle status`: prints the cluster as one of its nodes and its leader see it. survey.h chooses that node.
  */
 #include "cli/call.h"
 #include "cli/cli.h"
@@ -7,44 +7,50 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
-#include "cli/cluster/node_view.h"
+#include "cli/cluster/survey.h"
 #include "cli/remote.h"
 
 /* A short timeout, since the members' advertised addresses might be unreachable from this host. */
 #define MEMBERS_TIMEOUT_MS 1000u
 
-/*
- * Queries each member listed in `view` for its own status, in parallel. `out` is indexed like view->members. An entry
- * has an empty node_id if the member didn't respond, or if node_view_may_query excluded it.
- */
-static void query_member_views(const struct remote_options *options, const struct node_view *view,
-                               struct node_view out[MEMBERS_MAX])
+/* Returns true if `own` is the view of that member of `cluster`. If this command reaches the cluster through a tunnel, a
+   member's advertised address might lead to a node of another cluster. After a fork, it might lead to the other side. */
+static bool is_view_of_member(const struct node_view *own, const struct node_view *cluster, uint32_t member)
 {
-    struct remote_options to_members = *options;
-    remote_keep_scheme(&to_members);
+    return strcmp(own->node_id, cluster->members[member].node_id) == 0 && !node_views_are_divided(own, cluster);
+}
+
+/*
+ * Gets the status of each member that the best endpoint lists: from the survey, or else from the member, within what is
+ * left of the timeout. `out` is all zero, and indexed like these members. An entry keeps its empty node_id if the member
+ * didn't respond, or if node_view_may_query excluded it.
+ */
+static void query_member_views(const struct survey *survey, struct node_view out[MEMBERS_MAX])
+{
+    const struct node_view *view = &survey->best->view;
     struct buffer endpoints = {0};
     uint32_t members[MEMBERS_MAX], count = 0;
     for (uint32_t i = 0; i < view->member_count; i++) {
-        out[i] = (struct node_view){0};
-        bool responded = strcmp(view->members[i].node_id, view->node_id) == 0;
-        if (responded) out[i] = *view;
-        if (responded || !node_view_may_query(options, &view->members[i])) continue;
+        for (uint32_t j = 0; j < survey->endpoint_count; j++) {
+            if (is_view_of_member(&survey->endpoints[j].view, view, i)) out[i] = survey->endpoints[j].view;
+        }
+        if (out[i].node_id[0] != '\0' || !node_view_may_query(survey->options, &view->members[i])) continue;
         buffer_append_format(&endpoints, "%s%s", count > 0 ? "," : "", view->members[i].api_address);
         members[count++] = i;
     }
+
+    struct remote_options to_members = *survey->options;
+    remote_keep_scheme(&to_members);
     to_members.endpoints = buffer_string(&endpoints);
-    if (to_members.timeout_ms > MEMBERS_TIMEOUT_MS) to_members.timeout_ms = MEMBERS_TIMEOUT_MS;
+    to_members.timeout_ms = MIN(survey->timeout_left_ms, MEMBERS_TIMEOUT_MS);
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
-    if (count > 0) count = query_nodes(&to_members, NODE_VIEW_PATH, responses);
+    count = count > 0 && to_members.timeout_ms > 0 ? query_nodes(&to_members, NODE_VIEW_PATH, responses) : 0;
     for (uint32_t i = 0; i < count; i++) {
-        struct node_view *member = &out[members[i]];
-        bool good = responses[i].error == ERR_OK && node_view_read(responses[i].text, member);
-        /* Check that the expected member responded. If this command reaches the cluster through a tunnel, a member's
-           advertised address might lead to a node of another cluster. */
-        good = good && strcmp(member->cluster_id, view->cluster_id) == 0 &&
-               strcmp(member->node_id, view->members[members[i]].node_id) == 0;
-        if (!good) *member = (struct node_view){0};
+        struct node_view own;
+        bool responded = responses[i].error == ERR_OK && node_view_read(responses[i].text, &own);
+        if (responded && is_view_of_member(&own, view, members[i])) out[members[i]] = own;
     }
     node_responses_free(responses, count);
     buffer_free(&endpoints);
@@ -64,7 +70,7 @@ static void print_status_table(const struct node_view *view, const struct node_v
 {
     bool has_priorities = false;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        if (strcmp(views[i].role, "leader") == 0) view = &views[i];
+        if (strcmp(views[i].role, "leader") == 0 && views[i].term >= view->term) view = &views[i];
     }
     for (uint32_t i = 0; i < view->member_count; i++) has_priorities |= view->members[i].priority > 0;
 
@@ -96,64 +102,98 @@ static void print_status_table(const struct node_view *view, const struct node_v
     cli_print_table(&table, TABLE_PLAIN);
 }
 
-static int print_cluster_status(const struct remote_options *options, const char *response, const char *endpoint)
+static void print_node_status(const struct surveyed_endpoint *endpoint)
 {
-    struct node_view view;
-    if (!node_view_read(response, &view)) {
-        return cli_fail(CLI_FAILED, "invalid response from %s", endpoint);
-    }
-    int exit_code = view.leader[0] != '\0' ? CLI_OK : CLI_UNAVAILABLE;
-    if (options->json) {
-        struct buffer out = {0};
-        node_view_json(response, endpoint, &out);
-        buffer_append_byte(&out, '\n');
-        cli_print_and_free(&out);
-        return exit_code;
-    }
-    printf("%s (%s): %s\n", view.node_id, endpoint, node_view_health(&view));
-    printf("version   %s\n", view.version[0] != '\0' ? view.version : "unknown");
-    printf("release   %s (the data format that the cluster writes)\n", view.cluster_release);
-    printf("leader    %s\n", view.leader[0] != '\0' ? view.leader : "none known");
-    printf("term      %" PRIu64 "\n", view.term);
-    printf("committed %" PRIu64 "\n", view.commit_index);
-    if (view.is_witness) {
+    const struct node_view *view = &endpoint->view;
+    const char *health = node_view_health(view);
+    if (!endpoint->serves && strcmp(health, "ok") == 0) health = "quorum not confirmed";
+    printf("%s (%s): %s\n", view->node_id, endpoint->address, health);
+    printf("version   %s\n", view->version[0] != '\0' ? view->version : "unknown");
+    printf("release   %s (the data format that the cluster writes)\n", view->cluster_release);
+    printf("leader    %s\n", view->leader[0] != '\0' ? view->leader : "none known");
+    printf("term      %" PRIu64 "\n", view->term);
+    printf("committed %" PRIu64 "\n", view->commit_index);
+    if (view->is_witness) {
         printf("data      none, since this node is a witness\n");
     } else {
-        printf("applied   %" PRIu64 "\n", view.applied_index);
-        printf("revision  %" PRIu64 "\n", view.revision);
+        printf("applied   %" PRIu64 "\n", view->applied_index);
+        printf("revision  %" PRIu64 "\n", view->revision);
     }
-    if (view.is_exposed) printf("warning   this node accepts remote connections without TLS\n");
+    if (view->is_exposed) printf("warning   this node accepts remote connections without TLS\n");
+}
+
+static void print_members(const struct survey *survey)
+{
+    const struct node_view *view = &survey->best->view;
     struct node_view views[MEMBERS_MAX] = {0};
-    query_member_views(options, &view, views);
-    print_status_table(&view, views);
-    for (uint32_t i = 0; i < view.member_count; i++) {
+    query_member_views(survey, views);
+    print_status_table(view, views);
+    for (uint32_t i = 0; i < view->member_count; i++) {
         const char *health = node_view_health(&views[i]);
-        bool is_other = views[i].node_id[0] != '\0' && strcmp(views[i].node_id, view.node_id) != 0;
+        bool is_other = views[i].node_id[0] != '\0' && strcmp(views[i].node_id, view->node_id) != 0;
         if (is_other && strcmp(health, "ok") != 0) printf("warning   %s: %s\n", views[i].node_id, health);
-        const struct member_view *member = &view.members[i];
+        const struct member_view *member = &view->members[i];
         if (member->slow_what[0] != '\0')
             printf("warning   %s.\n          %s\n", member->slow_what, member->slow_action);
     }
-    return exit_code;
+}
+
+static void print_status_text(const struct survey *survey)
+{
+    if (survey->is_divided) printf("%s.\n%s\n\n", survey->diagnostics[0].what, survey->diagnostics[0].why);
+    if (survey->best->view_text != NULL) {
+        print_node_status(survey->best);
+        print_members(survey);
+    }
+    for (uint32_t i = 0; i < survey->diagnostic_count; i++) {
+        const struct survey_diagnostic *diagnostic = &survey->diagnostics[i];
+        if (diagnostic->endpoint != NULL)
+            printf("\n%-10s%s.\n          %s\n", diagnostic->level, diagnostic->what, diagnostic->why);
+    }
+}
+
+/* Prints the survey's diagnostics, and then the fields of the best endpoint's response, as one object. */
+static void print_status_json(const struct survey *survey)
+{
+    struct buffer out = {0}, view = {0};
+    json_append_format(&out, "{'findings': [");
+    for (uint32_t i = 0; i < survey->diagnostic_count; i++) survey_append_json(&survey->diagnostics[i], &out);
+    if (survey->best->view_text != NULL) {
+        node_view_json(survey->best->view_text, survey->best->address, &view);
+        buffer_append_format(&out, "], %s\n", buffer_string(&view) + strlen("{"));
+    } else {
+        buffer_append_string(&out, "]}\n");
+    }
+    buffer_free(&view);
+    cli_print_and_free(&out);
 }
 
 static int run_status(struct call_run *run)
 {
-    if (!call_connect(run, false)) return run->exit_code;
-    const char *response = node_view_query(run->session);
-    if (response == NULL) return remote_fail(run->session, NULL);
-    return print_cluster_status(&run->remote, response, session_endpoint(run->session));
+    const struct survey *survey = survey_take(&run->remote, &run->arena);
+    if (survey == NULL) return CLI_USAGE;
+    if (survey->best->view_text == NULL && !survey->is_divided) return survey_fail(survey);
+
+    if (run->remote.json) {
+        print_status_json(survey);
+    } else {
+        print_status_text(survey);
+    }
+    if (survey->is_divided) return CLI_FAILED;
+    return survey->best->serves ? CLI_OK : CLI_UNAVAILABLE;
 }
 
 const struct call status_calls[] = {
     {.usage = "status",
      .summary = "show the members, the leader and the replication lag",
-     .description = "Prints the members, their versions and the leader, which members the leader can reach, and how\n"
+     .description = "Asks all endpoints at once. If they belong to different clusters or forks, says that first.\n"
+                    "Prints the members, their versions and the leader, which members the leader can reach, and how\n"
                     "many entries each is behind. \"-\" means that the node wasn't queried, or didn't respond.\n"
-                    "A warning names each slow member, the cause, and what the cluster has done about it.\n"
-                    "--json prints only the first node's response.\n"
+                    "A warning names each slow member, and each endpoint that doesn't serve or doesn't respond.\n"
+                    "--json prints one node's response, and in \"findings\" the problems of the endpoints.\n"
                     "The PRIORITY column appears if any member was started with --priority.\n"
-                    "Exit code 4: no node responded, or there is no leader.\n",
+                    "Exit code 1: the endpoints belong to different clusters or forks; 4: no endpoint has a leader\n"
+                    "with a quorum.\n",
      .examples = "  coracle status\n"
                  "  coracle status --endpoints=10.0.0.1:7777,10.0.0.2:7777 --json\n",
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,

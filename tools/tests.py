@@ -30,7 +30,7 @@ NIGHTLY_TESTS = (
     "chaos/mutants", "chaos/replays/planted", "explore/mutants", "sim/mutants", "sim/runner", "unit/explore/digests", "unit/sim/fault_budget",
     # More seeds and faults.
     "chaos/replays/etcd35", "chaos/replays/redis", "chaos/replays/tigerbeetle", "chaos/slow_members", "sim/archive", "sim/seeds", "sim/sweeps",
-    "unit/server/repair",
+    "chaos/doctor", "unit/server/repair",
     # Tests that install or compile large programs.
     "compat/apps/patroni/quick", "compat/apps/tooz/quick", "compat/clients/etcdctl", "compat/clients/manual", "compat/clients/node",
     "compat/clients/prometheus", "compat/etcd/suite", "compat/openapi/", "compat/s3/requests", "compat/s3/target", "e2e/archive_s3", "e2e/console",

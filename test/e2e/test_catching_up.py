@@ -81,7 +81,7 @@ class CatchingUpTest(e2e.TestCase):
             self.assertIsNotNone(call(stale, path)[0], path)
         self.assertEqual(send(stale, None, "GET", "/readyz/serializable_read").status, 503)
         self.assertTrue(stale.cluster()["catching_up"])
-        self.assertIn("no leader", command(stale, "status").stdout)
+        self.assertRegex(command(stale, "status").stdout, rf"(?s)no leader.*\n{stale.name} [^\n]* -\n")  # it can't know how far behind it is
         self.assertIn("$ coracle recover", command(stale, "doctor").stdout)
         self.assertEqual(stale.log().count("ready to serve"), ready_lines)
 

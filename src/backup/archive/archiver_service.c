@@ -1,6 +1,7 @@
 #include "backup/archive/archiver_service.h"
 
 #include <errno.h>
+#include <math.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <sys/param.h>
@@ -577,7 +578,6 @@ struct archiver_service {
     struct feed_client *feed_client;
     struct archiver *archiver;
     struct job_thread jobs[JOB_MAINTENANCE + 1];
-    uint64_t started_ms;
     char target_name[BACKUP_TARGET_BYTES];
 
     atomic_bool must_stop, has_ended;
@@ -731,13 +731,11 @@ static struct archiver_status read_service_status(struct archiver_service *servi
     return status;
 }
 
-/* Returns the age of the newest restorable point. If nothing is restorable yet, returns the time since startup, so that
-   an alert on this age also fires if the archive never becomes restorable. */
-static uint64_t safe_age_ms(const struct archiver_service *service, const struct archiver_status *status,
-                            uint64_t monotonic_ms)
+/* Returns the age of the newest restorable point, or 0 if there is none. */
+static uint64_t safe_age_ms(const struct archiver_status *status, uint64_t monotonic_ms)
 {
-    int64_t since_ms = status->safe_revision != 0 ? status->safe_monotonic_ms : (int64_t)service->started_ms;
-    return (int64_t)monotonic_ms > since_ms ? (uint64_t)((int64_t)monotonic_ms - since_ms) : 0;
+    int64_t age_ms = (int64_t)monotonic_ms - status->safe_monotonic_ms;
+    return status->safe_revision != 0 && age_ms > 0 ? (uint64_t)age_ms : 0;
 }
 
 /* Every user can see this size. It is rounded up, because it depends on how well the values compress
@@ -753,7 +751,7 @@ static struct backup_report build_backup_report(const struct archiver_service *s
     struct backup_report report = {
         .kind = status->safety,
         .is_writer = status->is_writer,
-        .safe_age_ms = safe_age_ms(service, status, feed_client_monotonic_ms()),
+        .safe_age_ms = safe_age_ms(status, feed_client_monotonic_ms()),
         .safe_revision = status->safe_revision,
         .interval_ms =
             service->options->archiver.interval_ms * (status->is_writer ? 1 : 2 * ARCHIVER_STANDBY_INTERVALS),
@@ -768,12 +766,15 @@ static struct backup_report build_backup_report(const struct archiver_service *s
 static void write_archive_metrics(struct archiver_service *service, const struct archiver_status *status)
 {
     struct archiver_clocks now = service_read_clocks(&service->port);
-    double age_s = (double)safe_age_ms(service, status, now.monotonic_ms) / 1000;
+    /* An archiver that has just started doesn't know how far behind its archive is. Any finite age could look better
+       than the one before the restart. */
+    double age_s = status->safe_revision != 0 ? (double)safe_age_ms(status, now.monotonic_ms) / 1000 : INFINITY;
     const struct {
         const char *name, *help;
         double value;
     } rows[] = {
-        {"safe_age_seconds", "Age of the newest point in time that can be restored.", age_s},
+        {"safe_age_seconds", "Age of the newest restorable point when this file was written; +Inf if none is known.",
+         age_s},
         {"safe_timestamp_seconds", "Unix time of the newest restorable point; 0 if there is none.",
          status->safe_revision != 0 ? (double)now.wall_ms / 1000 - age_s : 0},
         {"safe_revision", "The newest revision that can be restored; 0 if there is none.",
@@ -789,9 +790,9 @@ static void write_archive_metrics(struct archiver_service *service, const struct
     struct buffer text = {0};
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
         const char *name = rows[i].name, *type = strstr(name, "_total") != NULL ? "counter" : "gauge";
-        buffer_append_format(&text,
-                             "# HELP coracle_archive_%s %s\n# TYPE coracle_archive_%s %s\ncoracle_archive_%s %.16g\n",
-                             name, rows[i].help, name, type, name, rows[i].value);
+        buffer_append_format(&text, "# HELP coracle_archive_%s %s\n# TYPE coracle_archive_%s %s\ncoracle_archive_%s ",
+                             name, rows[i].help, name, type, name);
+        buffer_append_format(&text, isinf(rows[i].value) ? "+Inf\n" : "%.16g\n", rows[i].value);
     }
     /* The file is replaced by a rename, which must not hit /dev/null or the link /dev/stdout. */
     struct stat old;
@@ -907,7 +908,6 @@ void archiver_service_run(const struct archiver_service_options *options, struct
                  .start_job = service_start_job},
         .options = options,
         .session = session_new(options->cluster, true, out->text),
-        .started_ms = feed_client_monotonic_ms(),
         .status_lock = PTHREAD_MUTEX_INITIALIZER,
         .status.safety = BACKUP_REPORT_VERIFYING,
     };

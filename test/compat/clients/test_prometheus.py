@@ -19,6 +19,7 @@ import time
 import unittest
 import unittest.mock
 
+from support import archiver
 from support import backup_reports as reports
 from support import cluster as e2e
 from support.slow_disks import SlowDisks
@@ -68,6 +69,9 @@ class Recording:
                 if series.partition("{")[0] in METRICS:
                     self.note(series, node, value + days_later * 86400 * ("_age_seconds" in series))
         self.minutes += 1
+        for values in self.series.values():  # Prometheus ends a series as soon as a scrape lacks it
+            if len(values) == self.minutes - 1 and values[-1] != "stale":
+                values.append("stale")
 
     def judge(self, selector, alerts):
         """Returns "" if exactly these alerts fired among those that the selector matches. Otherwise returns promtool's
@@ -155,6 +159,11 @@ class AlertsTest(e2e.TestCase):
         fired = set(re.findall(r'"(Coracle\w+)"', pathlib.Path(__file__).read_text()))
         self.assertEqual(fired, set(re.findall(r"- alert: (\w+)", ALERTS)))
 
+    def test_no_alert_suggests_a_recovery_or_a_restore(self):
+        notes = (REPOSITORY / "deploy/helm/coracle/templates/NOTES.txt").read_text()
+        for text in [*re.findall(r"(?:summary|description): (.*)", ALERTS), notes]:
+            self.assertNotRegex(text, r"recover|force-new-cluster|(coracle|snapshot|k8s) restore")
+
     def test_ordinary_load(self):
         """Includes a restart. The data is in memory, because other tests can make the disk so slow that an alert is right to fire."""
         with unittest.mock.patch("tempfile.tempdir", "/dev/shm"):
@@ -192,6 +201,63 @@ class AlertsTest(e2e.TestCase):
         self.assert_fire(
             recording, "CoracleMemberDown", "CoraclePeerUnreachable", "CoracleMajorityLost", "CoracleNoLeader"
         )
+
+    def test_members_that_vanish(self):
+        """In Kubernetes, Prometheus has no target for a pod that doesn't run."""
+        recording = Recording(self.started(1).nodes)
+        recording.minute()
+        recording.nodes = []
+        for _ in range(8):
+            recording.minute()
+        self.assert_fire(recording, "CoracleNoMembers")
+
+    def test_a_member_that_restarts_in_a_loop(self):
+        """It is never down for long enough to count as down."""
+        cluster = self.started(3, STEADY)
+        recording = Recording(cluster.nodes)
+        looping = cluster.followers()[0]
+        for _ in range(5):
+            recording.minute()
+            looping.kill()
+            for _ in range(3):
+                recording.minute()
+            looping.start()
+            e2e.wait_until(lambda: metrics_of(looping), "it responds")
+        self.assertEqual(recording.judge(',alertname=~"CoracleMemberDown|CoracleMemberRestarts"', ["CoracleMemberRestarts"]), "")
+
+    @unittest.skipUnless(e2e.namespaces_work(), "there are no network namespaces")
+    def test_a_member_that_is_cut_off_stays_behind_through_restarts_and_new_leaders(self):
+        network = self.network(3)
+        cluster = self.cluster(3, network=network).start()
+        cluster.wait_until_writable()
+        isolated, *others = cluster.nodes
+        network.unplug(0)
+        recording = Recording(cluster.nodes)
+        for minute in range(10):
+            if minute in (3, 6):
+                for node in isolated, cluster.wait_for_leader(among=others):
+                    node.kill()
+                    node.start()
+                e2e.wait_until(lambda: isolated.cluster(), "it responds")
+            for node in others:
+                cluster.wait_until_writable(node)
+            recording.minute()
+        self.assertEqual(recording.judge(',alertname="CoracleMemberBehind",instance="node-1"', ["CoracleMemberBehind"]), "")
+        self.assertEqual(recording.judge(',alertname="CoracleMemberBehind",instance!="node-1"', []), "")
+
+    def test_a_witness_is_not_behind(self):
+        cluster = self.cluster(3, STEADY)
+        members = json.loads(cluster.config_file.read_text())
+        members[-1]["witness"] = True
+        cluster.config_file.write_text(json.dumps(members))
+        cluster.start()
+        recording = Recording(cluster.nodes)
+        for _ in range(10):
+            cluster.wait_until_writable(cluster.nodes[0])
+            committed = cluster.nodes[0].cluster()["commit_index"]
+            e2e.wait_until(lambda: all((node.cluster() or {}).get("applied_index", 0) >= committed for node in cluster.nodes), "all apply")
+            recording.minute()
+        self.assertEqual(recording.judge(',alertname="CoracleMemberBehind"', []), "")
 
     def test_a_split(self):
         cluster = self.started(3)
@@ -248,6 +314,43 @@ class AlertsTest(e2e.TestCase):
         self.assert_fire(
             recording, "CoracleArchiveBehind", "CoracleArchiveProblem", "CoracleRestoreDrillFailed", "CoracleArchiveNotMonitored"
         )
+
+    def test_an_archiver_that_catches_up_between_its_crashes(self):
+        (node,) = self.started(1).nodes
+        recording = Recording([node])
+        for minute in range(20):
+            is_down = minute % 4 != 0
+            self.assertTrue(reports.report(node, reports.SAFE, "s3://late", age_s=600 * is_down))
+            self.assertTrue(reports.report(node, reports.UNRESTORABLE if is_down else reports.SAFE, "s3://broken"))
+            recording.minute()
+        self.assert_fire(recording, "CoracleArchiveBehind", "CoracleArchiveProblem")
+
+    def test_no_restart_makes_an_archive_look_more_recent(self):
+        """The archiver restarts while it can't reach the cluster, and then the node restarts."""
+        cluster = self.started(1)
+        (node,) = cluster.nodes
+        target = self.directory() / "archive"
+
+        def safe_time():
+            return next((value for name, value in node.metrics().items() if name.startswith("coracle_archive_target_safe_timestamp")), None)
+
+        writer = archiver.Archiver(self, target, node.endpoint()).wait_until_safe()
+        e2e.wait_until(safe_time, "the cluster knows of the archive")
+        writer.end()
+        ended_at = time.time()
+        e2e.wait_until(lambda: time.time() > ended_at + 3, "a reset would show, although ages are whole seconds")
+
+        restarted = archiver.Archiver(self, target, f"127.0.0.1:{e2e.free_ports(1)[0]}")
+        restarted.wait_until(restarted.metrics_file.exists, "it has written its metrics")
+        self.assertEqual((restarted.metric("safe_age_seconds"), restarted.metric("safe_timestamp_seconds")), (float("inf"), 0))
+        with restarted.metrics_file.open() as metrics:
+            checked = subprocess.run([PROMTOOL, "check", "metrics"], stdin=metrics, capture_output=True, text=True)
+        self.assertEqual(checked.returncode, 0, checked)
+
+        node.kill()
+        node.start()
+        cluster.wait_until_writable()
+        self.assertLess(safe_time(), ended_at + 2)
 
     def test_timers_that_have_stopped(self):
         (node,) = self.started(1).nodes

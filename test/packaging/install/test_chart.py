@@ -572,7 +572,9 @@ class MonitoringTest(e2e.TestCase):
         series = [{"series": f'up{{job="{name}", instance="coracle-0"}}', "values": "0x10"} for name in (job, "coracle/other/coracle")]
         firing = {"expr": 'count by (job, namespace) (ALERTS{alertstate="firing"})', "eval_time": "6m"}
         firing["exp_samples"] = [{"labels": f'{{job="{job}", namespace="shop"}}', "value": 2}]  # a member, and the majority
-        test = {"interval": "1m", "input_series": series, "promql_expr_test": [firing]}
+        # The series end after ten minutes, as if the pods were gone.
+        vanished = {**firing, "eval_time": "30m", "exp_samples": [{**firing["exp_samples"][0], "value": 1}]}
+        test = {"interval": "1m", "input_series": series, "promql_expr_test": [firing, vanished]}
         (directory / "test.json").write_text(json.dumps({"rule_files": ["rules.json"], "tests": [test]}))
         e2e.run(PROMTOOL, "test", "rules", directory / "test.json")
 

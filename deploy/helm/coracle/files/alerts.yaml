@@ -1,5 +1,7 @@
 # Alerts for Prometheus. Each one says what to look at first. test/compat/clients/test_prometheus.py provokes each alert, and checks that it fires.
 # The alerts find the nodes by the name of their job, which must contain "coracle", as in prometheus.yaml.
+# A restart resets the `for` of an alert about one node, and a scrape can't tell a lost node from one that is cut off. So restarts have an alert of
+# their own, and no alert suggests a recovery.
 groups:
   - name: coracle
     rules:
@@ -11,13 +13,29 @@ groups:
           summary: "{{ $labels.instance }} is down or unreachable."
           description: "The cluster serves as long as a majority of its members is up. Look at the node's process and the end of its log."
 
+      - alert: CoracleMemberRestarts
+        expr: changes(process_start_time_seconds{job=~".*coracle.*"}[1h]) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has restarted {{ $value }} times within an hour."
+          description: "Look at its log before each start, and at the kernel's log for a lack of memory. Restarts can hide this member's other alerts."
+
+      # A pod that doesn't run has no target, so it doesn't count as down. Usually the other members report it as unreachable.
+      - alert: CoracleNoMembers
+        expr: group by (job) (last_over_time(up{job=~".*coracle.*"}[1d])) unless on (job) up
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus no longer finds any member of {{ $labels.job }}."
+          description: "Check that the pods or machines exist. If you have deleted the cluster or renamed its job, this alert resolves after a day."
+
       - alert: CoracleMajorityLost
         expr: sum by (job) (up{job=~".*coracle.*"}) <= count by (job) (up{job=~".*coracle.*"}) / 2
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Only {{ $value }} members of {{ $labels.job }} are up: quorum is lost, and writes fail."
-          description: "Start the other members again, with their data. If their data is lost, run `coracle recover` on a survivor."
+          summary: "Prometheus reaches only {{ $value }} members of {{ $labels.job }}, which is no majority."
+          description: "Run `coracle doctor` with all endpoints. See 'A quorum is lost' in docs/guides/troubleshooting.md."
 
       - alert: CoracleNoLeader
         expr: etcd_server_has_leader == 0
@@ -25,14 +43,25 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no leader, and can't serve writes."
-          description: "Either a majority of the members is down, or this member can't reach the others. `coracle status` shows which."
+          description: "Either a majority is down, or only this member is cut off. `coracle doctor` shows which, if you give it the endpoints of all members."
 
       - alert: CoracleSplit
         expr: coracle_split == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has met another fork of its cluster."
-          description: "A member was recovered, and continues without this one. `coracle doctor` says how to keep either side."
+          description: "Each side may have writes that the other lacks. See 'The cluster has split' in docs/guides/troubleshooting.md."
+
+      # This compares positions in the log, which neither a restart nor a new leader improves. It also covers learners and witnesses.
+      - alert: CoracleMemberBehind
+        expr: >
+          etcd_server_proposals_applied_total{job=~".*coracle.*"}
+          < on (job) group_left max by (job) (etcd_server_proposals_committed_total offset 2m)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} lacks writes that the cluster committed more than two minutes ago."
+          description: "It is stuck, cut off, or too slow to catch up. `coracle doctor` and the member's log say more."
 
       - alert: CoraclePeerUnreachable
         expr: coracle_peer_reachable == 0
@@ -214,17 +243,17 @@ groups:
           description: "The data is still in memory: run `coracle backup FILE` before any node stops. Then see docs/guides/troubleshooting.md."
 
       # Every member reports on archives and backups, and the worst report counts. The cluster tracks them until
-      # `coracle archive forget`.
+      # `coracle archive forget`. An archiver that restarts in a loop may catch up each time, so the third lapse within an hour counts, too.
       - alert: CoracleArchiveBehind
-        expr: max by (job, target) (coracle_archive_target_behind) == 1
+        expr: max by (job, target) (coracle_archive_target_behind == 1 or changes(coracle_archive_target_behind[1h]) > 4)
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "The archive {{ $labels.target }} lacks the recent changes of {{ $labels.job }}."
-          description: "Its archiver isn't running, or can't write: look at its log. If the archive is no longer in use, run `coracle archive forget`."
+          summary: "The archive {{ $labels.target }} lacks the recent changes of {{ $labels.job }}, or keeps falling behind."
+          description: "Its archiver isn't running, keeps restarting, or can't write: look at its log. If the archive is no longer in use, run `coracle archive forget`."
 
       - alert: CoracleArchiveProblem
-        expr: max by (job, target) (coracle_archive_target_problem) == 1
+        expr: max by (job, target) (coracle_archive_target_problem == 1 or changes(coracle_archive_target_problem[1h]) > 4)
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -33,7 +33,7 @@ spec:
 {{- $alerts := $.Files.Get "files/alerts.yaml" | fromYaml }}
 {{- range $alerts.groups }}
 {{- range .rules }}
-{{- $_ := set . "expr" (printf "(%s) and on (job) up{job=%q}" (trim .expr) $job) }}
+{{- $_ := set . "expr" (printf "(%s) and on (job) last_over_time(up{job=%q}[1d])" (trim .expr) $job) }}
 {{- $_ = set .labels "namespace" $.Release.Namespace }}
 {{- end }}
 {{- end }}

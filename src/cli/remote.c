@@ -228,6 +228,29 @@ void remote_append_flags(const struct remote_options *options, struct buffer *ou
     append_flag("password-file", options->credentials.from[CREDENTIALS_FLAGS].password_file, out);
 }
 
+void remote_append_etcdctl_flags(const struct remote_options *options, const char *endpoint, struct buffer *out)
+{
+    bool is_secured = remote_is_secured(options);
+    char *url = mem_format("%s%s", is_secured && strstr(endpoint, "://") == NULL ? "https://" : "", endpoint);
+    append_flag("endpoints", url, out);
+    mem_free(url);
+    if (is_secured) {
+        append_flag("cacert", options->tls.ca_file, out);
+        append_flag("cert", options->tls.certificate, out);
+        append_flag("key", options->tls.key, out);
+        if (options->tls.skips_verification) buffer_append_string(out, " --insecure-skip-tls-verify");
+    }
+
+    struct credentials_choice who;
+    struct buffer problem = {0};
+    if (credentials_choose(&options->credentials, &who, &problem) && who.user.data != NULL) {
+        char *name = mem_format("%.*s", (int)who.user.size, (const char *)who.user.data);
+        append_flag("user", name, out);
+        mem_free(name);
+    }
+    buffer_free(&problem);
+}
+
 bool remote_flags_apply_to(const char *command)
 {
     static const char program[] = "coracle ";

@@ -129,6 +129,9 @@ bool remote_may_query(const struct remote_options *options, const char *address)
 
 /* Appends these flags, each after a space, and quoted for a shell. */
 void remote_append_flags(const struct remote_options *options, struct buffer *out);
+/* Appends the flags with which `coracle etcdctl` reaches this one endpoint. It doesn't read Coracle's variables, so these
+   include what came from them. */
+void remote_append_etcdctl_flags(const struct remote_options *options, const char *endpoint, struct buffer *out);
 /* Returns true if `command` is a `coracle` command that takes the connection flags. */
 bool remote_flags_apply_to(const char *command);
 /* Returns a copy of `message` in which each such command between backticks has the flags; owned by the caller. */

@@ -103,7 +103,7 @@ class Cluster(Console):
         c.kill()
         self.browser.wait_for("2 of 3 members serve. The cluster can't lose another one.", "h1")
         self.browser.wait_for("node-3 is unreachable")
-        self.browser.wait_for("Start each unreachable node")
+        self.browser.wait_for("An unreachable node is down, or cut off")
         self.browser.wait_for("coracle member replace", ".diagnostic p code")
         self.assertNotIn("`", self.browser.text())
         b.kill()

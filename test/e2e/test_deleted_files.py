@@ -2,6 +2,8 @@
 """Somebody deletes files of a running node, whose memory then has the only copy of the data."""
 
 import re
+import re
+import shlex
 import shutil
 
 from support import cluster as e2e
@@ -108,8 +110,8 @@ class DeletedFilesTest(e2e.TestCase):
         said += [e2e.coracle("backup", backup, "--damaged", f"--data-dir={node.data_dir}").stderr]
         self.assertNotRegex(" ".join(said), r"(?i)\bstop (it|this|the)\b|stopped node")
 
-        self.assertIn("coracle etcdctl snapshot save", said[-2])
-        e2e.run(e2e.BINARY, "etcdctl", "snapshot", "save", backup, there)
+        hint = re.search(r"`coracle (etcdctl snapshot save FILE[^`]*)`", said[-2])[1]
+        e2e.run(e2e.BINARY, *shlex.split(hint.replace("FILE", str(backup))))
         self.assertEqual(e2e.coracle("backup", backup, "--check").returncode, 0)
         node.kill()
 

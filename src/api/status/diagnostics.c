@@ -65,14 +65,13 @@ static void check_reachability(const struct cluster_state *cluster, const struct
     if (state->is_reachable) return;
 
     struct diagnostic *diagnostic = symptom_add(out, &unreachable, state, 0, "%s is unreachable", member_label(state));
+    /* Without a leader, this node may be the one that is cut off, and an empty member couldn't get the data back. */
     if (is_kubernetes(cluster)) {
-        WHY(diagnostic, "A member catches up automatically once its pod runs. The pod's events say why it doesn't. If "
-                        "its volume is lost, delete its PersistentVolumeClaim and then the pod.");
+        WHY(diagnostic, "A member catches up automatically once its pod runs. The pod's events say why it doesn't.%s",
+            cluster->has_leader ? " If its volume is lost, delete its PersistentVolumeClaim and then the pod." : "");
     } else {
-        WHY(diagnostic,
-            "Start each unreachable node, or fix its network; it will catch up automatically. If its disk is lost, "
-            "start it with an empty data directory. It may then need the cluster secret, or a join token from "
-            "`coracle member replace`.%s",
+        WHY(diagnostic, "An unreachable node is down, or cut off. Start it, or fix its network, and it catches up.%s%s",
+            cluster->has_leader ? " If its disk is lost, see 'A node is wiped' in docs/guides/troubleshooting.md." : "",
             is_systemd(cluster) ? " Run this command on its host:" : "");
     }
     diagnostic_suggest_starting(cluster, diagnostic);

@@ -461,9 +461,14 @@ static int save_cluster(struct backup *backup, bool as_etcd)
     int exit_code = remote_fail(run->session, "nothing was saved");
     enum error error = session_error(run->session);
     if (!run->remote.json && (error == ERR_NO_LEADER || error == ERR_TIMEOUT)) {
-        fputs("without a quorum, keep the nodes running: `coracle etcdctl snapshot save FILE` saves what one of them "
-              "has in memory. See 'Back up a node without a quorum' in docs/guides/troubleshooting.md\n",
-              stderr);
+        struct buffer flags = {0};
+        remote_append_etcdctl_flags(&run->remote, session_endpoint(run->session), &flags);
+        fprintf(stderr,
+                "Without a quorum, keep the nodes running. `coracle etcdctl snapshot save FILE%s` saves what one node "
+                "has in memory.\n"
+                "See 'Back up a node without a quorum' in docs/guides/troubleshooting.md.\n",
+                buffer_string(&flags));
+        buffer_free(&flags);
     }
     return exit_code;
 }

@@ -118,7 +118,9 @@ static bool open_node(struct surviving_node *node)
     if (good && geteuid() == 0 && about.st_uid != 0)
         good = setgroups(0, NULL) == 0 && setegid(about.st_gid) == 0 && seteuid(about.st_uid) == 0;
     mem_free(directory);
-    if (!good) return cli_error("can't use %s: %s", path, strerror(errno));
+    if (!good)
+        return cli_error("can't use %s: %s. Run this command where the node runs, as root or as its user", path,
+                         strerror(errno));
 
     struct raft_state state;
     bool is_empty = read_state(node, &state) && state.cluster_id == 0;

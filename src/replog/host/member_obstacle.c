@@ -214,12 +214,13 @@ void member_get_obstacle(const struct member *member, struct obstacle *out)
     find_obstacle(member, out);
     if (out->reason == OBSTACLE_NONE) return;
 
+    bool compares_logs = out->reason == OBSTACLE_NO_QUORUM || out->reason == OBSTACLE_DATA_LOST ||
+                         out->reason == OBSTACLE_ADDRESSES_CHANGED;
     /* Most guides stop or restart the node at some step. */
     if (member->stats.lacks_files) obstacle_explain(out, DELETED_FILES_ADVICE " ");
     obstacle_explain(out, "%s", obstacle_advice(out->reason));
+    if (compares_logs) obstacle_explain(out, " The command only compares the logs. Run it where this node runs.");
 
-    bool compares_logs = out->reason == OBSTACLE_NO_QUORUM || out->reason == OBSTACLE_DATA_LOST ||
-                         out->reason == OBSTACLE_ADDRESSES_CHANGED;
     const char *flag = compares_logs ? member->config->recover_flag : "";
     text_format(out->command, sizeof out->command, "coracle %s%s%s", compares_logs ? "recover" : "status",
                 flag[0] != '\0' ? " " : "", flag);

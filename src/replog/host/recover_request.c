@@ -101,17 +101,18 @@ static void recover_explain_choice(struct member *member, const struct log_surve
         recover_explain(
             member,
             "This node can't tell whether the members that aren't connected are gone, or only cut off from it.\n"
-            "If they still serve, a fork stops them, and drops their newer writes. Ask them first, from another "
-            "machine.\n"
+            "If they still serve, a fork stops them, and drops their newer writes.\n"
+            "So first run `coracle doctor` on another machine, with the endpoints of all members.\n"
             "If they can come back with their data, start them instead, and nothing is lost.\n"
-            "If they run without a leader, repeat this command there: the highest last term wins, and then the highest "
+            "If they run without a leader, repeat this command there. The highest last term wins, then the highest "
             "index.\n\n");
     }
 
     char name[OBSTACLE_NAMES_BYTES];
     member_set_names(&survey->members, configuration_set_of(&survey->members, survey->newest), name);
-    recover_explain(member, RECOVER_SURVIVOR_TEXT "%s, which has the newest usable log among the connected members.\n",
-                    name);
+    recover_explain(member, RECOVER_SURVIVOR_TEXT "%s, %s.\n", name,
+                    survey->unconnected != 0 ? "but only if the members that aren't connected are gone for good"
+                                             : "which has the newest usable log");
     if (survey->newest != member->state.member)
         recover_explain(member, "That is another node, so repeat this command where it runs.\n");
 

@@ -73,7 +73,7 @@
     X(PEER_ADMITTED_BY_ADDRESS, "a node was admitted by its address")                                                  \
     X(POLICY_TIGHTENED, "the admission policy changed from addresses to credentials")                                  \
     X(EXPECTED_NODE_JOINS, "a node that is listed but isn't a member started without a credential")                    \
-    X(OPERATOR_FOLLOWED_ADVICE, "the operator created the join token that a rejected node requested")                  \
+    X(OPERATOR_FOLLOWED_ADVICE, "the operator created the join token that a rejected node needed")                     \
     X(ATTACKER_RELAYED, "the attacker relayed a member's handshake proofs to another connection")                      \
     X(ATTACKER_WAS_DIALED, "a member dialed an address that the attacker had taken over")                              \
     X(ATTACKER_MET_STALE_MEMBER, "the attacker held an address while a member with an outdated policy ran")            \

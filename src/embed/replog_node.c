@@ -100,7 +100,7 @@ const char *replog_result_text(enum replog_result result)
         [REPLOG_NO_LEADER] = "timed out waiting for a leader; nothing was applied",
         [REPLOG_TOO_MANY] = "too many requests are in flight; retry later",
         [REPLOG_TOO_LARGE] = "the command is too large",
-        [REPLOG_NO_SPACE] = "the disk is full",
+        [REPLOG_NO_SPACE] = "the disk is out of space or inodes",
         [REPLOG_STOPPED] = "this member is stopping",
         [REPLOG_FAILED] = "this member cannot serve requests; see its log messages",
     };

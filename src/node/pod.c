@@ -83,8 +83,8 @@ struct pod_decision pod_decide(const struct pod_facts *facts)
     } else if (facts->ordinal >= facts->size) {
         reason = "the cluster's size doesn't include this pod; raise replicaCount, or the size in the ConfigMap";
     } else if (is_removed && !has_found_member(facts)) {
-        reason = "the volume has a removed member's files, and no running member was found; if the cluster is gone "
-                 "for good, run `coracle recover` in this pod, or delete the pod and its volume claim";
+        reason = "the volume has a removed member's files, and no running member was found; these files may be the "
+                 "last copy, so see 'A quorum is lost' in docs/guides/lost-quorum.md";
     }
     if (reason != NULL) return (struct pod_decision){POD_STAND_BY, reason, facts->ordinal};
     if (is_removed) return (struct pod_decision){.action = POD_SET_ASIDE};

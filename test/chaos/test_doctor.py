@@ -145,7 +145,7 @@ class DoctorTest(e2e.TestCase):
         self.wait_for_doctor(lambda: self.judge(truth, knows_full_disks=False), "the doctor names the full disks")
         deadline = time.monotonic() + HOLD_S
         while time.monotonic() < deadline:
-            self.judge(truth, knows_full_disks=True)
+            self.assertTrue(self.judge(truth, knows_full_disks=True), self.last_output)
             time.sleep(0.3)
 
     def run_all_faults(self, size):

@@ -233,7 +233,7 @@ class SnapshotTest(e2e.TestCase):
 
         done = e2e.coracle("backup", path, endpoints, "--timeout=1000")
         self.assertEqual(done.returncode, 4, done)
-        self.assertIn("`coracle etcdctl snapshot save FILE`", done.stderr)
+        self.assertIn("`coracle etcdctl snapshot save FILE --endpoints=", done.stderr)
 
         self.assertIn("node-3", e2e.coracle("etcdctl", "member", "list", "--consistency=s", endpoints).stdout)
         done = e2e.coracle("etcdctl", "snapshot", "save", path, endpoints)

@@ -504,8 +504,9 @@ static void check_way_out(struct run *run, struct sim_run_report *report)
 
     report->recoveries = has_written(run);
     if (has_written(run) || way_out == SIM_WAY_OUT_RESTORE) return;
-    report_stuck(report, way_out == SIM_WAY_OUT_NONE ? "the cluster accepts no write, and no node names a way out"
-                                                     : "no write succeeds after `coracle recover`");
+    report_stuck(report, way_out == SIM_WAY_OUT_NONE
+                             ? "the cluster accepts no write, and the guide leads to no recovery"
+                             : "no write succeeds after `coracle recover`");
     describe_nodes(run, report);
 }
 

@@ -10,8 +10,8 @@
  *    compact its log, unless a data member stays down.
  * 4. The history is checked for linearizability.
  *
- * If the faults have left no intact majority, the cluster may halt instead. It must then serve again after the one
- * command that a node names.
+ * If the faults have left no intact majority, the cluster may halt instead. It must then serve again once the operator
+ * has followed the guide.
  */
 #ifndef CORACLE_SIM_RUN_H
 #define CORACLE_SIM_RUN_H

@@ -118,7 +118,8 @@ static void write_consensus(struct buffer *out, const struct api *api)
         out, "coracle_split", "1 if a fork has stopped this member, or while another fork runs at a member's address.",
         api->host->member.obstacle.reason == OBSTACLE_SPLIT || api->host->member.obstacle.reason == OBSTACLE_FORKED);
     metric_gauge(out, "coracle_disk_full",
-                 "1 while this member rejects writes as the leader, because its disk is full.", status->disk_full);
+                 "1 while this member rejects writes as the leader, because its disk is out of space or inodes.",
+                 status->disk_full);
     metric_counter(out, "coracle_commands_applied_total", "Commands applied by this member since it started.",
                    status->proposals_applied);
     metric_counter(out, "coracle_log_entries_skipped_total",

@@ -27,7 +27,7 @@ static const struct {
     [LIMIT_PREFIX_QUOTA] = {"prefix_quota", "delete keys below the prefix, or raise its limit with `coracle quota set`",
                             NAME_OF_NO_SETTING},
     [LIMIT_MEMORY_FULL] = {"memory_full", "delete keys, add memory, or, if it is set, raise ", NAME_OF_MEMORY_LIMIT},
-    [LIMIT_DISK_FULL] = {"disk_full", "free disk space, or delete keys and compact", NAME_OF_NO_SETTING},
+    [LIMIT_DISK_FULL] = {"disk_full", "free disk space or inodes; `coracle doctor` says how", NAME_OF_NO_SETTING},
     [LIMIT_REQUEST_SIZE] = {"request_size", "send smaller requests or, for large values, raise --max-request-bytes",
                             NAME_OF_NO_SETTING},
     [LIMIT_TXN_OPS] = {"txn_ops", "split the transactions, or raise --max-txn-ops", NAME_OF_NO_SETTING},

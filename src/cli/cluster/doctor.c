@@ -1,6 +1,6 @@
 /*
  * doctor.c - `coracle doctor`: prints the cluster's problems and how to fix them. The nodes evaluate the rules in
- * api/status/diagnostics.h, so this command and the console agree. survey.h chooses the node whose report is printed,
+ * api/status/diagnostics.h, and the console shows one node's report. survey.h chooses the node whose report is printed,
  * and adds what only a comparison of the endpoints shows.
  */
 #include <errno.h>

@@ -74,13 +74,14 @@ static bool reports_on_cluster(const struct surveyed_endpoint *endpoint)
            has_obstacle(endpoint, OBSTACLE_DATA_LOST);
 }
 
-#define PREFERENCE_COUNT 10
+#define PREFERENCE_COUNT 11
 
 /* Writes what speaks for an endpoint, the most important first, so that memcmp can compare two endpoints. */
 static void rank_endpoint(const struct surveyed_endpoint *endpoint, uint8_t out[static PREFERENCE_COUNT])
 {
     const struct node_view *view = &endpoint->view;
     bool has_report = endpoint->report != NULL;
+    const char *level = json_get_text(endpoint->report, "level");
     const uint8_t preferences[PREFERENCE_COUNT] = {
         /* A node that lacks a quorum advises on a lost quorum, which is wrong if any other node has one. */
         endpoint->serves,
@@ -88,8 +89,9 @@ static void rank_endpoint(const struct surveyed_endpoint *endpoint, uint8_t out[
         has_report,
         endpoint->view_text != NULL,
         reports_on_cluster(endpoint),
-        /* One member's clean report must not hide what another member sees. */
-        has_report && strcmp(json_get_text(endpoint->report, "level"), "note") != 0,
+        /* One member's better report must not hide what another member sees. */
+        has_report && strcmp(level, "note") != 0,
+        has_report && strcmp(level, "bad") == 0,
         (uint8_t)count_reachable_members(view),
         !view->is_witness,
         endpoint->error != ERR_NETWORK,

@@ -244,7 +244,7 @@ static const json_t *archived_changes_next(struct call_run *run, struct archived
                           chain_cause_text((enum chain_cause)head->cause));
         }
     }
-    json_append_format(&out, "],'archive':%s,'next':%s}", archive->location, query->number != 0 ? "more" : "");
+    json_append_format(&out, "],'next':%s}", query->number != 0 ? "more" : "");
     const json_t *page = json_parse(buffer_bytes(&out), arena, NULL);
     buffer_free(&out);
     return page;

@@ -9,8 +9,8 @@
 
 #include "replog/host/member_internal.h"
 
-/* A longer name is replaced by the ID, so that the names of all members fit into one command. */
-#define COMMAND_NAME_BYTES_MAX 63u
+/* A longer name is replaced by the ID, so that the names of all members fit into one line of a message. */
+#define SHOWN_NAME_BYTES_MAX 63u
 
 static bool log_is_newer(const struct peer_log *log, const struct peer_log *than)
 {
@@ -92,7 +92,7 @@ static bool has_usable_name(const struct configuration *members, const struct co
     for (uint32_t i = 0; i < members->count; i++) {
         if (&members->items[i] != one && strcmp(members->items[i].node_id, one->node_id) == 0) return false;
     }
-    return node_id_is_valid(bytes_of_string(one->node_id)) && strlen(one->node_id) <= COMMAND_NAME_BYTES_MAX;
+    return node_id_is_valid(bytes_of_string(one->node_id)) && strlen(one->node_id) <= SHOWN_NAME_BYTES_MAX;
 }
 
 void member_set_names(const struct configuration *members, member_set set, char out[static OBSTACLE_NAMES_BYTES])

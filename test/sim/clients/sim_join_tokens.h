@@ -1,7 +1,7 @@
 /*
- * sim_join_tokens.h - simulates an operator who issues a join token to a node that asks for one.
+ * sim_join_tokens.h - simulates an operator who issues a join token to a node that needs one.
  *
- * The operator runs the command that the node names: `coracle member replace`, or `coracle member add` if the node has no member
+ * The operator follows the guide for the node's reason: `coracle member replace`, or `coracle member add` if the node has no member
  * entry. The node then starts with the join token and an empty data directory. Nodes are handled one at a time. A node
  * that should be admitted by its secret or its address gets no help, because that would hide a deadlock.
  */

@@ -39,7 +39,7 @@ void sim_operator_remove(struct sim_operator *op, unsigned node);
 enum sim_way_out {
     SIM_WAY_OUT_RECOVERY, /* the operator has run `coracle recover --run`, so the cluster must serve again */
     SIM_WAY_OUT_RESTORE,  /* no node can continue with its files; restores aren't simulated */
-    SIM_WAY_OUT_NONE,     /* some node has a log, but none names a way out */
+    SIM_WAY_OUT_NONE,     /* some node has a log, but the guide leads to no recovery */
 };
 
 /* Asks the nodes of a cluster that doesn't serve, and follows docs/guides/lost-quorum.md if one has lost its quorum.

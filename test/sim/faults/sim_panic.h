@@ -5,7 +5,7 @@
  *   after restarts. The operator keeps the fork, or undoes it. Then the others must serve again, with their own data.
  * - All addresses have changed. Each member must say so. The operator forks the newest, which must lose no write.
  * - A lost majority: the survivors have different logs, and perhaps full disks. The operator interrupts the command,
- *   runs it on any survivors, also at once, and at last follows the advice. An interrupted command must change nothing,
+ *   runs it on any survivors, also at once, and at last follows the guide. An interrupted command must change nothing,
  *   only one may succeed, and no write that reached a survivor may be lost, unless --gone names that survivor.
  */
 #ifndef CORACLE_SIM_FAULTS_SIM_PANIC_H

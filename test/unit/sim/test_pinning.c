@@ -1,5 +1,5 @@
 /* Pinning keys must not deadlock. In each case, members lose their keys or miss the others' new ones, under each way of
-   admission. The cluster must serve again: by itself, or after the operator has done what a node advises. */
+   admission. The cluster must serve again: by itself, or after the operator has followed the guide. */
 #include <stdlib.h>
 
 #include "../quick.h"

@@ -467,9 +467,15 @@ static enum error hanging_free_space(struct disk *disk, const char *path, uint64
     return ERR_OK;
 }
 
+static bool proc_lacks_inodes(struct disk *disk, const char *path)
+{
+    (void)disk;
+    return strcmp(path, "/proc") == 0;
+}
+
 TEST_WITH(an_idle_writer_measures_free_space_without_blocking_callers, begin, end)
 {
-    static const struct disk_operations hanging = {.free_space = hanging_free_space};
+    static const struct disk_operations hanging = {.free_space = hanging_free_space, .lacks_inodes = proc_lacks_inodes};
     test.disk.port.operations = &hanging;
     sem_init(&space_requested, 0, 0);
     sem_init(&space_gate, 0, 0);
@@ -480,7 +486,7 @@ TEST_WITH(an_idle_writer_measures_free_space_without_blocking_callers, begin, en
     while (sem_wait(&space_requested) != 0) {
     } /* the second measurement hangs, and the first result remains available */
     struct disk_space space = os_disk_queue_space(test.queue);
-    assert_true(space.is_known && !space.is_shared);
+    assert_true(space.is_known && !space.is_shared && space.lacks_inodes);
     assert_int_equal(space.log_free_bytes, 1 << 20);
     assert_int_equal(space.snapshot_free_bytes, 5 << 20);
     for (int i = 0; i < 100; i++) sem_post(&space_gate);

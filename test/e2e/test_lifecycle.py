@@ -406,7 +406,7 @@ class RestartTest(e2e.TestCase):
             node.wipe()
         cluster.start()
         for node in cluster.nodes[1:]:
-            e2e.wait_until(lambda: "the log of a member with data says what to do" in node.log(), "it is kept out")
+            e2e.wait_until(lambda: "reason=no_credential" in node.log(), "it is kept out")
         requests = (("GET", "/v1/data/key-1"), ("POST", "/v1/data", {"k": "key-1", "v": "lost?"}))
         with concurrent.futures.ThreadPoolExecutor(6) as pool:  # each request waits for a leader until it times out
             responses = [pool.submit(node.request, *request) for node in cluster.nodes for request in requests]
@@ -694,7 +694,8 @@ class CommandsTest(e2e.TestCase):
         self.run_failing(3, "cluster", "kill", "nobody", directory)
         self.run_ok("cluster", "kill", "n-1", directory)
         self.assertIn("writes fail until you start another node", self.run_ok("cluster", "kill", "n-2", directory))
-        e2e.wait_until(lambda: e2e.coracle("status", f"--endpoints={endpoints}").returncode == 4, "the last leader steps down")
+        e2e.wait_until(lambda: ": no leader\n" in e2e.coracle("status", f"--endpoints={endpoints}").stdout, "the last leader steps down")
+        self.run_failing(4, "status", f"--endpoints={endpoints}")
         self.run_failing(4, "cluster", "kill", "leader", directory)
         self.assertEqual(self.run_ok("cluster", "start", directory), "started n-1\nstarted n-2\n")
         self.run_ok("cluster", "status", directory)

@@ -115,6 +115,5 @@ void backup_diagnostics_check(const struct cluster_state *cluster, struct diagno
     } else {
         return;
     }
-    /* A pod has no place for a backup. */
-    if (!is_kubernetes(cluster)) COMMAND(diagnostic, "coracle backup today.snap");
+    diagnostic_suggest_backup(cluster, diagnostic);
 }

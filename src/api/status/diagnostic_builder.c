@@ -3,6 +3,8 @@
 #include <inttypes.h>
 #include <stdarg.h>
 
+#include "base/calendar.h"
+
 struct diagnostic *diagnostic_insert(struct diagnostics *out, enum diagnostic_level level)
 {
     if (out->count == DIAGNOSTICS_MAX) out->count--;
@@ -122,6 +124,18 @@ void diagnostic_suggest_starting(const struct cluster_state *cluster, struct dia
         if (diagnostic->member_count == 1) COMMAND(diagnostic, "coracle cluster start %s", name);
         break;
     }
+}
+
+void diagnostic_suggest_backup(const struct cluster_state *cluster, struct diagnostic *diagnostic)
+{
+    /* A pod has no place for a backup, and `coracle backup` needs a leader. */
+    if (is_kubernetes(cluster) || !cluster->has_leader) return;
+
+    /* With a fixed name, a cluster that has lost its data would suggest overwriting its last backup. */
+    char now[CALENDAR_TEXT_BYTES];
+    calendar_format(cluster->now_ms / 1000, now);
+    for (char *colon; (colon = strchr(now, ':')) != NULL;) *colon = '-'; /* scp takes a colon for the end of a host */
+    COMMAND(diagnostic, "coracle backup %s.snap", now);
 }
 
 void diagnostic_suggest_audit_warnings(const struct cluster_state *cluster, struct diagnostic *diagnostic)

@@ -62,6 +62,7 @@ diagnostic_suggest_kubectl(const struct cluster_state *cluster, struct diagnosti
    this member's pod, which is known to be up. */
 void diagnostic_move_commands_into_pod(const struct cluster_state *cluster, struct diagnostics *out);
 void diagnostic_suggest_starting(const struct cluster_state *cluster, struct diagnostic *diagnostic);
+void diagnostic_suggest_backup(const struct cluster_state *cluster, struct diagnostic *diagnostic);
 void diagnostic_suggest_audit_warnings(const struct cluster_state *cluster, struct diagnostic *diagnostic);
 
 #endif

@@ -235,7 +235,7 @@ static void check_deleted_files(const struct cluster_state *cluster, const struc
     WHY(diagnostic,
         "The data is still in memory, so make a backup before any node stops. Then read 'Files were deleted' "
         "in docs/guides/troubleshooting.md.");
-    if (!is_kubernetes(cluster)) COMMAND(diagnostic, "coracle backup last.snap");
+    diagnostic_suggest_backup(cluster, diagnostic);
 }
 
 #define DISKS_OF_A_MAJORITY "Writes wait for a slow disk only if the other members aren't a majority. "
@@ -257,8 +257,7 @@ static void check_disk(const struct cluster_state *cluster, const struct member_
         diagnostic =
             symptom_add(out, &no_inodes, state, 0, "The file system of %s has run out of inodes", member_label(state));
         WHY(diagnostic, "The member can't create files, however many bytes are free. It saves no snapshots, and stops "
-                        "storing writes "
-                        "once its log needs another file. Remove files outside of the data directory.");
+                        "storing writes once its log needs another file. Remove files outside of the data directory.");
         COMMAND(diagnostic, "df -i");
         if (is_kubernetes(cluster)) diagnostic_suggest_kubectl(cluster, diagnostic, "get pvc");
     } else if (report->is_disk_full != 0) {

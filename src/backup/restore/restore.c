@@ -356,8 +356,8 @@ enum error restore_check_destination(const struct config *config, char text[stat
     if (!used) return ERR_OK;
 
     return error_format(text, ERR_EXISTS,
-                        "a node's data already exists (%s, %s, %s); stop the node and move its data away, or use "
-                        "another --data-dir",
+                        "a node's data already exists (%s, %s, %s); use another --data-dir, or follow "
+                        "docs/guides/restore.md, which keeps that data",
                         config->raft_state_file, config->log_directory, config->snapshot_directory);
 }
 

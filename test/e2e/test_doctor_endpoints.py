@@ -57,6 +57,21 @@ class EndpointsTest(e2e.TestCase):
         for node in one, other:
             self.assertIn(f"Cluster {node.cluster()['cluster_id']}, fork 0: {node.endpoint()} (node-1, serves).", sides)
 
+    def test_two_restores_of_one_backup(self):
+        (original,), backup = self.started(1).nodes, self.directory() / "saved.snap"
+        self.assertEqual(e2e.coracle("backup", backup, f"--endpoints={original.endpoint()}").returncode, 0)
+        original.stop()
+        copies = [self.cluster(1).nodes[0] for _ in range(2)]
+        for node in copies:
+            self.assertEqual(e2e.coracle("restore", backup, *node.command()[2:]).returncode, 0)
+            node.start()
+            e2e.wait_until_writable(node)
+        self.assertEqual(copies[0].cluster()["cluster_id"], copies[1].cluster()["cluster_id"])
+
+        sides = self.assert_divided(copies, "The endpoints belong to different forks of a cluster")
+        for node in copies:
+            self.assertIn(f"fork 0: {node.endpoint()} (node-1, serves).", sides)
+
     def test_endpoints_beside_a_healthy_cluster(self):
         (node,) = self.started(1).nodes
         self.wait_for_health([node, node])

@@ -318,6 +318,8 @@ static void print_diagnostics(const struct remote_options *options, const json_t
         printf("\n%-*s%s\n", TEXT_INDENT, json_get_text(diagnostic, "level"), json_get_text(diagnostic, "what"));
         print_wrapped(json_get_text(diagnostic, "why"));
         const char *command = json_get_text(diagnostic, "command");
+        /* A node of release 0.8 suggests a fork even if it is only cut off. The dry run explains the risk. */
+        if (strstr(command, "recover --run") != NULL) command = "coracle recover";
         if (command[0] != '\0') print_suggested_command(options, command);
     }
 }

@@ -140,6 +140,7 @@ static bool has_alarm(const json_t *root, const char *name)
 static void view_parse_member(const json_t *row, struct member_view *out)
 {
     view_copy_text(row, "node_id", out->node_id, sizeof out->node_id);
+    view_copy_text(row, "member_id", out->member_id, sizeof out->member_id);
     view_copy_text(row, "api_address", out->api_address, sizeof out->api_address);
     out->api_tls = json_get_flag(row, "api_tls");
     out->reachable = json_get_flag(row, "reachable");
@@ -167,6 +168,7 @@ bool node_view_read(const char *text, struct node_view *out)
     view_copy_text(root, "version", out->version, sizeof out->version);
     view_copy_text(root, "cluster_release", out->cluster_release, sizeof out->cluster_release);
     view_copy_text(root, "node_id", out->node_id, sizeof out->node_id);
+    view_copy_text(root, "member_id", out->member_id, sizeof out->member_id);
     view_copy_text(root, "role", out->role, sizeof out->role);
     view_copy_text(root, "apply_hash", out->apply_hash, sizeof out->apply_hash);
     out->term = (uint64_t)json_get_integer(root, "term");

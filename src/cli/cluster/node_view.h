@@ -11,6 +11,7 @@
 
 struct member_view {
     char node_id[NODE_ID_BYTES_MAX + 1];
+    char member_id[32]; /* unique in a cluster, which names needn't be */
     char api_address[ADDRESS_BYTES_MAX + 1];
     bool api_tls; /* api_address requires TLS */
     bool reachable;
@@ -31,6 +32,7 @@ struct node_view {
     char version[32]; /* the version of the node's binary; "" if not reported */
     char cluster_release[32];
     char node_id[NODE_ID_BYTES_MAX + 1];
+    char member_id[32];
     char leader[NODE_ID_BYTES_MAX + 1]; /* "" if the node knows no leader */
     char role[32];
     uint64_t term, commit_index, applied_index, revision;

@@ -114,47 +114,81 @@ static const struct surveyed_endpoint *survey_choose_best(const struct survey *s
 
 /* ---- different clusters or forks ---- */
 
-static bool has_same_ids(const struct node_view *a, const struct node_view *b)
+static const struct member_view *find_listed_member(const struct node_view *view, const char *id)
 {
-    return strcmp(a->cluster_id, b->cluster_id) == 0 && a->has_fork_id == b->has_fork_id && a->fork_id == b->fork_id;
+    for (uint32_t i = 0; i < view->member_count; i++) {
+        if (strcmp(view->members[i].member_id, id) == 0) return &view->members[i];
+    }
+    return NULL;
 }
 
-/* Appends a sentence with all endpoints that have the IDs of endpoints[first], unless an earlier endpoint has them. */
-static void append_side(const struct survey *survey, uint32_t first, struct buffer *out)
+static bool follows_unlisted_leader(const struct node_view *view, const struct node_view *other)
 {
-    const struct node_view *side = &survey->endpoints[first].view;
-    for (uint32_t i = 0; i < first; i++) {
-        if (has_same_ids(&survey->endpoints[i].view, side)) return;
+    for (uint32_t i = 0; i < view->member_count; i++) {
+        if (view->members[i].leads) return find_listed_member(other, view->members[i].member_id) == NULL;
     }
+    return false;
+}
 
-    buffer_append_format(out, "Cluster %s, ", side->cluster_id);
-    if (side->has_fork_id) {
-        buffer_append_format(out, "fork %u", side->fork_id);
+static bool are_copies_of_one_member(const struct node_view *a, const struct node_view *b)
+{
+    const struct member_view *in_a = find_listed_member(a, a->member_id), *in_b = find_listed_member(b, b->member_id);
+    return strcmp(a->member_id, b->member_id) == 0 && in_a != NULL && in_b != NULL &&
+           strcmp(in_a->api_address, in_b->api_address) != 0;
+}
+
+/* The IDs don't always tell: two restores of one backup share them, and release 0.8 reports no fork ID. But two nodes
+   that both serve are up to date, so in one cluster they would agree on the leader, and on where a member runs. */
+static bool serve_separately(const struct surveyed_endpoint *a, const struct surveyed_endpoint *b)
+{
+    return a->serves && b->serves &&
+           (follows_unlisted_leader(&a->view, &b->view) || follows_unlisted_leader(&b->view, &a->view) ||
+            are_copies_of_one_member(&a->view, &b->view));
+}
+
+static bool is_on_same_side(const struct surveyed_endpoint *a, const struct surveyed_endpoint *b)
+{
+    return strcmp(a->view.cluster_id, b->view.cluster_id) == 0 && a->view.has_fork_id == b->view.has_fork_id &&
+           a->view.fork_id == b->view.fork_id && !serve_separately(a, b);
+}
+
+/* Appends a sentence with endpoints[first] and the later endpoints on its side, unless they are listed already. */
+static void append_side(const struct survey *survey, uint32_t first, bool is_listed[], struct buffer *out)
+{
+    const struct surveyed_endpoint *side = &survey->endpoints[first];
+    if (is_listed[first]) return;
+
+    buffer_append_format(out, "Cluster %s, ", side->view.cluster_id);
+    if (side->view.has_fork_id) {
+        buffer_append_format(out, "fork %u", side->view.fork_id);
     } else {
         buffer_append_string(out, "unknown fork");
     }
     for (uint32_t i = first; i < survey->endpoint_count; i++) {
         const struct surveyed_endpoint *endpoint = &survey->endpoints[i];
-        if (!has_same_ids(&endpoint->view, side)) continue;
+        if (i != first && (is_listed[i] || !is_on_same_side(endpoint, side))) continue;
+        is_listed[i] = true;
         buffer_append_format(out, "%s %s (%s, %s)", i == first ? ":" : ",", endpoint->address, endpoint->view.node_id,
                              endpoint->serves ? "serves" : "doesn't serve");
+        if (!side->serves) side = endpoint; /* only an endpoint that serves can tell sides with the same IDs apart */
     }
     buffer_append_string(out, ". ");
 }
 
 static void survey_check_sides(struct survey *survey, struct arena *arena)
 {
-    bool has_two_clusters = false;
+    bool has_two_clusters = false, is_listed[CLIENT_ENDPOINTS_MAX] = {0};
     struct buffer why = {0};
     for (uint32_t i = 0; i < survey->endpoint_count; i++) {
         const struct node_view *view = &survey->endpoints[i].view;
         if (view->cluster_id[0] == '\0') continue;
-        append_side(survey, i, &why);
+        append_side(survey, i, is_listed, &why);
         for (uint32_t j = 0; j < i; j++) {
             const struct node_view *earlier = &survey->endpoints[j].view;
             if (earlier->cluster_id[0] == '\0') continue;
             has_two_clusters |= strcmp(view->cluster_id, earlier->cluster_id) != 0;
-            survey->is_divided |= node_views_are_divided(view, earlier);
+            survey->is_divided |=
+                node_views_are_divided(view, earlier) || serve_separately(&survey->endpoints[i], &survey->endpoints[j]);
         }
     }
 

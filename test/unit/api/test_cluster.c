@@ -83,7 +83,8 @@ TEST_WITH(test_leader, setup, teardown)
 {
     assert_cluster(
         "{\"cluster_id\":\"fedcba9876543210\",\"node_id\":\"node-1\",\"member_id\":\"0000000000000011\","
-        "\"version\":\"1.2.3\",\"cluster_release\":\"0.0\",\"leader\":\"node-1\",\"leader_id\":\"0000000000000011\","
+        "\"version\":\"1.2.3\",\"cluster_release\":\"0.0\",\"fork_id\":0,\"leader\":\"node-1\",\"leader_id\":"
+        "\"0000000000000011\","
         "\"role\":\"leader\","
         "\"term\":7,\"commit_index\":100,"
         "\"applied_index\":99,\"last_index\":102,\"first_index\":91,\"snapshot_index\":90,\"revision\":1,"
@@ -122,7 +123,8 @@ TEST_WITH(test_follower_without_leader, setup, teardown)
     fixture.host.client_urls = &client_urls;
     assert_cluster(
         "{\"cluster_id\":\"fedcba9876543210\",\"node_id\":\"node-1\",\"member_id\":\"0000000000000011\","
-        "\"version\":\"1.2.3\",\"cluster_release\":\"0.0\",\"leader\":null,\"leader_id\":null,\"role\":\"follower\","
+        "\"version\":\"1.2.3\",\"cluster_release\":\"0.0\",\"fork_id\":0,\"leader\":null,\"leader_id\":null,\"role\":"
+        "\"follower\","
         "\"term\":7,\"commit_"
         "index\":100,"
         "\"applied_index\":99,\"last_index\":102,\"first_index\":91,\"snapshot_index\":90,\"revision\":1,"

@@ -44,6 +44,5 @@ api_sources = files(
     'status/member_report.c',
     'status/metrics.c',
     'status/rejections.c',
-    'status/setting_names.c',
     'status/usage_report.c',
 )

@@ -18,6 +18,7 @@ base_sources = files(
     'protobuf_wire.c',
     'random.c',
     'release.c',
+    'setting_names.c',
     'shares.c',
     'sort.c',
     'types.c',

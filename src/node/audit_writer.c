@@ -12,9 +12,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "api/status/setting_names.h"
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/setting_names.h"
 #include "codec/json.h"
 #include "os/file.h"
 #include "os/thread.h"

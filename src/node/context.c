@@ -11,10 +11,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "api/status/setting_names.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/release.h"
+#include "base/setting_names.h"
 #include "node/audit_writer.h"
 #include "node/credentials.h"
 #include "node/data_dir.h"

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "api/status/setting_names.h"
+#include "base/setting_names.h"
 #include "os/limits.h"
 #include "server/server_config.h"
 

@@ -29,7 +29,7 @@ EXCUSED = {
     "replog/host/recover_request.c": ({"--gone"}, "a flag of `coracle recover`, which prints this text"),
 }
 # The help of `coracle serve`, and the table that has a name for each front end.
-NOT_MESSAGES = "node/config.c", "api/status/setting_names.c"
+NOT_MESSAGES = "node/config.c", "base/setting_names.c"
 
 
 def strings_of(path):
@@ -60,7 +60,7 @@ class AsEtcd(e2e.TestCase):
         self.assertEqual(rejected, {name: flags for name, (flags, _) in EXCUSED.items()}, "use setting_name(), or describe the setting in words")
 
     def test_both_names_of_a_setting_exist(self):
-        pairs = re.findall(r'\{"(--\S+)", "(\S+)"\}', (e2e.REPOSITORY / "src/api/status/setting_names.c").read_text())
+        pairs = re.findall(r'\{"(--\S+)", "(\S+)"\}', (e2e.REPOSITORY / "src/base/setting_names.c").read_text())
         self.assertTrue(pairs)
         of_serve, explained = FLAG.findall(e2e.coracle("serve", "--help").stdout), e2e.coracle("etcd", "--explain-flags").stdout
         for flag, for_etcd in pairs:

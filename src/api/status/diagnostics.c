@@ -2,7 +2,7 @@
 #include "api/status/backup_diagnostics.h"
 #include "api/status/client_diagnostics.h"
 #include "api/status/diagnostic_builder.h"
-#include "api/status/setting_names.h"
+#include "base/setting_names.h"
 #include "base/types.h"
 #include "kv/memory_policy.h"
 

@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "api/status/setting_names.h"
+#include "base/setting_names.h"
 
 /* A client's lead is limited, so that another one soon replaces it once it has stopped. */
 #define VOTES_MAX 100u

@@ -1,4 +1,4 @@
-#include "api/status/setting_names.h"
+#include "base/setting_names.h"
 
 static const struct {
     const char *for_serve, *for_etcd;

@@ -5,8 +5,8 @@
  * only its environment variable. A message that tells the operator to change one must therefore take its name from
  * here, or describe it in words. test/e2e/test_hints.py checks that.
  */
-#ifndef CORACLE_API_STATUS_SETTING_NAMES_H
-#define CORACLE_API_STATUS_SETTING_NAMES_H
+#ifndef CORACLE_BASE_SETTING_NAMES_H
+#define CORACLE_BASE_SETTING_NAMES_H
 
 #include <stdbool.h>
 

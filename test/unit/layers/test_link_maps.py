@@ -26,8 +26,8 @@ def linked_objects(text):
 
 
 # Objects of shared directories that no member uses: `coracle backup` reads corrupt files, and a pod probes the other pods before it
-# has a log (node/pod.h).
-OUTSIDE_MEMBERS = {("replog", "replog_log_wal_salvage.c.o"), ("replog", "replog_peers_peer_query.c.o")}
+# has a log, and clears a removed member's volume (node/pod.h).
+OUTSIDE_MEMBERS = {("replog", "replog_log_wal_salvage.c.o"), ("replog", "replog_peers_peer_query.c.o"), ("replog", "replog_recovery_own_files.c.o")}
 
 
 def shared_objects(text):

@@ -337,7 +337,7 @@ class MembersTest(e2e.TestCase):
         nodes[1].kill()
         self.assert_serves(nodes[2])
         nodes[2].kill()
-        wait_for_doctor(nodes[3:], "The cluster is waiting for 1 of these: node-1, node-2, node-3.")
+        wait_for_doctor(nodes[3:], "It is waiting for 1 of these: node-1, node-2, node-3.")
         nodes[0].start()
         self.assert_serves(nodes[0])
 

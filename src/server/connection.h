@@ -431,10 +431,8 @@ bool host_check_allows(const struct client_connection *client, const struct http
 void http_call_begin(struct http_call *call, const struct http1_request *request);
 /* Continues a call with the result of its awaited request. */
 void http_call_continue(struct http_call *call, const struct kv_result *result);
-/* Returns true if the call was deferred until the node is ready (connections_serve), and should start now: the node is
-   ready, the call has timed out, or the node is shutting down. */
-bool http_call_wait_is_over(const struct http_call *call, time_ns now);
-/* Starts the call if it was deferred until the node is ready. */
+/* If the call was deferred until the node is ready (connections_serve), and its wait is over, asks the scheduler for a
+   turn in which to start it. The call must not be awaiting a result. */
 void http_call_resume_held(struct http_call *call);
 void http_call_free(struct http_call *call);
 
@@ -452,6 +450,8 @@ bool connection_http1_is_endless(const struct client_connection *client);
 void connection_http1_flush(struct client_connection *client);
 /* Returns true if a streamed response has requested a `drained` event, and the queued output is now short enough. */
 bool connection_http1_is_drained(const struct client_connection *client);
+/* Like http_call_resume_held, for the call of the connection. */
+void connection_http1_resume_held(struct client_connection *client);
 /* Called about once a second. Enforces timeouts. */
 void connection_http1_sweep(struct client_connection *client, time_ns now);
 /* Starts shutdown: disables keep-alive, and aborts an unbounded streamed response. */
@@ -469,7 +469,7 @@ size_t connection_http2_receive(struct client_connection *client, struct bytes b
 void connection_http2_flush(struct client_connection *client);
 /* Called about once a second. Enforces the deadlines of calls. */
 void connection_http2_sweep(struct client_connection *client, time_ns now);
-/* Starts the calls that were deferred until the node is ready, if their wait is over. */
+/* Like http_call_resume_held, for all calls of the connection. */
 void connection_http2_resume_held(struct client_connection *client);
 /* Starts shutdown: rejects new calls and aborts unbounded streams. Other calls run to completion. */
 void connection_http2_stop(struct client_connection *client);

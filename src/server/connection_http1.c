@@ -309,6 +309,11 @@ void connection_http1_flush(struct client_connection *client)
     http1_on_response(&http1->call, &client->out);
 }
 
+void connection_http1_resume_held(struct client_connection *client)
+{
+    if (client->http1->pending.number == 0) http_call_resume_held(&client->http1->call);
+}
+
 void connection_http1_sweep(struct client_connection *client, time_ns now)
 {
     const struct connections *clients = client->clients;
@@ -318,13 +323,13 @@ void connection_http1_sweep(struct client_connection *client, time_ns now)
         /* Reset the connection if the client has stopped reading the response for idle_timeout. */
         if (http1->body.wants_drain && now >= client->active + clients->config->idle_timeout) connection_drop(client);
     }
-    if (http_call_wait_is_over(&http1->call, now)) http_call_resume_held(&http1->call);
+    connection_http1_resume_held(client);
 }
 
 void connection_http1_stop(struct client_connection *client)
 {
     struct http_call *call = &client->http1->call;
-    http_call_resume_held(call);
+    connection_http1_resume_held(client);
     call->api.keep_alive = false; /* close the connection after the current response */
     if (!client->dead && connection_http1_is_endless(client)) api_stream_stop(&call->api);
 }

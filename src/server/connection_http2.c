@@ -673,6 +673,11 @@ static void http2_on_result(struct pending *pending, const struct kv_result *res
         http_call_continue(&call->plain->call, result);
         return;
     }
+    if (call->waits_for_node) {
+        call->waits_for_node = should_hold_call(call, connection_now(call->client));
+        if (!call->waits_for_node && begin_grpc_call(call, buffer_bytes(&call->token))) resume_authenticated_call(call);
+        return;
+    }
     if (call->identifying) {
         if (authenticate_grpc_call(call, buffer_bytes(&call->token), result)) resume_authenticated_call(call);
         return;
@@ -829,14 +834,14 @@ void connection_http2_flush(struct client_connection *client)
     if (http2_done(http2_of(client))) client->closing = true;
 }
 
-/* Starts a call that was deferred until the node is ready, if its wait is over. */
+/* If the wait of a deferred call is over, asks the scheduler for a turn in which to start it (http2_on_result). */
 static void resume_held_call(struct http2_call *call, time_ns now)
 {
-    if (call->plain != NULL && http_call_wait_is_over(&call->plain->call, now)) {
+    if (call->pending.number != 0) return;
+    if (call->plain != NULL) {
         http_call_resume_held(&call->plain->call);
     } else if (call->waits_for_node && !should_hold_call(call, now)) {
-        call->waits_for_node = false;
-        if (begin_grpc_call(call, buffer_bytes(&call->token))) resume_authenticated_call(call);
+        call_submit_request(call, &(struct awaited_request){.wait = API_YIELD});
     }
 }
 

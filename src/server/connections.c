@@ -552,8 +552,7 @@ void connections_serve(struct connections *clients)
     struct client_connection *client;
     LIST_FOREACH (client, &clients->all, in_all) {
         if (client->dead) continue;
-        if (client->http1 != NULL && http_call_wait_is_over(&client->http1->call, connection_now(client)))
-            http_call_resume_held(&client->http1->call);
+        if (client->http1 != NULL) connection_http1_resume_held(client);
         if (client->http2 != NULL) connection_http2_resume_held(client);
     }
 }
@@ -734,7 +733,7 @@ static void connection_check_invariants(const struct client_connection *client)
     }
     if (http1 != NULL) {
         /* Its one call is deferred, awaits a result, or streams its response. */
-        if (http1->call.waits_for_node) CHECK(http1->call.held != NULL && http1->pending.number == 0);
+        if (http1->call.waits_for_node) CHECK(http1->call.held != NULL);
         if (http1->body.in_progress) CHECK(http1->call.held == NULL && http1->pending.number == 0);
         if (http1->body.begun || http1->body.wants_drain) CHECK(http1->body.in_progress);
         if (http1->body.finished) CHECK(client->dirty); /* the flush closes the stream */

@@ -45,8 +45,9 @@ enum error connections_start(struct connections *clients);
 void connections_log_addresses(const struct connections *clients);
 
 /*
- * Starts the deferred requests that the node can now serve. Called when the API gets its replog, when the node
- * has caught up, and when it has loaded a snapshot from the leader.
+ * Passes the deferred requests that the node can now serve to the scheduler, so that the work budget and the backstop
+ * apply to them. Called when the API gets its replog, when the node has caught up, and when it has loaded a snapshot
+ * from the leader.
  *
  * Until then, requests are deferred for as long as they would wait for a leader, and are then rejected
  * (api_check_state). Deferring is better than rejecting at once, because catching up usually takes one round trip, and

@@ -117,9 +117,22 @@ void http_call_begin(struct http_call *call, const struct http1_request *request
     }
 }
 
+/* Returns true if the call is deferred, and the node is ready, the call has timed out, or the node is shutting down. */
+static bool wait_is_over(const struct http_call *call)
+{
+    const struct connections *clients = call->client->clients;
+    if (!call->waits_for_node) return false;
+    return clients->stopped || connection_now(call->client) - call->began >= hold_time(clients, call->held);
+}
+
 void http_call_continue(struct http_call *call, const struct kv_result *result)
 {
     struct connections *clients = call->client->clients;
+    if (call->waits_for_node) { /* this is the turn that http_call_resume_held has asked for */
+        call->waits_for_node = !wait_is_over(call);
+        if (!call->waits_for_node) begin_held(call, NULL);
+        return;
+    }
     if (call->held != NULL) {
         time_ns took = connection_now(call->client) - call->began;
         const struct kv_result *checked = authenticator_check_deadline(result, took, clients->config->api_timeout);
@@ -135,18 +148,9 @@ void http_call_continue(struct http_call *call, const struct kv_result *result)
     http_call_dispatch(call, wait, out);
 }
 
-bool http_call_wait_is_over(const struct http_call *call, time_ns now)
-{
-    const struct connections *clients = call->client->clients;
-    if (!call->waits_for_node) return false;
-    return clients->stopped || now - call->began >= hold_time(clients, call->held);
-}
-
 void http_call_resume_held(struct http_call *call)
 {
-    if (!call->waits_for_node) return;
-    call->waits_for_node = false;
-    begin_held(call, NULL);
+    if (wait_is_over(call)) call->functions->submit(call, &(struct awaited_request){.wait = API_YIELD});
 }
 
 void http_call_free(struct http_call *call)

@@ -147,6 +147,45 @@ TEST_WITH(test_many_large_responses_in_an_iteration, NULL, close_fixture)
         assert_true(fixture.sockets[i].open && fixture.sockets[i].received_bytes > 1000000);
 }
 
+/* So are those to requests that have waited for the node to catch up, in each protocol. */
+TEST_WITH(test_many_large_responses_to_deferred_requests, NULL, close_fixture)
+{
+    clients_open(&fixture, 32 * MIB);
+    put_large("k");
+    fixture.node.api.caught_up = false;
+    size_t before = clients_memory();
+    for (uint32_t i = 0; i < MANY; i++) {
+        struct client_socket *socket = i % 3 == 0 ? clients_connect(&fixture) : connect_silent();
+        struct buffer request = {0};
+        socket->discards = true;
+        if (i % 3 == 0) {
+            socket_say_text(socket, "GET /v1/data/k?serializable=true HTTP/1.1\r\nHost: h\r\n\r\n");
+        } else if (i % 3 == 1) {
+            open_windows(socket);
+            frame_append_request(&request, 1, "GET", "/v1/data/k?serializable=true", NULL, true);
+            socket_send(socket, buffer_bytes(&request));
+        } else {
+            open_windows(socket);
+            protobuf_append_bytes(&request, 1, bytes_of_string("k"));
+            buffer_append(&request, "\x38\x01", 2); /* serializable */
+            call(socket, 1, "/etcdserverpb.KV/Range", &request, true);
+        }
+        buffer_free(&request);
+        clients_settle(&fixture);
+        assert_in_range(socket->received_bytes, 0, 100);
+    }
+
+    clients_memory_peak();
+    fixture.node.api.caught_up = true;
+    connections_serve(fixture.clients);
+    connections_serve(fixture.clients); /* a call that awaits its turn asks for no second one */
+    assert_true(clients_memory() < before + 16 * MIB);
+    clients_settle(&fixture);
+    assert_true(clients_memory_peak() < before + 16 * MIB);
+    for (uint32_t i = 0; i < MANY; i++)
+        assert_true(fixture.sockets[i].open && fixture.sockets[i].received_bytes > 1000000);
+}
+
 /* After all watchers have read a large event, its memory is free again. */
 TEST_WITH(test_watchers_by_http, NULL, close_fixture)
 {

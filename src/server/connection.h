@@ -99,9 +99,8 @@ struct client_http2 {
     /* The value of http2_full_count when backpressure last paused all streams. While the count is unchanged, the
        streams needn't be paused again. */
     uint64_t stopped_at;
-    size_t request_bytes;    /* the requests of all open calls, which may have kept copies of them */
-    size_t upload_bytes;     /* the part of that which is large, and awaits a result */
-    uint32_t awaiting_count; /* calls that await a result */
+    size_t request_bytes; /* the requests of all open calls, which may have kept copies of them */
+    size_t upload_bytes;  /* the part of that which is large, and awaits a result */
 };
 
 /* Estimates of the memory of a connection. They rank connections, and may miss anything. */
@@ -322,8 +321,7 @@ void connection_drop(struct client_connection *client);
 void connection_notify_output(struct client_connection *client);
 /* The same for a message of a stream. A small watch event only queues the connection in clients->with_events. */
 void connection_notify_message(struct client_connection *client);
-/* Returns the least recently used guest of the host that has the most, or NULL if there are no guests. One that awaits a
-   response, such as a login, is spared unless its host has far more. */
+/* Returns the least recently used guest of the host that has the most, or NULL if there are no guests. */
 struct client_connection *connections_find_oldest_guest(const struct connections *clients);
 /* Evicts a connection to free a slot for a new one. Returns false if the new connection must be rejected instead. */
 bool connections_evict_one(struct connections *clients);

@@ -56,8 +56,7 @@ struct http2_call {
     client_traits traits;
     struct call_failover failover;
     size_t request_bytes, upload_bytes; /* its parts of those in struct client_http2 */
-    bool awaits_result;
-    const struct buffer *piece; /* receives the next part of a streamed response, from piece_offset on */
+    const struct buffer *piece;         /* receives the next part of a streamed response, from piece_offset on */
     size_t piece_offset;
     struct load_call load; /* last, because load_call_begin clears it */
 };
@@ -94,8 +93,6 @@ static void set_awaits_result(struct http2_call *call, bool awaits_result)
     size_t bytes = awaits_result && call->request_bytes > SMALL_REQUEST_BYTES_MAX ? call->request_bytes : 0;
     http2->upload_bytes += bytes - call->upload_bytes;
     call->upload_bytes = bytes;
-    http2->awaiting_count += (uint32_t)awaits_result - (uint32_t)call->awaits_result;
-    call->awaits_result = awaits_result;
 }
 
 static void call_submit_request(struct http2_call *call, struct awaited_request *request)

@@ -14,9 +14,6 @@
 /* Buffered input above this size counts as large. Parsing this much JSON costs about FLOW_LIGHT_WORK_MAX. */
 #define LARGE_INPUT_BYTES (32u * 1024)
 
-/* A guest that awaits a response is evicted only if its host has this many times as many guests as another one. */
-#define AWAITING_GUEST_ADVANTAGE 16u
-
 /* An established connection that has had no request for this long may lose its slot to a new client. */
 #define SILENCE_TIME (60 * TIME_NS_PER_S)
 /* The maximum number of connections that are inspected to find one to evict. */
@@ -90,20 +87,12 @@ void connection_notify_message(struct client_connection *client)
 
 /* ---- the number of connections ---- */
 
-/* Returns true if the connection awaits a result that will arrive soon, such as that of a login. */
-static bool awaits_response(const struct client_connection *client)
-{
-    if (client->http2 != NULL) return client->http2->awaiting_count > 0;
-    return client->http1 != NULL && client->http1->pending.number != 0;
-}
-
 struct client_connection *connections_find_oldest_guest(const struct connections *clients)
 {
     struct client_connection *oldest = NULL, *client = TAILQ_FIRST(&clients->guests);
     uint64_t weight_max = 0;
     for (uint32_t i = 0; i < EVICTION_SCAN_MAX && client != NULL; i++, client = TAILQ_NEXT(client, in_queue)) {
-        uint64_t weight = shares_of(&clients->guest_hosts, client->flow.origin) *
-                          (awaits_response(client) ? 1 : AWAITING_GUEST_ADVANTAGE);
+        uint64_t weight = shares_of(&clients->guest_hosts, client->flow.origin);
         if (weight <= weight_max) continue;
         weight_max = weight;
         oldest = client;

@@ -743,8 +743,7 @@ static void connection_check_invariants(const struct client_connection *client)
         CHECK(http2->preface_sent || client->written_bytes == 0);
         /* Calls end with their streams, and give back all that they were charged. */
         if (http2_stream_count(http2->grpc) == 0) {
-            CHECK(http2->request_bytes == 0 && http2->upload_bytes == 0 && http2->awaiting_count == 0 &&
-                  client->stream_bytes == 0);
+            CHECK(http2->request_bytes == 0 && http2->upload_bytes == 0 && client->stream_bytes == 0);
             CHECK(LIST_EMPTY(&http2->listed));
         }
     }

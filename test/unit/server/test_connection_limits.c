@@ -385,6 +385,22 @@ TEST_WITH(test_silent_sockets_give_way_to_a_client_that_logs_in, NULL, close_fix
     assert_true(honest->open);
 }
 
+/* Anybody can claim to log in, so that gives a guest no advantage. */
+TEST_WITH(test_guests_that_await_logins_evict_no_newcomer, NULL, close_fixture)
+{
+    open_fixture_with_users(64 * MIB, 8);
+    for (uint32_t i = 0; i < 7; i++) {
+        socket_say_text(clients_connect(&fixture),
+                        "GET /v1/data/k HTTP/1.1\r\nHost: h\r\nAuthorization: Basic cm9vdDpzZWNyZXQ=\r\n\r\n");
+    }
+    fixture.peer_address = "192.0.2.1:1";
+    struct client_socket *newcomer = clients_connect(&fixture);
+    fixture.peer_address = "client";
+    clients_connect(&fixture);
+    assert_true(newcomer->open);
+    assert_false(fixture.sockets[0].open);
+}
+
 /* All slots can be used. Beyond that, new clients displace each other, but not those of another host. */
 TEST_WITH(test_a_fleet_that_takes_all_slots, NULL, close_fixture)
 {

@@ -323,6 +323,8 @@ void connection_notify_output(struct client_connection *client);
 void connection_notify_message(struct client_connection *client);
 /* Returns the least recently used guest of the host that has the most, or NULL if there are no guests. */
 struct client_connection *connections_find_oldest_guest(const struct connections *clients);
+/* Returns true if the connection has no request in progress. A partially received request doesn't count. */
+bool connection_is_idle(const struct client_connection *client);
 /* Evicts a connection to free a slot for a new one. Returns false if the new connection must be rejected instead. */
 bool connections_evict_one(struct connections *clients);
 

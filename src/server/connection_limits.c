@@ -100,8 +100,7 @@ struct client_connection *connections_find_oldest_guest(const struct connections
     return oldest;
 }
 
-/* Returns true if the connection has no request in progress. A partially received request doesn't count. */
-static bool is_idle(const struct client_connection *client)
+bool connection_is_idle(const struct client_connection *client)
 {
     if (client->http2 != NULL) return http2_stream_count(client->http2->grpc) == 0;
     return client->http1 == NULL || !connection_http1_is_waiting(client);
@@ -112,7 +111,7 @@ static struct client_connection *find_silent(const struct connections *clients, 
 {
     struct client_connection *client = TAILQ_FIRST(&clients->established);
     for (uint32_t i = 0; i < EVICTION_SCAN_MAX && client != NULL; i++, client = TAILQ_NEXT(client, in_queue)) {
-        if (is_idle(client) && connection_now(client) >= client->used_at + silence) return client;
+        if (connection_is_idle(client) && connection_now(client) >= client->used_at + silence) return client;
     }
     return NULL;
 }
@@ -129,7 +128,7 @@ bool connections_evict_one(struct connections *clients)
     rejections_add(&clients->api->host->rejections, LIMIT_CONNECTIONS, victim != NULL ? victim->identity : NULL, 1);
     if (victim == NULL) return false;
 
-    if (victim->flow.owner != 0 && is_idle(victim)) {
+    if (victim->flow.owner != 0 && connection_is_idle(victim)) {
         /* Close without a reset, because the last response might still be in transit. */
         net_close(clients->ports->net, victim->stream);
         connection_mark_dead(victim);

@@ -5,7 +5,7 @@
  * measured again after each one, so a wrong ranking costs a connection, and not the process. The order is:
  *
  *     1. guests, except for a few small ones, so that probes and logins get through;
- *     2. connections whose clients don't read;
+ *     2. connections that are of no use now: their clients don't read, or they are idle, as leaked ones are;
  *     3. all others.
  *
  * In each group, the largest go first. Small ones are all alike, and the least recently used go first. Otherwise, in a crowd
@@ -23,6 +23,9 @@
 #define SOCKET_BYTES (4u * 1024)
 /* A client that sends small requests and keeps a few watches holds less than this. */
 #define SMALL_CONNECTION_BYTES (128u * 1024)
+
+/* A shorter pause doesn't make a connection idle, so a client that polls every second keeps its own. */
+#define IDLE_TIME_MIN (2 * TIME_NS_PER_S)
 
 /* A scrape of the metrics, with its copies in the send queues, holds less than this. */
 #define LARGE_GUEST_BYTES (512u * 1024)
@@ -98,9 +101,12 @@ static bool is_not_small(const struct client_connection *client)
     return rank_of(client) >= SMALL_CONNECTION_BYTES;
 }
 
-static bool has_stopped_reading(const struct client_connection *client)
+static bool is_unread_or_idle(const struct client_connection *client)
 {
-    return client->is_stalled || (client->http2 != NULL && http2_has_unread_stream(client->http2->grpc));
+    if (client->is_stalled || (client->http2 != NULL && http2_has_unread_stream(client->http2->grpc))) return true;
+    /* A connection also seems idle while a request arrives, or while its client reads the last response. */
+    if (!connection_is_idle(client) || client->usage.upload_bytes > 0 || is_not_small(client)) return false;
+    return connection_now(client) >= client->used_at + IDLE_TIME_MIN;
 }
 
 /* Yields the connections of one group in the order in which they are closed. To set it up, fill in the first two fields. */
@@ -216,7 +222,7 @@ static bool closing_may_help(const struct connections *clients, uint64_t freed_b
 static void close_established(struct connections *clients, int64_t excess)
 {
     struct client_memory *memory = &clients->api->memory;
-    struct ranking rankings[] = {{.queue = &clients->established, .is_member = has_stopped_reading},
+    struct ranking rankings[] = {{.queue = &clients->established, .is_member = is_unread_or_idle},
                                  {.queue = &clients->established, .is_member = any_connection}};
     for (size_t group = 0; group < ARRAY_COUNT(rankings) && excess > -margin_of(clients);) {
         struct client_connection *client = ranking_next(&rankings[group]);

@@ -162,7 +162,6 @@ TEST_WITH(test_a_client_that_leaks_watches_is_closed, open_node, close_fixture)
     assert_int_equal(watcher_count(), 401);
 }
 
-/* A leak of connections looks the same. */
 TEST_WITH(test_a_crowd_that_does_not_fit_spares_the_active_client, open_node, close_fixture)
 {
     struct client_socket *active = connect_user();
@@ -174,8 +173,10 @@ TEST_WITH(test_a_crowd_that_does_not_fit_spares_the_active_client, open_node, cl
 
     /* A sweep creates only the waiting watches that fit. How many do depends on the sizes of nghttp2's allocations. */
     for (uint64_t handled; (handled = watcher_count() + closed_count()) < 1000;) {
-        clients_wait(&fixture, 1);
-        while (fixture.clients->unswept != NULL) clients_wait(&fixture, 1); /* a long sweep takes several ticks */
+        do {
+            assert_is_served(active);
+            clients_wait(&fixture, 1);
+        } while (fixture.clients->unswept != NULL); /* a long sweep takes several ticks */
         assert_true(watcher_count() + closed_count() > handled);
         assert_within_budget();
     }
@@ -356,6 +357,22 @@ TEST_WITH(test_clients_that_do_not_read_go_before_a_larger_one, open_node, close
     assert_in_range(closed_count(), 10, 60);
     assert_true(large->open);
     for (unsigned i = 101; i <= 200; i++) assert_true(fixture.sockets[i].open);
+}
+
+TEST_WITH(test_leaked_connections_go_before_a_larger_one, open_node, close_fixture)
+{
+    struct client_socket *large = connect_grpc_user(), *active = connect_user();
+    watch_by_grpc(large, 1, "x");
+    for (unsigned i = 0; i < 10; i++) leak_watches(large);
+    while (closed_count() < 50) {
+        get_by_grpc(connect_grpc_user(), 1, "k");
+        assert_is_served(active);
+        if (fixture.socket_count % 100 == 0) clients_wait(&fixture, 1);
+    }
+    assert_within_budget();
+    assert_true(large->open);
+    assert_false(fixture.sockets[2].open);
+    assert_true(fixture.sockets[fixture.socket_count - 1].open);
 }
 
 TEST_WITH(test_a_sort_counts_toward_the_rank_of_its_connection, open_node, close_fixture)

@@ -227,15 +227,15 @@ class RejectionsTest(e2e.TestCase):
         self.assertRegex(node.log(), r"budget=txn_ops count=1 .*host=127\S+ program=greedy .*--max-txn-ops")
 
     def test_the_settings_in_remedies_exist(self):
+        """test_hints.py checks those that have another name under `coracle etcd`."""
         source = (e2e.REPOSITORY / "src/api/status/rejections.c").read_text()
         settings = (e2e.REPOSITORY / "test/e2e/data/interface/settings.txt").read_text()
         etcd_flags = e2e.coracle("etcd", "--explain-flags").stdout
-        remedies = [names for row in source.split("[LIMIT_") if (names := re.findall(r"--[a-z-]+|CORACLE_\w+", row))]
-        self.assertGreater(len(remedies), 5)
-        for names in remedies:
-            own, as_etcd = names[0], names[-1]
-            self.assertIn(f"\n{own} ", settings)
-            self.assertTrue(as_etcd in etcd_flags.split() or f"{own} variable {as_etcd}\n" in settings, as_etcd)
+        flags = re.findall(r"--[a-z-]+", source)
+        self.assertIn("--max-txn-ops", flags)
+        for flag in flags:
+            self.assertIn(f"\n{flag} ", settings)
+            self.assertIn(flag, etcd_flags.split())
 
     def test_a_response_in_parts_is_one_message(self):
         (node,) = self.cluster(1).start().nodes

@@ -2,7 +2,6 @@
 """Somebody deletes files of a running node, whose memory then has the only copy of the data."""
 
 import re
-import re
 import shlex
 import shutil
 

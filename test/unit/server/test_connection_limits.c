@@ -386,7 +386,7 @@ TEST_WITH(test_silent_sockets_give_way_to_a_client_that_logs_in, NULL, close_fix
 }
 
 /* Anybody can claim to log in, so that gives a guest no advantage. */
-TEST_WITH(test_guests_that_await_logins_evict_no_newcomer, NULL, close_fixture)
+TEST_WITH(test_guests_that_await_logins_evict_no_new_client, NULL, close_fixture)
 {
     open_fixture_with_users(64 * MIB, 8);
     for (uint32_t i = 0; i < 7; i++) {
@@ -394,10 +394,10 @@ TEST_WITH(test_guests_that_await_logins_evict_no_newcomer, NULL, close_fixture)
                         "GET /v1/data/k HTTP/1.1\r\nHost: h\r\nAuthorization: Basic cm9vdDpzZWNyZXQ=\r\n\r\n");
     }
     fixture.peer_address = "192.0.2.1:1";
-    struct client_socket *newcomer = clients_connect(&fixture);
+    struct client_socket *honest = clients_connect(&fixture);
     fixture.peer_address = "client";
     clients_connect(&fixture);
-    assert_true(newcomer->open);
+    assert_true(honest->open);
     assert_false(fixture.sockets[0].open);
 }
 

@@ -110,11 +110,12 @@ class DoctorTest(e2e.TestCase):
         return done.returncode, " ".join((done.stdout + done.stderr).split())
 
     def judge(self, truth, knows_full_disks):
-        """Runs the doctor once. Returns True if it names each full disk that the majority can know of."""
+        """Runs the doctor once. Returns True if it names each full disk that the majority can know of, and says if these stop the writes."""
         code, text = self.doctor()
         has_majority = len(self.nodes) - len(truth.cut_off) > len(self.nodes) // 2
         full = [node for node in truth.full if has_majority and node not in truth.cut_off]
         names_full_disks = all(re.search(rf"The disks? of [^.]*{node.name}", text) for node in full)
+        stops_writes = has_majority and len(self.nodes) - len(truth.cut_off) - len(full) <= len(self.nodes) // 2
 
         if truth.cut_off or knows_full_disks:
             self.assertEqual(code, 1, self.last_output)
@@ -124,7 +125,7 @@ class DoctorTest(e2e.TestCase):
             self.assertNotRegex(text, SUGGESTS_RECOVERY, self.last_output)
         else:
             self.assertNotRegex(text, r"members serve\b", self.last_output)
-        return names_full_disks
+        return names_full_disks and ("Writes are rejected." in text) == stops_writes
 
     def wait_for_doctor(self, condition, what):
         try:

@@ -801,7 +801,7 @@ static void summarize_with_witness(unsigned voters, unsigned serving, bool witne
 
 static void diagnostics_summarize(const struct cluster_state *cluster, struct diagnostics *out)
 {
-    unsigned voters = 0, serving = 0, witnesses = 0, witnesses_up = 0, rejecting = 0, slow = 0;
+    unsigned voters = 0, serving = 0, witnesses = 0, witnesses_up = 0, rejecting = 0, slow = 0, full = 0;
     for (uint32_t i = 0; i < cluster->member_count; i++) {
         const struct member_state *state = &cluster->members[i];
         if (!state_is_voter(state)) continue;
@@ -809,6 +809,7 @@ static void diagnostics_summarize(const struct cluster_state *cluster, struct di
         bool is_up = state->is_reachable && !is_recovering(state);
         serving += is_up;
         rejecting += is_up && rejects_requests(cluster, state);
+        full += is_up && state->report != NULL && state->report->is_disk_full != 0;
         slow += state->slow.verdict.cause != HEALTH_OK;
         witnesses += state->member->witness;
         witnesses_up += state->member->witness && is_up;
@@ -830,7 +831,8 @@ static void diagnostics_summarize(const struct cluster_state *cluster, struct di
         }
         return;
     }
-    const char *rejected = cluster->is_over_quota || cluster->is_corrupt ? " Writes are rejected." : "";
+    bool rejects_writes = cluster->is_over_quota || cluster->is_corrupt || serving - full < quorum;
+    const char *rejected = rejects_writes ? " Writes are rejected." : "";
     unsigned spare = serving - quorum;
     if (rejecting > 0) {
         text_format(sentence, size, "%u of %u members are up, but %u of them can't serve.%s", serving, voters,

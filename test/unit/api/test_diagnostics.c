@@ -57,6 +57,16 @@ static void assert_diagnostic(struct scene *scene, const char *sentence, enum di
     assert_string_equal(scene->diagnostics.count > 0 ? scene->diagnostics.items[0].what : "", first);
 }
 
+TEST(the_summary_says_if_too_few_disks_have_space_for_writes)
+{
+    struct scene *scene = scene_new(3);
+    scene->reports[1].is_disk_full = 1;
+    assert_diagnostic(scene, "All 3 members serve.", DIAGNOSTIC_BAD, "The disk of node-2 is full");
+    lose(scene, 2);
+    assert_diagnostic(scene, "2 of 3 members serve. The cluster can't lose another one. Writes are rejected.",
+                      DIAGNOSTIC_BAD, "The disk of node-2 is full");
+}
+
 /* A witness has no keys to expose, even on an unprotected port. */
 TEST(test_a_witness)
 {

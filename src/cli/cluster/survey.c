@@ -74,40 +74,42 @@ static bool reports_on_cluster(const struct surveyed_endpoint *endpoint)
            has_obstacle(endpoint, OBSTACLE_DATA_LOST);
 }
 
-#define PREFERENCE_COUNT 11
+/* What speaks for an endpoint, the most important first. Each field is one byte, so memcmp compares two ranks. */
+struct endpoint_rank {
+    /* A node that lacks a quorum advises on a lost quorum, which is wrong if any other node has one. */
+    bool serves, knows_leader;
+    bool has_report, has_view, reports_on_cluster;
+    /* One member's better report must not hide what another member sees. */
+    bool reports_problem, reports_bad_problem;
+    uint8_t reachable_member_count;
+    bool stores_data, is_reachable, is_in_time;
+};
 
-/* Writes what speaks for an endpoint, the most important first, so that memcmp can compare two endpoints. */
-static void rank_endpoint(const struct surveyed_endpoint *endpoint, uint8_t out[static PREFERENCE_COUNT])
+static struct endpoint_rank rank_endpoint(const struct surveyed_endpoint *endpoint)
 {
     const struct node_view *view = &endpoint->view;
-    bool has_report = endpoint->report != NULL;
     const char *level = json_get_text(endpoint->report, "level");
-    const uint8_t preferences[PREFERENCE_COUNT] = {
-        /* A node that lacks a quorum advises on a lost quorum, which is wrong if any other node has one. */
-        endpoint->serves,
-        view->leader[0] != '\0' && report_admits_leader(endpoint),
-        has_report,
-        endpoint->view_text != NULL,
-        reports_on_cluster(endpoint),
-        /* One member's better report must not hide what another member sees. */
-        has_report && strcmp(level, "note") != 0,
-        has_report && strcmp(level, "bad") == 0,
-        (uint8_t)count_reachable_members(view),
-        !view->is_witness,
-        endpoint->error != ERR_NETWORK,
-        endpoint->error != ERR_TIMEOUT,
+    return (struct endpoint_rank){
+        .serves = endpoint->serves,
+        .knows_leader = view->leader[0] != '\0' && report_admits_leader(endpoint),
+        .has_report = endpoint->report != NULL,
+        .has_view = endpoint->view_text != NULL,
+        .reports_on_cluster = reports_on_cluster(endpoint),
+        .reports_problem = endpoint->report != NULL && strcmp(level, "note") != 0,
+        .reports_bad_problem = strcmp(level, "bad") == 0,
+        .reachable_member_count = (uint8_t)count_reachable_members(view),
+        .stores_data = !view->is_witness,
+        .is_reachable = endpoint->error != ERR_NETWORK,
+        .is_in_time = endpoint->error != ERR_TIMEOUT,
     };
-    memcpy(out, preferences, sizeof preferences);
 }
 
 static const struct surveyed_endpoint *survey_choose_best(const struct survey *survey)
 {
     const struct surveyed_endpoint *best = &survey->endpoints[0];
     for (uint32_t i = 1; i < survey->endpoint_count; i++) {
-        uint8_t rank[PREFERENCE_COUNT], best_rank[PREFERENCE_COUNT];
-        rank_endpoint(&survey->endpoints[i], rank);
-        rank_endpoint(best, best_rank);
-        if (memcmp(rank, best_rank, sizeof rank) > 0) best = &survey->endpoints[i];
+        struct endpoint_rank rank = rank_endpoint(&survey->endpoints[i]), best_rank = rank_endpoint(best);
+        if (memcmp(&rank, &best_rank, sizeof rank) > 0) best = &survey->endpoints[i];
     }
     return best;
 }

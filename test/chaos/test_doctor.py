@@ -125,7 +125,10 @@ class DoctorTest(e2e.TestCase):
             self.assertNotRegex(text, SUGGESTS_RECOVERY, self.last_output)
         else:
             self.assertNotRegex(text, r"members serve\b", self.last_output)
-        return names_full_disks and ("Writes are rejected." in text) == stops_writes
+        if not stops_writes:
+            self.assertNotIn("Writes are rejected.", text, self.last_output)
+        # A node on a full disk can store writes for a while in files that it already has, so the rejection need only show once.
+        return names_full_disks and (knows_full_disks or not stops_writes or "Writes are rejected." in text)
 
     def wait_for_doctor(self, condition, what):
         try:

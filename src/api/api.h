@@ -239,6 +239,7 @@ enum api_wait {
     API_ASK_PEERS,      /* the other data members' responses to the question in `key`; see api_peer_response */
     API_YIELD,          /* its next time slice: the call yields, so that other clients run first */
     API_STREAM,         /* nothing: the response is streamed through call->carrier */
+    API_RECEIVE_BODY,   /* the request's large body, which its caller may send; see api_begin */
 };
 
 /*
@@ -247,7 +248,7 @@ enum api_wait {
  * A handler that reads the store directly must check the permissions of call->awaited_request.caller itself.
  */
 struct awaited_request {
-    enum api_wait wait;    /* neither API_DONE nor API_STREAM */
+    enum api_wait wait;    /* not API_DONE, API_STREAM or API_RECEIVE_BODY */
     struct entry *command; /* API_PROPOSE: the entry to propose; ownership moves with the request */
     struct bytes key;      /* API_READ: a permitted key to prefetch, or empty; borrowed until the result */
     uint64_t lease;        /* API_LEASE_RENEW, API_LEASE_TIME */

@@ -289,8 +289,9 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
     /* This check still passes during shutdown: a node keeps serving until its replog starts to reject requests. */
     enum error state_error = api_check_state(api, needs_of_route(route));
     enum error error = state_error != ERR_OK ? state_error : identify_caller(call, route);
-    if (error == ERR_OK) error = api_check_request_size(api, &call->awaited_request.caller, request->body.size);
-    if (error == ERR_OK) return route->handler(call, request);
+    if (error == ERR_OK)
+        error = api_check_request_size(api, &call->awaited_request.caller, http1_request_body_bytes(request));
+    if (error == ERR_OK) return request->pending_body_bytes > 0 ? API_RECEIVE_BODY : route->handler(call, request);
 
     if (route->handler == api_watch && api_watch_ask_to_reconnect(call, request, error)) return API_DONE;
     return state_error != ERR_OK ? reject_for_state(call, error) : api_fail(call, error, NULL);

@@ -41,8 +41,13 @@ enum api_needs api_needs_of(const struct http1_request *request);
    server then defers the request for a limited time. */
 bool api_should_wait(const struct api *api, const struct http1_request *request);
 
-/* Starts handling an HTTP request. Returns what the call waits for, or API_DONE if the response is complete. `request`
-   is borrowed until the function returns. */
+/*
+ * Starts handling an HTTP request. Returns what the call waits for, or API_DONE if the response is complete. `request`
+ * is borrowed until the function returns.
+ *
+ * `request` may be only a head (pending_body_bytes). The function then either responds with an error, as it would with the
+ * body, or returns API_RECEIVE_BODY. In that case, call it again with the complete request.
+ */
 enum api_wait api_begin(struct api *api, struct api_call *call, const struct http1_request *request,
                         struct buffer *out);
 

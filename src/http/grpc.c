@@ -128,7 +128,7 @@ struct grpc_call {
     struct buffer paused; /* data received while the call was paused */
     bool delivering;      /* deliver_grpc_messages is running; grpc_resume must not reenter it */
     bool half_closed_due; /* the client half-closed while the call was paused */
-    bool hidden;          /* the handler was never notified of this call */
+    bool is_announced;    /* the handler knows the stream, so it must be told when it closes */
     enum error rejection; /* see grpc_rejection */
     struct http2_field trailers[HTTP2_TRAILERS_MAX];
     struct buffer status_text; /* value of the grpc-message trailer */
@@ -147,7 +147,7 @@ static struct grpc_call *grpc_call_new(struct http2_stream *stream)
     return call;
 }
 
-/* Discards the incomplete request, and returns its flow-control grant. */
+/* Discards the incomplete request. */
 static void free_call_buffers(struct grpc_call *call)
 {
     grpc_frame_free(&call->frame);
@@ -157,7 +157,6 @@ static void free_call_buffers(struct grpc_call *call)
     call->head = NULL;
     call->head_bytes = 0;
     http2_stream_set_buffered(call->stream, 0);
-    if (call->stream->grant_state != GRANT_NONE) http2_stream_expect(call->stream, 0);
 }
 
 static void grpc_call_free(struct grpc_call *call)
@@ -277,6 +276,17 @@ static void reject_grpc_frame(struct grpc_call *call, enum grpc_frame_result res
     buffer_free(&text);
 }
 
+static void expect_rest_of_message(struct grpc_call *call, size_t missing_bytes)
+{
+    const struct http2 *http2 = call->stream->http2;
+    if (!http2_stream_expect(call->stream, missing_bytes)) return;
+    if (http2->grpc_handler->large_message == NULL) {
+        http2_stream_grant(call->stream);
+    } else {
+        http2->grpc_handler->large_message(http2->user, call->stream, call->frame.partial.size + missing_bytes);
+    }
+}
+
 /* Delivers the messages in `bytes` until the call is paused or finished, and buffers the rest. */
 static void deliver_grpc_messages(struct grpc_call *call, struct bytes bytes)
 {
@@ -305,7 +315,7 @@ static void deliver_grpc_messages(struct grpc_call *call, struct bytes bytes)
     if (stream->finished) {
         free_call_buffers(call);
     } else if (missing_bytes > 0 && !stream->paused && stream->grant_state == GRANT_NONE) {
-        http2_stream_expect(stream, missing_bytes);
+        expect_rest_of_message(call, missing_bytes);
     }
 }
 
@@ -368,8 +378,22 @@ static void reject_plain(struct grpc_call *call, enum error error)
     struct http_response response = {
         .status = error_http_status(error), .content_type = "text/plain; charset=utf-8", .body_bytes = text.size};
     http2_respond(call->stream, &response, text);
-    call->hidden = true;
     free_call_buffers(call);
+}
+
+static void expect_rest_of_body(struct grpc_call *call, size_t missing_bytes)
+{
+    const struct http2 *http2 = call->stream->http2;
+    if (!http2_stream_expect(call->stream, missing_bytes)) return;
+    if (http2->grpc_handler->large_http_head == NULL) {
+        http2_stream_grant(call->stream);
+        return;
+    }
+
+    struct http1_request head = *call->head;
+    head.pending_body_bytes = call->body.size + missing_bytes;
+    call->is_announced = true;
+    http2->grpc_handler->large_http_head(http2->user, call->stream, &head);
 }
 
 static void plain_data(struct grpc_call *call, struct bytes data)
@@ -387,7 +411,7 @@ static void plain_data(struct grpc_call *call, struct bytes data)
        many bodies would grow side by side, and none would be complete. */
     bool has_length = stream->body_left != HTTP2_LENGTH_UNKNOWN;
     if (!has_length && stream->grant_state == GRANT_NONE && call->body.size >= limits->stream_window_bytes)
-        http2_stream_expect(stream, limits->http_body_bytes_max - call->body.size + 1);
+        expect_rest_of_body(call, limits->http_body_bytes_max - call->body.size + 1);
 }
 
 /* ---- callbacks of the HTTP/2 connection ---- */
@@ -418,7 +442,6 @@ static void reject_grpc_call(struct grpc_call *call, int http_status, enum grpc_
                              struct bytes quoted, const char *after)
 {
     http2_report_rejected(call->stream->http2, ERR_BAD_REQUEST);
-    call->hidden = true;
     struct buffer text = {0};
     buffer_append_format(&text, "%s\"%.*s\"%s", before, (int)quoted.size, (const char *)quoted.data, after);
     finish_with_status(call->stream, http_status, status, buffer_bytes(&text));
@@ -457,6 +480,7 @@ static void grpc_call_setup(struct grpc_call *call, const struct http2_request *
         .has_leader = headers->has_leader,
         .http = http,
     };
+    call->is_announced = true;
     http2->grpc_handler->call(http2->user, call->stream, &request);
 }
 
@@ -482,18 +506,17 @@ static void grpc_on_request(void *user, struct http2_stream *stream, const struc
         reject_plain(call, ERR_TOO_LARGE);
         return;
     }
-    if (http2->grpc_handler->http_head != NULL) http2->grpc_handler->http_head(http2->user, &plain);
     call->head = http1_request_copy(&plain);
     call->head_bytes = http1_request_bytes(&plain);
     http2_stream_set_buffered(stream, call->head_bytes);
-    http2_stream_expect(stream, (size_t)length);
+    expect_rest_of_body(call, (size_t)length);
 }
 
 static void grpc_on_data(void *user, struct http2_stream *stream, struct bytes data)
 {
     (void)user;
     struct grpc_call *call = stream->grpc_state;
-    if (call == NULL || call->hidden || http2_stream_finished(stream)) return;
+    if (call == NULL || http2_stream_finished(stream)) return;
     if (call->plain) {
         plain_data(call, data);
     } else {
@@ -505,7 +528,7 @@ static void grpc_on_end(void *user, struct http2_stream *stream)
 {
     (void)user;
     struct grpc_call *call = stream->grpc_state;
-    if (call == NULL || call->hidden) return; /* NULL for a plain request without a body */
+    if (call == NULL || http2_stream_finished(stream)) return; /* NULL for a plain request without a body */
     if (call->plain) {
         dispatch_plain_request(call);
     } else if (stream->paused) {
@@ -518,7 +541,7 @@ static void grpc_on_end(void *user, struct http2_stream *stream)
 static void grpc_on_closed(void *user, struct http2_stream *stream, uint32_t error)
 {
     struct grpc_call *call = stream->grpc_state;
-    if (call == NULL || (!call->plain && !call->hidden)) stream->http2->grpc_handler->closed(user, stream, error);
+    if (call == NULL || call->is_announced) stream->http2->grpc_handler->closed(user, stream, error);
     if (call != NULL) grpc_call_free(call);
 }
 
@@ -529,8 +552,7 @@ struct http2 *grpc_new(const struct http2_limits *limits, const struct grpc_hand
                                        .end = grpc_on_end,
                                        .drained = handler->drained,
                                        .closed = grpc_on_closed,
-                                       .rejected = handler->rejected,
-                                       .may_grant = handler->may_grant};
+                                       .rejected = handler->rejected};
     struct http2 *http2 = http2_server_new(limits, &from_http2, user, now);
     http2->grpc_handler = handler;
     return http2;

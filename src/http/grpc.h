@@ -55,18 +55,23 @@ struct grpc_request {
 };
 
 /* The callback rules of struct http2_handler apply. In addition, `message` and `half_closed` may run inside
-   grpc_resume. Only `http_head`, `rejected` and `may_grant` may be NULL. */
+   grpc_resume. `rejected` may be NULL. So may `large_message` and `large_http_head`; the grant is then given at once. */
 struct grpc_handler {
     /* An RPC has started. The callback sets the stream's user pointer, and may respond immediately. */
     void (*call)(void *user, struct http2_stream *stream, const struct grpc_request *request);
     /* A complete message, possibly empty, has arrived. The view is valid until the callback returns. */
     void (*message)(void *user, struct http2_stream *stream, struct bytes message);
+    /* A message has begun that doesn't fit into the stream's window. `size_bytes` includes its prefix. The handler ends
+       the call, or calls http2_stream_grant, now or later. A client whose window is still HTTP/2's default of 64 KiB may
+       complete the message without that. */
+    void (*large_message)(void *user, struct http2_stream *stream, size_t size_bytes);
     /* The client has finished sending. Not called if the server has already finished the RPC. The server may respond to
        a unary RPC as soon as its message arrives, without waiting for this callback. */
     void (*half_closed)(void *user, struct http2_stream *stream);
 
-    /* The headers of a non-gRPC request have arrived, and a body follows. The views are valid during the callback. */
-    void (*http_head)(void *user, const struct http1_request *request);
+    /* Like `large_message`, for the body of a non-gRPC request; see pending_body_bytes in `head`. The callback sets the
+       stream's user pointer, and may respond immediately. The views are valid until it returns. */
+    void (*large_http_head)(void *user, struct http2_stream *stream, const struct http1_request *head);
     /* A non-gRPC request has arrived with its complete body. Respond with http2_respond, or with http2_begin,
        http2_send and http2_finish. The handler may now set the stream's user pointer. The views are valid until the
        callback returns. `request->keep_alive` is true. */
@@ -79,7 +84,6 @@ struct grpc_handler {
 
     /* A request was rejected before it reached `call` or `http_request`. */
     void (*rejected)(void *user, enum error error);
-    bool (*may_grant)(void *user, size_t bytes);
 };
 
 /* Returns a connection, which the caller drives with http2_feed, http2_out and http2_sweep, and frees with http2_free.

@@ -39,15 +39,20 @@ struct http1_request {
     struct bytes path;  /* as sent, percent-encoded, from '/' up to '?' */
     struct bytes query; /* as sent, after '?'; empty if there is none */
     struct bytes body;  /* without chunk headers */
+    /* Not 0 if this is only the head of a request whose large body is still to come. `body` is then empty, and this is
+       how large it may become. */
+    size_t pending_body_bytes;
     const struct http1_header *headers;
     size_t header_count;
     bool keep_alive;
     bool accepts_chunked; /* the client uses HTTP/1.1, so the response may be chunked */
 };
 
-/* A request's timeout grows by one second per HTTP_BYTES_PER_SECOND_MIN bytes, so that a large request can be sent over
-   a slow connection. */
-#define HTTP_BYTES_PER_SECOND_MIN (64u * 1024)
+/* Returns the size of the body, whether it has arrived or not. */
+static inline size_t http1_request_body_bytes(const struct http1_request *request)
+{
+    return request->body.size + request->pending_body_bytes;
+}
 
 /* The maximum input per call of http1_parser_feed. The bound on a parser's memory relies on it. */
 #define HTTP1_FEED_BYTES_MAX (64u * 1024)
@@ -78,13 +83,16 @@ enum error http1_parser_next(struct http1_parser *parser, struct http1_request *
    true only once for each request. */
 bool http1_parser_wants_continue(struct http1_parser *parser);
 
-/* Returns true, once per request, if the headers are complete and the body is still arriving. *out is then the request
-   without its body. Its views are valid until the parser is used again. */
-bool http1_parser_head(struct http1_parser *parser, struct http1_request *out);
+/* Returns true if the headers of a request are complete, and its body isn't. */
+bool http1_parser_awaits_body(const struct http1_parser *parser);
 
-/* While a body of more than `small_bytes` is arriving, returns how large it may become: its Content-Length or, if it is
-   chunked, the largest allowed size. Otherwise returns 0. */
-size_t http1_parser_expected_body_bytes(const struct http1_parser *parser, size_t small_bytes);
+/* Returns true, once per request, if a body of more than `small_bytes` is arriving. *out is then the request's head. Its
+   pending_body_bytes is the Content-Length or, if the body is chunked, the largest allowed size. Its views stay valid until
+   http1_parser_next fails, or has returned this request and is called again. */
+bool http1_parser_large_head(struct http1_parser *parser, size_t small_bytes, struct http1_request *out);
+
+/* Frees the body that is arriving, and skips its rest. http1_parser_next will return the request with an empty body. */
+void http1_parser_discard_body(struct http1_parser *parser);
 
 /* Returns true if the connection is idle between requests: no byte of a next request is buffered. */
 bool http1_parser_idle(const struct http1_parser *parser);

@@ -24,12 +24,14 @@ struct incoming {
     struct buffer body;           /* without chunk framing */
     struct http1_header *headers; /* views into `head`, created once it is complete */
     struct http1_request request; /* without the body */
+    size_t received_bytes;        /* of the body, including what was discarded */
     uint64_t missing_bytes;       /* bytes still to come in the body or the current chunk */
     size_t header_bytes;          /* counted toward HTTP1_HEADERS_BYTES_MAX */
     uint32_t empty_line_count;    /* before the request line */
     bool version_1_0;
     bool expects_continue; /* the client waits for 100 Continue */
-    bool head_was_read;    /* http1_parser_head has returned the headers */
+    bool head_was_read;    /* http1_parser_large_head has returned the headers */
+    bool discards_body;
 };
 
 struct http1_parser {
@@ -274,15 +276,10 @@ static enum error read_trailer(struct http1_parser *parser)
 
 /* ---- the body ---- */
 
-/* Moves the available input to the body, up to missing_bytes. Switches to stage `next` when none are missing. */
-static enum error read_body_data(struct http1_parser *parser, enum parse_stage next)
+static void append_to_body(struct incoming *incoming, struct bytes data)
 {
-    struct incoming *incoming = &parser->incoming;
-    struct buffer *body = &incoming->body;
-    struct bytes data = unparsed(parser);
-    if (data.size > incoming->missing_bytes) data.size = (size_t)incoming->missing_bytes;
-
     /* The body buffer doubles as data arrives, but never grows beyond the Content-Length. */
+    struct buffer *body = &incoming->body;
     size_t length = body->size + (size_t)incoming->missing_bytes;
     if (incoming->parse_stage == LENGTH_BODY && data.size > body->capacity - body->size &&
         2 * body->capacity > length) {
@@ -291,7 +288,18 @@ static enum error read_body_data(struct http1_parser *parser, enum parse_stage n
         POISON(body->data + body->size, length - body->size);
     }
     buffer_append(body, data.data, data.size);
+}
+
+/* Moves the available input to the body, up to missing_bytes. Switches to stage `next` when none are missing. */
+static enum error read_body_data(struct http1_parser *parser, enum parse_stage next)
+{
+    struct incoming *incoming = &parser->incoming;
+    struct bytes data = unparsed(parser);
+    if (data.size > incoming->missing_bytes) data.size = (size_t)incoming->missing_bytes;
+
+    if (!incoming->discards_body) append_to_body(incoming, data);
     parser->parsed_bytes += data.size;
+    incoming->received_bytes += data.size;
     incoming->missing_bytes -= data.size;
     if (incoming->missing_bytes > 0) return ERR_NOT_READY;
 
@@ -333,7 +341,7 @@ static enum error read_chunk_line(struct http1_parser *parser)
         if (!is_chunk_extension(http_split(&line, ';'))) return ERR_BAD_REQUEST;
     }
 
-    if (size > parser->body_bytes_max - incoming->body.size) return ERR_TOO_LARGE;
+    if (size > parser->body_bytes_max - incoming->received_bytes) return ERR_TOO_LARGE;
     incoming->missing_bytes = size;
     incoming->parse_stage = size > 0 ? CHUNK_DATA : TRAILERS;
     return ERR_OK;
@@ -425,13 +433,31 @@ enum error http1_parser_next(struct http1_parser *parser, struct http1_request *
     return ERR_OK;
 }
 
-bool http1_parser_head(struct http1_parser *parser, struct http1_request *out)
+bool http1_parser_awaits_body(const struct http1_parser *parser)
+{
+    return parser->incoming.parse_stage > HEADERS && parser->incoming.parse_stage != COMPLETE;
+}
+
+bool http1_parser_large_head(struct http1_parser *parser, size_t small_bytes, struct http1_request *out)
 {
     struct incoming *incoming = &parser->incoming;
-    if (incoming->parse_stage <= HEADERS || incoming->parse_stage == COMPLETE || incoming->head_was_read) return false;
+    size_t announced_bytes = incoming->received_bytes + (size_t)incoming->missing_bytes;
+    if (!http1_parser_awaits_body(parser) || announced_bytes <= small_bytes || incoming->head_was_read) return false;
+
     incoming->head_was_read = true;
     *out = incoming->request;
+    out->body = bytes_of_string("");
+    out->pending_body_bytes = incoming->parse_stage == LENGTH_BODY ? announced_bytes : parser->body_bytes_max;
+    /* After a response that comes instead of 100 Continue, it is unclear whether the next bytes are the body. */
+    if (incoming->expects_continue) out->keep_alive = false;
     return true;
+}
+
+void http1_parser_discard_body(struct http1_parser *parser)
+{
+    CHECK(http1_parser_awaits_body(parser));
+    parser->incoming.discards_body = true;
+    buffer_free(&parser->incoming.body);
 }
 
 bool http1_parser_wants_continue(struct http1_parser *parser)
@@ -440,15 +466,7 @@ bool http1_parser_wants_continue(struct http1_parser *parser)
     if (!incoming->expects_continue || (incoming->parse_stage != LENGTH_BODY && incoming->parse_stage != CHUNK_LINE))
         return false;
     incoming->expects_continue = false;
-    return incoming->body.size == 0 && unparsed(parser).size == 0;
-}
-
-size_t http1_parser_expected_body_bytes(const struct http1_parser *parser, size_t small_bytes)
-{
-    const struct incoming *incoming = &parser->incoming;
-    size_t announced_bytes = incoming->body.size + (size_t)incoming->missing_bytes;
-    if (incoming->parse_stage == COMPLETE || announced_bytes <= small_bytes) return 0;
-    return incoming->parse_stage == LENGTH_BODY ? announced_bytes : parser->body_bytes_max;
+    return incoming->received_bytes == 0 && unparsed(parser).size == 0;
 }
 
 bool http1_parser_full(const struct http1_parser *parser)

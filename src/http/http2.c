@@ -520,7 +520,6 @@ struct http2 *http2_new(bool is_server, void (*configure)(nghttp2_session_callba
     TAILQ_INIT(&http2->streams);
     TAILQ_INIT(&http2->closed);
     TAILQ_INIT(&http2->drained);
-    TAILQ_INIT(&http2->grants);
 
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *option;
@@ -566,7 +565,7 @@ void http2_free(struct http2 *http2)
     http2_trim_fields(http2, 0);
     nghttp2_session_del(http2->session);
     http2_trim_pool(http2);
-    CHECK(http2->memory_bytes == 0 && http2->buffered_bytes == 0 && http2->granted_bytes == 0);
+    CHECK(http2->memory_bytes == 0 && http2->buffered_bytes == 0);
     mem_free(http2->fields);
     mem_free(http2);
 }

@@ -2,7 +2,7 @@
  * http2.h - one HTTP/2 connection (RFC 9113), on nghttp2.
  *
  * nghttp2 parses and writes frames and HPACK, tracks stream states and enforces flow control. This module adds what a
- * server needs around it: send buffers with backpressure, budgets for request bodies, timeouts, and rate limits. Most
+ * server needs around it: send buffers with backpressure, flow control of request bodies, timeouts, and rate limits. Most
  * callers use http/grpc.h or http/http2_client.h, which are built on it.
  *
  * There is no socket and no clock here. The caller feeds the bytes that it receives, with the time, collects the bytes
@@ -17,8 +17,8 @@
  * What a hostile client can use is bounded:
  *   - Headers: a request above HTTP2_HEADER_LIST_BYTES_MAX or HTTP2_HEADER_COUNT_MAX gets status 431. At twice the
  *     size, or after HTTP2_CONTINUATIONS_MAX frames, the connection is aborted.
- *   - Request bodies: a client may send one window on each stream, and more only with a grant (http2_stream_expect).
- *     Incomplete bodies have a timeout, and the owner can see their size (http2_buffered_bytes).
+ *   - Request bodies: a client may send one window on each stream, and more only with a grant (http2_stream_grant).
+ *     A body that stalls is reset, and the owner can see their size (http2_buffered_bytes).
  *   - Responses: the owner must stop sending while http2_is_full. A response that stalls is reset.
  *   - Every frame counts as work (http2_feed). Control frames and resets are also rate limited; see http2_server.c.
  *
@@ -55,13 +55,10 @@ struct http2_limits {
     uint32_t streams_max;         /* SETTINGS_MAX_CONCURRENT_STREAMS */
     uint32_t stream_window_bytes; /* a stream's flow-control window, unless extra window is granted */
     uint32_t connection_window_bytes;
-    size_t granted_bytes_max;  /* limit on the extra window granted to all streams; at least the largest body */
     size_t response_bytes_max; /* limit on all send buffers together; see http2_is_full */
     time_ns ping_interval_min; /* minimum interval between client pings (grpc-go's keepalive MinTime) */
-    /* The time limit for receiving a header block, message or body, from its first byte. It grows by one second per
-       HTTP_BYTES_PER_SECOND_MIN bytes received. */
-    time_ns request_time_max;
-    time_ns stall_time_max; /* how long a response may make no progress */
+    time_ns header_time_max;   /* the time limit for receiving the preface or a header block */
+    time_ns stall_time_max;    /* how long a request body or a response may make no progress */
 };
 struct http2_limits http2_limits_default(void);
 
@@ -95,9 +92,6 @@ struct http2_handler {
     void (*closed)(void *user, struct http2_stream *stream, uint32_t error);
     /* A request was rejected, and gets no other callback. May be NULL. */
     void (*rejected)(void *user, enum error error);
-    /* Asks whether a stream may get a grant of this size now (http2_stream_expect). After false, no stream gets one
-       until the owner calls http2_continue_grants. NULL allows all grants. */
-    bool (*may_grant)(void *user, size_t bytes);
 };
 
 /* Returns the server's side of a new connection. `handler` is copied, `user` is borrowed. */
@@ -200,14 +194,14 @@ void http2_stream_set_low_water_mark(struct http2_stream *stream, size_t bytes);
 
 /* Reports that the handler has processed `bytes` of the body. The client gets that much flow-control credit back. */
 void http2_stream_consume(struct http2_stream *stream, size_t bytes);
-/* Reports that the handler needs `missing_bytes` more of the body before it can consume anything. If the stream's
-   flow-control window is too small for that, the stream queues for a grant: extra window from the granted_bytes_max
-   budget. The stream's previous grant is always released, even if `missing_bytes` is 0. */
-void http2_stream_expect(struct http2_stream *stream, size_t missing_bytes);
-/* Gives the queued streams their grants, as far as the budget and http2_handler.may_grant allow. */
-void http2_continue_grants(struct http2 *http2);
-/* Returns the size of the grants that streams hold. */
-size_t http2_granted_bytes(const struct http2 *http2);
+/* Reports that the handler needs `missing_bytes` more of the body before it can consume anything. Returns true if the
+   stream's flow-control window is too small for that. The client then waits, without a timeout, until http2_stream_grant is
+   called. The stream's previous grant always ends, even if `missing_bytes` is 0. */
+bool http2_stream_expect(struct http2_stream *stream, size_t missing_bytes);
+/* Gives the stream the extra window that it waits for. Does nothing if it doesn't wait. */
+void http2_stream_grant(struct http2_stream *stream);
+/* Returns how many bytes all streams have so far received while they had a grant. */
+uint64_t http2_uploaded_bytes(const struct http2 *http2);
 /* Reports how much of an incomplete body the handler has buffered, which starts the request's timeout. */
 void http2_stream_set_buffered(struct http2_stream *stream, size_t bytes);
 

@@ -51,10 +51,9 @@ struct http2_stream {
     uint32_t message_left; /* gRPC: bytes still to be sent of a large message (grpc_begin_large_message) */
 
     /* Receiving, on the server. */
-    enum { GRANT_NONE, GRANT_QUEUED, GRANT_GIVEN } grant_state;
-    size_t grant_bytes, grant_left;
-    TAILQ_ENTRY(http2_stream) in_grants; /* linked while grant_state is GRANT_QUEUED */
-    uint64_t body_left;                  /* body bytes still expected, according to content-length */
+    enum { GRANT_NONE, GRANT_AWAITED, GRANT_GIVEN } grant_state;
+    size_t expected_bytes; /* what is left of the argument of http2_stream_expect, unless the state is GRANT_NONE */
+    uint64_t body_left;    /* body bytes still expected, according to content-length */
     size_t unconsumed_bytes;
     size_t consumed_bytes; /* since the last WINDOW_UPDATE */
     size_t buffered_bytes;
@@ -114,8 +113,9 @@ struct http2 {
     size_t out_bytes_max;
 
     /* Server only. */
-    struct http2_queue grants;
-    size_t granted_bytes, buffered_bytes;
+    size_t buffered_bytes;
+    uint64_t uploaded_bytes;
+    time_ns data_received_at;            /* on any stream */
     struct http2_received_field *fields; /* the current header block, then cached fields of earlier ones */
     uint32_t field_count, cached_count, field_capacity;
     size_t header_list_bytes;

@@ -1,6 +1,8 @@
 /*
  * http2_server.c - the server's side of a connection: requests, their flow control, and the limits on floods.
  */
+#include <sys/param.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/work.h"
@@ -25,10 +27,9 @@ struct http2_limits http2_limits_default(void)
         .streams_max = HTTP2_STREAMS_MAX_DEFAULT,
         .stream_window_bytes = HTTP2_STREAM_WINDOW_BYTES_DEFAULT,
         .connection_window_bytes = 2048 * 1024,
-        .granted_bytes_max = 2048 * 1024,
         .response_bytes_max = 2048 * 1024,
         .ping_interval_min = 5 * TIME_NS_PER_S,
-        .request_time_max = 10 * TIME_NS_PER_S,
+        .header_time_max = 10 * TIME_NS_PER_S,
         .stall_time_max = 60 * TIME_NS_PER_S,
     };
 }
@@ -126,7 +127,7 @@ static void reset_malformed_stream(struct http2_stream *stream)
 /* ---- flow control ---- */
 
 /* Sends a WINDOW_UPDATE if needed. The client may send stream_window_bytes beyond the data that the handler has
-   consumed, or the rest of the stream's grant (http2_stream_expect) if that is more. */
+   consumed, or the rest of the stream's grant (http2_stream_grant) if that is more. */
 static void update_window(struct http2_stream *stream)
 {
     nghttp2_session *session = stream->http2->session;
@@ -134,7 +135,8 @@ static void update_window(struct http2_stream *stream)
     /* The window is negative if the client used the default window size before it received our SETTINGS. */
     int64_t window = (int64_t)nghttp2_session_get_stream_effective_local_window_size(session, stream->id) -
                      nghttp2_session_get_stream_effective_recv_data_length(session, stream->id);
-    int64_t size = stream->http2->limits.stream_window_bytes, granted = (int64_t)stream->grant_left;
+    int64_t size = stream->http2->limits.stream_window_bytes;
+    int64_t granted = stream->grant_state == GRANT_GIVEN ? (int64_t)stream->expected_bytes : 0;
     int64_t target = size - (int64_t)stream->unconsumed_bytes;
     int64_t increment = (granted > target ? granted : target) - window;
 
@@ -149,46 +151,34 @@ void http2_stream_consume(struct http2_stream *stream, size_t bytes)
     CHECK(bytes <= stream->unconsumed_bytes);
     stream->unconsumed_bytes -= bytes;
     stream->consumed_bytes += bytes;
-    stream->buffered_since = stream->http2->now; /* the next message has its own timeout */
     if (stream->consumed_bytes >= stream->http2->limits.stream_window_bytes / 2) update_window(stream);
 }
 
-void http2_stream_expect(struct http2_stream *stream, size_t missing_bytes)
+bool http2_stream_expect(struct http2_stream *stream, size_t missing_bytes)
 {
-    struct http2 *http2 = stream->http2;
-    size_t bytes_max = http2->limits.granted_bytes_max;
-    if (stream->grant_state == GRANT_QUEUED) TAILQ_REMOVE(&http2->grants, stream, in_grants);
-    if (stream->grant_state == GRANT_GIVEN) http2->granted_bytes -= stream->grant_bytes;
     stream->grant_state = GRANT_NONE;
-    stream->grant_left = 0;
-
-    bool fits = stream->unconsumed_bytes + missing_bytes <= http2->limits.stream_window_bytes;
-    if (missing_bytes > 0 && fits) update_window(stream);
-    if (missing_bytes > 0 && !fits && !stream->ended && !stream->closed) {
-        stream->grant_state = GRANT_QUEUED;
-        stream->grant_bytes = missing_bytes < bytes_max ? missing_bytes : bytes_max;
-        TAILQ_INSERT_TAIL(&http2->grants, stream, in_grants);
-    }
-    http2_continue_grants(http2);
-}
-
-void http2_continue_grants(struct http2 *http2)
-{
-    for (struct http2_stream *stream; (stream = TAILQ_FIRST(&http2->grants)) != NULL;) {
-        if (http2->granted_bytes + stream->grant_bytes > http2->limits.granted_bytes_max) return;
-        if (http2->handler.may_grant != NULL && !http2->handler.may_grant(http2->user, stream->grant_bytes)) return;
-
-        TAILQ_REMOVE(&http2->grants, stream, in_grants);
-        stream->grant_state = GRANT_GIVEN;
-        stream->grant_left = stream->grant_bytes;
-        http2->granted_bytes += stream->grant_bytes;
+    if (missing_bytes == 0 || stream->ended || stream->closed) return false;
+    if (stream->unconsumed_bytes + missing_bytes <= stream->http2->limits.stream_window_bytes) {
         update_window(stream);
+        return false;
     }
+
+    CHECK(missing_bytes <= INT32_MAX / 2);
+    stream->grant_state = GRANT_AWAITED;
+    stream->expected_bytes = missing_bytes;
+    return true;
 }
 
-size_t http2_granted_bytes(const struct http2 *http2)
+void http2_stream_grant(struct http2_stream *stream)
 {
-    return http2->granted_bytes;
+    if (stream->grant_state != GRANT_AWAITED) return;
+    stream->grant_state = GRANT_GIVEN;
+    update_window(stream);
+}
+
+uint64_t http2_uploaded_bytes(const struct http2 *http2)
+{
+    return http2->uploaded_bytes;
 }
 
 size_t http2_buffered_bytes(const struct http2 *http2)
@@ -241,7 +231,7 @@ static int server_on_begin_headers(nghttp2_session *session, const nghttp2_frame
     struct http2 *http2 = user;
     http2->field_count = 0;
     http2->header_list_bytes = 0;
-    if (frame->headers.cat == NGHTTP2_HCAT_REQUEST) http2->deadline = http2->now + http2->limits.request_time_max;
+    if (frame->headers.cat == NGHTTP2_HCAT_REQUEST) http2->deadline = http2->now + http2->limits.header_time_max;
     return 0;
 }
 
@@ -394,7 +384,9 @@ static int server_on_data(nghttp2_session *session, uint8_t flags, int32_t id, c
 
     if (stream->body_left != HTTP2_LENGTH_UNKNOWN) stream->body_left -= size;
     stream->unconsumed_bytes += size;
-    stream->grant_left -= size < stream->grant_left ? size : stream->grant_left;
+    stream->expected_bytes -= min_u64(size, stream->expected_bytes);
+    if (stream->grant_state == GRANT_GIVEN) http2->uploaded_bytes += size;
+    http2->data_received_at = http2->now;
     if (!stream->hidden) http2->handler.data(http2->user, stream, bytes_of(data, size));
     return 0;
 }
@@ -406,7 +398,6 @@ static void end_http2_request(struct http2_stream *stream)
         return;
     }
     stream->ended = true;
-    if (stream->grant_state != GRANT_NONE) http2_stream_expect(stream, 0);
     if (!stream->hidden) stream->http2->handler.end(stream->http2->user, stream);
 }
 
@@ -579,15 +570,12 @@ static void configure_server(nghttp2_session_callbacks *callbacks, nghttp2_optio
 struct http2 *http2_server_new(const struct http2_limits *limits, const struct http2_handler *handler, void *user,
                                time_ns now)
 {
-    CHECK(limits->streams_max > 0 && limits->stream_window_bytes > 0 && limits->granted_bytes_max <= INT32_MAX / 2);
-    CHECK(limits->response_bytes_max > 0);
-    CHECK(limits->granted_bytes_max >= limits->message_bytes_max);
-    CHECK(limits->granted_bytes_max >= limits->http_body_bytes_max);
+    CHECK(limits->streams_max > 0 && limits->stream_window_bytes > 0 && limits->response_bytes_max > 0);
     struct http2 *http2 = http2_new(true, configure_server, limits, handler, user);
     http2->frame_head = HTTP2_PREFACE_BYTES << 8; /* the preface is fed like the payload of a frame */
     http2->frame_offset = FRAME_HEADER_BYTES;
     http2->now = http2->refilled_at = now;
-    http2->deadline = now + limits->request_time_max;
+    http2->deadline = now + limits->header_time_max;
     http2->bucket_tokens = TOKENS_MAX;
     http2->ping_allowed_at = INT64_MIN;
     return http2;
@@ -612,6 +600,14 @@ bool http2_awaits_ping(const struct http2 *http2)
     return http2->awaited_ping_count > 0;
 }
 
+/* Data on any stream counts as progress: on a slow link, a client may send its requests one after the other. */
+static bool has_stalled_body(const struct http2_stream *stream)
+{
+    const struct http2 *http2 = stream->http2;
+    if (stream->buffered_bytes == 0 || stream->paused) return false;
+    return http2->now - MAX(stream->buffered_since, http2->data_received_at) > http2->limits.stall_time_max;
+}
+
 bool http2_sweep(struct http2 *http2, time_ns now)
 {
     const struct http2_limits *limits = &http2->limits;
@@ -622,12 +618,9 @@ bool http2_sweep(struct http2 *http2, time_ns now)
     http2->unread_bytes = 0;
     for (struct http2_stream *stream = TAILQ_FIRST(&http2->streams), *next; stream != NULL; stream = next) {
         next = TAILQ_NEXT(stream, in_connection);
-        if (stream->grant_state == GRANT_QUEUED) stream->buffered_since = now; /* the client waits for us */
-        time_ns bonus = (time_ns)(stream->buffered_bytes / HTTP_BYTES_PER_SECOND_MIN) * TIME_NS_PER_S;
-        bool slow = stream->buffered_bytes > 0 && !stream->paused &&
-                    now - stream->buffered_since > limits->request_time_max + bonus;
+        if (stream->grant_state == GRANT_AWAITED) stream->buffered_since = now; /* the client waits for us */
         bool stalled = stream->sending && now - stream->progressed_at > limits->stall_time_max;
-        if (slow || stalled) {
+        if (stalled || has_stalled_body(stream)) {
             /* After CANCEL, etcd's Go client would give up its watches. */
             http2_reset(stream, stalled ? NGHTTP2_INTERNAL_ERROR : NGHTTP2_CANCEL);
         } else if (stream->sending && now - stream->progressed_at >= UNREAD_TIME &&

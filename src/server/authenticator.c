@@ -493,7 +493,11 @@ bool authenticator_identify_http(struct authenticator *authenticator, const stru
                                  const char *common_name, struct flow *flow, const struct kv_result *result,
                                  struct login *login, struct caller *out, struct awaited_request *awaited_request)
 {
-    if (api_is_check(request->path) && !api_wants_prefix_metrics(request)) return true;
+    if (api_is_check(request->path) && !api_wants_prefix_metrics(request)) {
+        *out = (struct caller){.user = 0};
+        return true;
+    }
+
     const struct api *api = authenticator->api;
     enum error rejection = api->caught_up ? ERR_OK : api_check_state(api, api_needs_of(request));
     if (rejection != ERR_OK) { /* skip authentication: api_begin will reject the request anyway */
@@ -519,17 +523,4 @@ void authenticator_set_owner(const struct authenticator *authenticator, const st
     uint64_t owner = caller_owner(caller);
     if (flow->owner == owner || kv == NULL) return;
     if (permissions_identify(kv_users(kv), caller) == ERR_OK) flow->owner = owner;
-}
-
-void authenticator_set_owner_early(struct authenticator *authenticator, const struct http1_request *head,
-                                   const char *common_name, uint64_t origin, struct flow *flow)
-{
-    struct login login;
-    struct caller caller;
-    struct awaited_request awaited_request;
-    if (flow->owner != 0 || api_is_check(head->path)) return;
-    if (!authenticator_identify_http(authenticator, head, common_name, flow, NULL, &login, &caller, &awaited_request))
-        return;
-    caller.origin = origin;
-    authenticator_set_owner(authenticator, &caller, flow);
 }

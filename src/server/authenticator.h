@@ -72,10 +72,6 @@ bool authenticator_identify_http(struct authenticator *authenticator, const stru
 /* Sets flow->owner, which says whose share of the CPU time the connection uses: the caller's user, or the
    client's host if there is no user. Does nothing if authentication is on and the caller has no valid credentials. */
 void authenticator_set_owner(const struct authenticator *authenticator, const struct caller *caller, struct flow *flow);
-/* Like authenticator_set_owner, for a request whose body is still arriving. Does nothing unless the headers can be
-   authenticated without waiting. */
-void authenticator_set_owner_early(struct authenticator *authenticator, const struct http1_request *head,
-                                   const char *common_name, uint64_t origin, struct flow *flow);
 
 /* Returns the result to pass to authenticator_identify: `result`, or ERR_OVERLOADED if the elapsed time `took` has
    reached `limit`. Password hashing might take longer than the client waits, and a request must not start after its

@@ -34,6 +34,26 @@
 struct client_connection;
 struct http_call;
 
+/* A large request body, or a large message of a stream, from its first bytes until its result (connection_uploads.c).
+   Zero-initialize it. */
+struct upload {
+    enum upload_phase {
+        UPLOAD_NONE,
+        UPLOAD_WAITING,  /* for admission */
+        UPLOAD_ARRIVING, /* it is admitted, and counts */
+        UPLOAD_STALLED,  /* it is admitted, but no longer counts */
+        UPLOAD_COMPLETE, /* it has arrived, and counts */
+    } phase;
+    bool has_overtaken; /* it was admitted ahead of its turn */
+    size_t bytes;
+    time_ns since; /* when it was admitted, or last waited for the scheduler. An earlier stall isn't its fault. */
+    struct client_connection *client;
+    struct http2_stream *stream;   /* NULL for HTTP/1.1 */
+    TAILQ_ENTRY(upload) in_client; /* in client->waiting_uploads or ->arriving_uploads, in those phases */
+};
+
+TAILQ_HEAD(upload_queue, upload);
+
 /* The parts of handling a plain (non-gRPC) request that differ between HTTP/1.1 and HTTP/2. */
 struct http_call_functions {
     /* Returns the buffer for a non-streamed response. */
@@ -45,6 +65,8 @@ struct http_call_functions {
     void (*submit)(struct http_call *call, const struct awaited_request *request);
     /* Saves the request in call->held. */
     void (*hold)(struct http_call *call, const struct http1_request *request);
+    /* Receives the large body of a call that began with a head, and then calls http_call_add_body. */
+    void (*receive_body)(struct http_call *call, size_t bytes);
 };
 
 /* A plain (non-gRPC) HTTP request and its response: REST, the JSON gateway, or a health check. */
@@ -55,6 +77,7 @@ struct http_call {
     /* A request that is deferred until the node can serve it, or until it is authenticated. */
     struct http1_request *held;
     bool waits_for_node;
+    bool is_authenticated; /* api.awaited_request.caller is this request's */
     struct login login;
     time_ns began;
     struct load_call load;
@@ -67,8 +90,15 @@ struct client_http1 {
     struct http1_parser *parser;
     struct http_call call;
     bool accepts_chunked; /* the last request allows a chunked response */
-    size_t upload_bytes;  /* of the current request, if it is large and was admitted */
-    time_ns upload_wait;  /* from that request's first byte until its admission */
+    /* What happens to the large body of the current request. */
+    enum large_body {
+        LARGE_BODY_NONE,
+        LARGE_BODY_UNDECIDED, /* the call has begun with the head, and waits for the node or for its login */
+        LARGE_BODY_WANTED,    /* `upload` has the details */
+        LARGE_BODY_DISCARDED, /* the call was rejected, and has had its response */
+    } large_body;
+    struct upload upload;
+    time_ns upload_wait; /* from the request's first byte until the upload's admission */
     struct {
         bool in_progress; /* a response is being streamed; the other fields describe it */
         bool begun;
@@ -100,14 +130,12 @@ struct client_http2 {
        streams needn't be paused again. */
     uint64_t stopped_at;
     size_t request_bytes; /* the requests of all open calls, which may have kept copies of them */
-    size_t upload_bytes;  /* the part of that which is large, and awaits a result */
 };
 
 /* Estimates of the memory of a connection. They rank connections, and may miss anything. */
 struct connection_usage {
     size_t held_bytes;     /* everything */
     size_t buffered_bytes; /* the part of it that is requests and responses */
-    size_t upload_bytes;   /* the part of that which counts as admitted (connection_uploads.c) */
     size_t kernel_bytes;   /* in socket buffers, as of the last connection_update_kernel_usage */
 };
 
@@ -143,10 +171,9 @@ struct client_connection {
     struct connection_usage usage;  /* its part of the sums in api->memory and struct connections */
     size_t stream_bytes;            /* see api_carrier.count_memory */
     uint64_t kernel_asked_at_bytes; /* written_bytes when usage.kernel_bytes was updated */
-    size_t wanted_upload_bytes;     /* not 0 while it is in clients->waiting_uploads */
-    TAILQ_ENTRY(client_connection) in_uploads;
-    /* When an upload was last admitted, or waited for the scheduler. An earlier stall isn't this client's fault. */
-    time_ns uploads_since;
+    struct upload_queue waiting_uploads, arriving_uploads; /* each the oldest first */
+    TAILQ_ENTRY(client_connection) in_uploaders;           /* in uploads.waiting_uploaders while an upload waits */
+    size_t upload_bytes;                                   /* of its uploads that count */
     /* For detecting a stalled client. written_bytes counts all bytes passed to net_write. taken_bytes counts those that
        the kernel had accepted at time taken_at. */
     uint64_t written_bytes, taken_bytes;
@@ -171,11 +198,17 @@ struct client_listener {
     bool only_checks; /* serves only health checks and metrics */
 };
 
-/* How fast the admitted uploads of all connections arrive (connection_uploads.c). */
-struct upload_progress {
-    time_ns since;         /* the start of the current interval, which lasts a second or longer */
-    size_t received_bytes; /* in that interval */
-    time_ns stalled_at;    /* the start of the last interval in which too little arrived */
+/* The state of connection_uploads.c for all connections together. */
+struct upload_admission {
+    size_t counted_bytes;    /* the sum of client_connection.upload_bytes */
+    size_t overtaking_bytes; /* the part of it that was admitted ahead of its turn */
+    struct client_queue waiting_uploaders;
+    size_t waiting_bytes_min; /* no waiting upload is smaller */
+    bool is_turn_of_newest;
+    /* How fast the admitted uploads arrive. */
+    time_ns interval_began; /* an interval lasts a second or longer */
+    size_t received_bytes;  /* in the current interval */
+    time_ns stalled_at;     /* the start of the last interval in which too little arrived */
 };
 
 struct connections {
@@ -198,13 +231,9 @@ struct connections {
     uint32_t open_count;
     size_t guest_bytes;   /* the guests' part of api->memory.held_bytes */
     size_t kernel_bytes;  /* the sum of connection_usage.kernel_bytes */
-    size_t upload_bytes;  /* the sum of connection_usage.upload_bytes */
     size_t flushed_bytes; /* api->memory.buffered_bytes after the last flush */
     size_t peak_bytes;    /* the most that clients have held since memory was last returned to the system */
-    struct client_queue waiting_uploads;
-    struct client_connection *admitted_uploader; /* see connections_admit_upload */
-    bool admits_newest_upload;
-    struct upload_progress upload_progress;
+    struct upload_admission uploads;
     uint64_t iteration;
     uint64_t flush_left; /* what is left of FLUSH_WORK_MAX in this iteration */
     time_ns leader_seen;
@@ -292,14 +321,6 @@ static inline void connection_audit_unreadable(const struct client_connection *c
     audit_unreadable(audit, &from, connection_origin(client, forwarded), error);
 }
 
-/* Sets the connection's owner from the headers of a request whose body is still arriving. */
-static inline void connection_set_owner_early(struct client_connection *client, const struct http1_request *head)
-{
-    struct forwarded_client forwarded = connection_forwarded_client(client, head->headers, head->header_count);
-    authenticator_set_owner_early(client->clients->authenticator, head, connection_common_name(client),
-                                  connection_origin(client, &forwarded), &client->flow);
-}
-
 /* Returns true if an HTTP/1.1 request is in progress, so that its response isn't complete yet. */
 static inline bool connection_http1_is_waiting(const struct client_connection *client)
 {
@@ -364,20 +385,22 @@ void connections_review_memory(struct connections *clients);
 /* Once an HTTP/1.1 upload has had to wait, the kernel buffers only about this much for its socket, as it does for a new
    one. It would otherwise take all of the connection's next uploads, and they wouldn't wait at the client. */
 #define WAITING_UPLOAD_BYTES_MAX (64u * 1024)
-/* Returns true if the client may send a large request of this size now. Otherwise the connection waits for admission. */
-bool connection_may_upload(struct client_connection *client, size_t bytes);
-/* Ends the connection's wait for admission, if it waits. */
-void connection_cancel_upload(struct client_connection *client);
-/* Call it with all input. */
-void connection_count_upload_progress(struct client_connection *client, size_t received_bytes);
+/* Begins an upload whose call has valid credentials, or needs none. It is admitted at once, or waits. On admission,
+   `stream` gets its grant; if that is NULL, connection_http1_on_admitted is called. */
+void upload_begin(struct upload *upload, struct client_connection *client, struct http2_stream *stream, size_t bytes);
+/* Call it when all has arrived. Does nothing if the upload hasn't begun. */
+void upload_complete(struct upload *upload);
+/* Call it when the call has its result, or is freed. Does nothing if the upload hasn't begun. */
+void upload_end(struct upload *upload);
+/* Ends the uploads that haven't arrived yet. */
+void connection_cancel_uploads(struct client_connection *client);
+/* Call it at each sweep. Stops counting the uploads that have stalled. */
+void connection_review_uploads(struct client_connection *client, time_ns now);
 /* Call it before each sweep. Finds out whether the admitted uploads have stalled. */
 void connections_review_uploads(struct connections *clients, time_ns now);
-/* Returns true if the connection's incomplete requests no longer count as admitted. */
-bool connection_upload_has_stalled(const struct client_connection *client);
-/* Returns a waiting connection whose request fits now, or NULL. Its next connection_may_upload succeeds. Call this until it
-   returns NULL. */
-struct client_connection *connections_admit_upload(struct connections *clients);
-/* Returns true if there is such a connection. */
+/* Admits the waiting uploads that fit now. */
+void connections_admit_uploads(struct connections *clients);
+/* Returns true if it is the turn of a waiting upload that fits now. */
 bool connections_can_admit_upload(const struct connections *clients);
 
 /* ---- connection_shedding.c; for HTTP/2 connections ---- */
@@ -427,8 +450,10 @@ bool host_check_is_loopback_listener(const struct client_listener *listener, con
 bool host_check_allows(const struct client_connection *client, const struct http1_request *request);
 
 /* ---- http_call.c ---- */
-/* Begins a call. `request` is borrowed until the function returns. */
+/* Begins a call. `request` is borrowed until the function returns. It may be only the head of a request with a large body. */
 void http_call_begin(struct http_call *call, const struct http1_request *request);
+/* Continues a call that began with a head, and has had no response. `request` is borrowed, and is now complete. */
+void http_call_add_body(struct http_call *call, const struct http1_request *request);
 /* Continues a call with the result of its awaited request. */
 void http_call_continue(struct http_call *call, const struct kv_result *result);
 /* If the call was deferred until the node is ready (connections_serve), and its wait is over, asks the scheduler for a
@@ -442,8 +467,10 @@ void connection_http1_open(struct client_connection *client);
 void connection_http1_free(struct client_connection *client);
 /* Executes buffered requests until one has to wait. */
 void connection_http1_process(struct client_connection *client);
-/* Lets the request that is arriving continue, if it is large and is admitted. Otherwise pauses reading. */
-void connection_http1_continue_upload(struct client_connection *client);
+/* Returns true if a large body mustn't be read yet, because it waits for the check of its credentials or for admission. */
+bool connection_http1_defers_body(const struct client_connection *client);
+/* Called when the connection's upload is admitted. */
+void connection_http1_on_admitted(struct client_connection *client);
 /* Returns true if the response in progress is an unbounded stream, such as a watch. */
 bool connection_http1_is_endless(const struct client_connection *client);
 /* Called at each flush. Continues a streamed response. */

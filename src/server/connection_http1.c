@@ -1,6 +1,7 @@
 /* connection_http1.c - an HTTP/1.1 client connection. It runs one call at a time. Pipelined requests wait in the
    parser's bounded buffer, and are executed in order. */
 #include "api/routes.h"
+#include "base/check.h"
 #include "base/mem.h"
 #include "server/connection.h"
 
@@ -132,20 +133,29 @@ static void http1_on_response(struct http_call *call, struct buffer *out)
 {
     (void)out;
     struct client_connection *client = call->client;
+    struct client_http1 *http1 = client->http1;
     connection_end_load(client, &call->load);
     call->api.awaited_request.caller.load = NULL;
     client->active = connection_now(client);
     client->receiving = false;
-    client->http1->upload_bytes = 0;
+    upload_end(&http1->upload);
     if (!client->dead) connection_touch(client);
-    if (!call->api.keep_alive) client->closing = true;
+
+    /* Many clients read the response only after they have sent the body. If the connection were closed now, they would see
+       a reset instead of the error. */
+    if (http1->large_body == LARGE_BODY_UNDECIDED) {
+        http1->large_body = LARGE_BODY_DISCARDED;
+        http1_parser_discard_body(http1->parser);
+    } else if (!call->api.keep_alive) {
+        client->closing = true;
+    }
     connection_notify_output(client);
 }
 
 static void http1_on_open_stream(struct http_call *call)
 {
     call->client->http1->body.in_progress = true; /* even if the method hasn't sent anything yet */
-    call->client->http1->upload_bytes = 0;
+    upload_end(&call->client->http1->upload);
 }
 
 static void http1_on_wait(struct http_call *call, const struct awaited_request *request)
@@ -162,11 +172,24 @@ static void http1_on_hold(struct http_call *call, const struct http1_request *re
     connection_touch(call->client);
 }
 
+static void http1_on_receive_body(struct http_call *call, size_t bytes)
+{
+    struct client_connection *client = call->client;
+    struct client_http1 *http1 = client->http1;
+    http1->large_body = LARGE_BODY_WANTED;
+    upload_begin(&http1->upload, client, NULL, bytes);
+    if (http1->upload.phase != UPLOAD_WAITING) return;
+
+    net_limit_unread(client->clients->ports->net, client->stream, WAITING_UPLOAD_BYTES_MAX);
+    connection_update_kernel_usage(client);
+}
+
 static const struct http_call_functions functions = {.out = http1_on_out,
                                                      .response = http1_on_response,
                                                      .open_stream = http1_on_open_stream,
                                                      .submit = http1_on_wait,
-                                                     .hold = http1_on_hold};
+                                                     .hold = http1_on_hold,
+                                                     .receive_body = http1_on_receive_body};
 
 static void http1_on_result(struct pending *pending, const struct kv_result *result)
 {
@@ -181,48 +204,72 @@ static void http1_on_result(struct pending *pending, const struct kv_result *res
 
 void connection_http1_reject(struct client_connection *client, enum error error)
 {
+    struct client_http1 *http1 = client->http1;
+    upload_end(&http1->upload);
+    client->closing = true;
+    connection_mark_dirty(client);
+    if (http1->large_body == LARGE_BODY_DISCARDED) return; /* a second response would seem to be the next request's */
+
     connection_audit_unreadable(client, &(struct forwarded_client){0}, error);
     if (error == ERR_TOO_LARGE || error == ERR_HEADERS_TOO_LARGE || error == ERR_URI_TOO_LONG)
         connection_count_rejection(client, LIMIT_REQUEST_SIZE);
-    api_reject(&client->http1->call.api, error, &client->out);
-    client->http1->upload_bytes = 0;
-    client->closing = true;
-    connection_mark_dirty(client);
+    api_reject(&http1->call.api, error, &client->out);
 }
 
-void connection_http1_continue_upload(struct client_connection *client)
+bool connection_http1_defers_body(const struct client_connection *client)
 {
-    struct client_http1 *http1 = client->http1;
-    size_t bytes = http1_parser_expected_body_bytes(http1->parser, SMALL_REQUEST_BYTES_MAX);
-    if (bytes == 0 || http1->upload_bytes > 0) return;
-
-    if (connection_may_upload(client, bytes)) {
-        http1->upload_bytes = bytes;
-        http1->upload_wait = connection_now(client) - client->active;
-        client->active = connection_now(client); /* the wait doesn't count toward the request's timeout */
-    } else {
-        connection_pause(client, true);
-        net_limit_unread(client->clients->ports->net, client->stream, WAITING_UPLOAD_BYTES_MAX);
-        connection_update_kernel_usage(client);
-    }
+    return client->http1->large_body == LARGE_BODY_UNDECIDED || client->http1->upload.phase == UPLOAD_WAITING;
 }
 
-/* Handles a partially received request. */
+void connection_http1_on_admitted(struct client_connection *client)
+{
+    client->http1->upload_wait = connection_now(client) - client->active;
+    client->active = connection_now(client); /* the wait doesn't count toward the request's timeout */
+}
+
+/* Handles a partially received request. If its body is large, the call begins now, to check the credentials first. */
 static void http1_on_partial_request(struct client_connection *client)
 {
     struct client_http1 *http1 = client->http1;
-    struct http1_request head;
-    if (client->flow.owner == 0 && http1_parser_head(http1->parser, &head)) {
-        connection_set_owner_early(client, &head);
-        /* If the request's headers identified the client, mark the connection dirty, so that the next flush calls
-           connection_update_standing. */
-        if (client->flow.owner != 0) connection_mark_dirty(client);
-    }
     if (!client->receiving) client->active = connection_now(client);
+
+    struct http1_request head;
+    if (http1_parser_large_head(http1->parser, SMALL_REQUEST_BYTES_MAX, &head)) {
+        work_add(WORK_REQUEST);
+        connection_touch(client);
+        http1->large_body = LARGE_BODY_UNDECIDED;
+        http_call_begin(&http1->call, &head);
+    }
     client->receiving = true;
-    connection_http1_continue_upload(client);
-    if (client->wanted_upload_bytes == 0 && http1_parser_wants_continue(http1->parser)) {
+
+    if (connection_http1_defers_body(client)) {
+        connection_pause(client, true);
+    } else if (http1_parser_wants_continue(http1->parser) && http1->large_body != LARGE_BODY_DISCARDED) {
         buffer_append_string(&client->out, "HTTP/1.1 100 Continue\r\n\r\n");
+        connection_mark_dirty(client);
+    }
+}
+
+static void http1_on_complete_request(struct client_connection *client, const struct http1_request *request)
+{
+    struct client_http1 *http1 = client->http1;
+    work_add(WORK_REQUEST);
+    connection_touch(client);
+    client->active = connection_now(client);
+    http1->accepts_chunked = request->accepts_chunked;
+    http1->upload_wait = 0;
+
+    enum large_body large_body = http1->large_body;
+    http1->large_body = LARGE_BODY_NONE;
+    if (large_body == LARGE_BODY_NONE) {
+        http_call_begin(&http1->call, request);
+    } else if (large_body == LARGE_BODY_WANTED) {
+        upload_complete(&http1->upload);
+        http_call_add_body(&http1->call, request);
+    } else {
+        CHECK(large_body == LARGE_BODY_DISCARDED);
+        client->receiving = false;
+        client->closing = !http1->call.api.keep_alive;
         connection_mark_dirty(client);
     }
 }
@@ -253,11 +300,7 @@ void connection_http1_process(struct client_connection *client)
             connection_http1_reject(client, error);
             return;
         }
-        work_add(WORK_REQUEST);
-        connection_touch(client);
-        client->active = connection_now(client);
-        http1->accepts_chunked = request.accepts_chunked;
-        http_call_begin(&http1->call, &request);
+        http1_on_complete_request(client, &request);
     }
     if (client->dead || client->closing) return;
     if (!connection_http1_is_waiting(client) && !http1_parser_idle(http1->parser)) http1_on_partial_request(client);
@@ -288,6 +331,7 @@ void connection_http1_free(struct client_connection *client)
     struct client_http1 *http1 = client->http1;
     if (http1 == NULL) return;
     awaited_requests_cancel(&client->clients->awaited_requests, &http1->pending);
+    upload_end(&http1->upload);
     http1_close_streamed_body(http1);
     http_call_free(&http1->call);
     http1_parser_free(http1->parser);

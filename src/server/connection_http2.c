@@ -55,8 +55,9 @@ struct http2_call {
     struct caller caller;
     client_traits traits;
     struct call_failover failover;
-    size_t request_bytes, upload_bytes; /* its parts of those in struct client_http2 */
-    const struct buffer *piece;         /* receives the next part of a streamed response, from piece_offset on */
+    size_t request_bytes; /* its part of that in struct client_http2 */
+    struct upload upload;
+    const struct buffer *piece; /* receives the next part of a streamed response, from piece_offset on */
     size_t piece_offset;
     struct load_call load; /* last, because load_call_begin clears it */
 };
@@ -86,27 +87,16 @@ static void count_request(struct http2_call *call, size_t bytes)
     call->request_bytes = bytes;
 }
 
-/* A large request counts as admitted until its result, or a slow disk would let such requests pile up in the log. */
-static void set_awaits_result(struct http2_call *call, bool awaits_result)
-{
-    struct client_http2 *http2 = call->client->http2;
-    size_t bytes = awaits_result && call->request_bytes > SMALL_REQUEST_BYTES_MAX ? call->request_bytes : 0;
-    http2->upload_bytes += bytes - call->upload_bytes;
-    call->upload_bytes = bytes;
-}
-
 static void call_submit_request(struct http2_call *call, struct awaited_request *request)
 {
     request->deadline = call->deadline;
     if (request->wait == API_PROPOSE) call->failover.proposed = true;
-    set_awaits_result(call, true);
     awaited_requests_submit(&call->client->clients->awaited_requests, &call->pending, request);
 }
 
 static void forget_request(struct http2_call *call)
 {
     awaited_requests_cancel(&call->client->clients->awaited_requests, &call->pending);
-    set_awaits_result(call, false);
 }
 
 /* ---- metrics ---- */
@@ -228,6 +218,7 @@ static void http2_call_free(struct http2_call *call)
        deletes the lock's key, and that command must not inherit the call's deadline. */
     call->deadline = TIME_NS_NEVER;
     count_request(call, 0);
+    upload_end(&call->upload);
     etcd_stream_free(call->stream);
     if (call->plain != NULL) http_call_free(&call->plain->call);
     mem_free(call->plain);
@@ -332,6 +323,7 @@ static void finish_grpc_call(struct http2_call *call, enum grpc_status status, s
         audit_rejected_grpc(call->caller.audit, status, text);
     }
     count_call_end(call, status);
+    upload_end(&call->upload);
     grpc_finish(call->http, status, text);
     notify_output(call->client);
 }
@@ -589,7 +581,27 @@ static void continue_unary_call(struct http2_call *call, enum api_wait wait, str
         call_submit_request(call, &request);
         return;
     }
+    upload_end(&call->upload);
     free_unary_request(call);
+}
+
+/* The call is authenticated by now, because its messages are paused until then. */
+static void http2_on_large_message(void *user, struct http2_stream *http, size_t size_bytes)
+{
+    struct client_connection *client = user;
+    struct http2_call *call = http2_stream_user(http);
+    if (call->pending.number != 0) return; /* a unary call has only one message */
+    enum error error = api_check_request_size(client->clients->api, &call->caller, size_bytes);
+    if (error == ERR_TOO_LARGE) api_count_rejection(client->clients->api, &call->load, LIMIT_REQUEST_SIZE);
+
+    if (error != ERR_OK && call->stream != NULL) {
+        etcd_stream_fail(call->stream, etcd_error_of(error));
+    } else if (error != ERR_OK) {
+        fail_grpc_call(call, etcd_error_of(error));
+    } else {
+        update_call_owner(call);
+        upload_begin(&call->upload, client, http, size_bytes);
+    }
 }
 
 static void http2_on_message(void *user, struct http2_stream *http, struct bytes message)
@@ -606,9 +618,11 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
         /* Charge the connection to the call's user only once a message arrives. Merely opening a stream is too cheap to
            count as a request. */
         update_call_owner(call);
+        upload_end(&call->upload);
         etcd_stream_message(call->stream, message);
         return;
     }
+    upload_complete(&call->upload);
     enum etcd_error rejection = call_failover_check_request(&call->failover, message);
     if (rejection != ETCD_ERROR_NONE) {
         fail_grpc_call(call, rejection);
@@ -705,6 +719,7 @@ static void http2_on_response(struct http_call *http_call, struct buffer *body)
     struct client_connection *client = http_call->client;
     load_enter_phase(&http_call->load, LOAD_IN_SENDING, connection_now(client));
     http2_respond(plain->owner->http, &plain->response, buffer_bytes(body));
+    upload_end(&plain->owner->upload);
     api_call_free(&http_call->api);
     client->http2->preface_sent = true;
     notify_output(client);
@@ -714,6 +729,7 @@ static void http2_on_open_stream(struct http_call *http_call)
 {
     struct http2_call *call = call_of(http_call);
     api_call_free(&http_call->api); /* the stream has its own copy of the request */
+    upload_end(&call->upload);
     call->deadline = TIME_NS_NEVER;
     list_call(call);
 }
@@ -730,18 +746,21 @@ static void http2_on_hold_request(struct http_call *http_call, const struct http
     list_call(call_of(http_call));
 }
 
+static void http2_on_receive_body(struct http_call *http_call, size_t bytes)
+{
+    struct http2_call *call = call_of(http_call);
+    upload_begin(&call->upload, call->client, call->http, bytes);
+}
+
 static const struct http_call_functions plain_functions = {.out = http2_on_out,
                                                            .response = http2_on_response,
                                                            .open_stream = http2_on_open_stream,
                                                            .submit = http2_on_wait,
-                                                           .hold = http2_on_hold_request};
+                                                           .hold = http2_on_hold_request,
+                                                           .receive_body = http2_on_receive_body};
 
-static void http2_on_http_head(void *user, const struct http1_request *head)
-{
-    connection_set_owner_early(user, head);
-}
-
-static void http2_on_http_request(void *user, struct http2_stream *stream, const struct http1_request *request)
+/* `request` is complete, or is the head of a request with a large body. */
+static void http2_begin_plain_request(void *user, struct http2_stream *stream, const struct http1_request *request)
 {
     struct client_connection *client = user;
     struct http2_call *call = http2_call_new(client);
@@ -758,6 +777,18 @@ static void http2_on_http_request(void *user, struct http2_stream *stream, const
     http_call_begin(&plain->call, request);
 }
 
+static void http2_on_http_request(void *user, struct http2_stream *stream, const struct http1_request *request)
+{
+    struct http2_call *call = http2_stream_user(stream);
+    if (call == NULL) {
+        http2_begin_plain_request(user, stream, request);
+        return;
+    }
+    upload_complete(&call->upload);
+    count_request(call, http1_request_bytes(request));
+    http_call_add_body(&call->plain->call, request);
+}
+
 /* ---- the connection ---- */
 
 static void http2_on_rejected(void *user, enum error error)
@@ -767,20 +798,15 @@ static void http2_on_rejected(void *user, enum error error)
     connection_audit_unreadable(user, &(struct forwarded_client){0}, error);
 }
 
-static bool http2_on_may_grant(void *user, size_t bytes)
-{
-    return connection_may_upload(user, bytes);
-}
-
 static const struct grpc_handler handler = {.call = http2_on_call,
                                             .message = http2_on_message,
+                                            .large_message = http2_on_large_message,
                                             .half_closed = http2_on_half_closed,
                                             .drained = http2_on_drained,
                                             .closed = http2_on_closed,
-                                            .http_head = http2_on_http_head,
+                                            .large_http_head = http2_begin_plain_request,
                                             .http_request = http2_on_http_request,
-                                            .rejected = http2_on_rejected,
-                                            .may_grant = http2_on_may_grant};
+                                            .rejected = http2_on_rejected};
 
 void connection_http2_open(struct client_connection *client)
 {
@@ -790,9 +816,6 @@ void connection_http2_open(struct client_connection *client)
     limits.message_bytes_max = config->value_bytes_max + GRPC_MESSAGE_BYTES_AROUND;
     /* The limit for a body is larger than the limit for a value, because base64 makes a value a third longer. */
     limits.http_body_bytes_max = api_body_bytes_max(config->value_bytes_max);
-    if (limits.granted_bytes_max < limits.http_body_bytes_max) {
-        limits.granted_bytes_max = limits.http_body_bytes_max;
-    }
     CHECK(client->http1 == NULL && client->http2 == NULL);
     client->http2 = mem_alloc_zero(sizeof *client->http2);
     client->http2->grpc = grpc_new(&limits, &handler, client, connection_now(client));
@@ -811,7 +834,9 @@ size_t connection_http2_receive(struct client_connection *client, struct bytes b
 {
     client->http2->received_at = connection_now(client);
     timer_stop(&client->http2->keepalive_timeout);
+    uint64_t uploaded_bytes = http2_uploaded_bytes(http2_of(client));
     size_t taken = http2_feed(http2_of(client), bytes, work_end, connection_now(client));
+    client->clients->uploads.received_bytes += http2_uploaded_bytes(http2_of(client)) - uploaded_bytes;
     if (client->http2->failover.phase != FAILOVER_IDLE || client->http2->parked.is_set)
         connection_review_shedding(client);
     notify_output(client); /* any input may cause output, such as window updates */

@@ -44,7 +44,7 @@ void connection_mark_dead(struct client_connection *client)
     if (client->dead) return;
     client->dead = true;
     client->stream = NULL;
-    connection_cancel_upload(client);
+    connection_cancel_uploads(client);
     connection_update_usage(client);
     TAILQ_REMOVE(connection_queue(client), client, in_queue);
     if (!client->is_established) shares_release(&clients->guest_hosts, client->flow.origin, 1);

@@ -82,7 +82,7 @@ static int64_t guest_excess_of(const struct connections *clients)
 /* An admitted upload doesn't count: those are limited already, and some of them must finish. */
 static size_t rank_of(const struct client_connection *client)
 {
-    return saturating_excess(client->usage.held_bytes, client->usage.upload_bytes);
+    return saturating_excess(client->usage.held_bytes, client->upload_bytes);
 }
 
 static bool any_connection(const struct client_connection *client)
@@ -105,7 +105,7 @@ static bool is_unread_or_idle(const struct client_connection *client)
 {
     if (client->is_stalled || (client->http2 != NULL && http2_has_unread_stream(client->http2->grpc))) return true;
     /* A connection also seems idle while a request arrives, or while its client reads the last response. */
-    if (!connection_is_idle(client) || client->usage.upload_bytes > 0 || is_not_small(client)) return false;
+    if (!connection_is_idle(client) || client->upload_bytes > 0 || is_not_small(client)) return false;
     return connection_now(client) >= client->used_at + IDLE_TIME_MIN;
 }
 

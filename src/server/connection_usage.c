@@ -52,21 +52,14 @@ static struct connection_usage estimate_usage(const struct client_connection *cl
                            client->out.capacity + client->held.capacity;
     usage.held_bytes = CONNECTION_BYTES + client->stream_bytes;
 
-    if (http1 != NULL) {
-        usage.buffered_bytes += http1_parser_memory_bytes(http1->parser);
-        if (connection_http1_is_waiting(client) || !connection_upload_has_stalled(client))
-            usage.upload_bytes = http1->upload_bytes;
-    }
+    if (http1 != NULL) usage.buffered_bytes += http1_parser_memory_bytes(http1->parser);
     if (http2 != NULL) {
         size_t queued_bytes = http2_response_bytes(http2->grpc) + http2_buffered_bytes(http2->grpc);
         usage.buffered_bytes += queued_bytes + http2->request_bytes;
         usage.held_bytes += http2_memory_bytes(http2->grpc) - queued_bytes;
         usage.held_bytes += (size_t)http2_stream_count(http2->grpc) * CALL_BYTES;
-        usage.upload_bytes = http2->upload_bytes;
-        if (!connection_upload_has_stalled(client)) usage.upload_bytes += http2_granted_bytes(http2->grpc);
     }
     usage.held_bytes += usage.buffered_bytes;
-    if (client->flow.owner == 0) usage.upload_bytes = 0; /* it has needed no admission */
     return usage;
 }
 
@@ -80,7 +73,6 @@ void connection_update_usage(struct client_connection *client)
     client->usage = client->dead ? (struct connection_usage){0} : estimate_usage(client);
     memory->held_bytes += client->usage.held_bytes - before.held_bytes;
     memory->buffered_bytes += client->usage.buffered_bytes - before.buffered_bytes;
-    clients->upload_bytes += client->usage.upload_bytes - before.upload_bytes;
     clients->kernel_bytes += client->usage.kernel_bytes - before.kernel_bytes;
     if (!client->is_established) clients->guest_bytes += client->usage.held_bytes - before.held_bytes;
     clients->peak_bytes = MAX(clients->peak_bytes, memory->held_bytes);
@@ -99,7 +91,8 @@ void connection_update_kernel_usage(struct client_connection *client)
 
     /* The body of a waiting upload counts before it has arrived. The node isn't told when it does, and a thousand
        bodies can fill its cgroup between two sweeps. */
-    if (client->http1 != NULL) bytes = MAX(bytes, MIN(client->wanted_upload_bytes, WAITING_UPLOAD_KERNEL_BYTES));
+    if (client->http1 != NULL && client->http1->upload.phase == UPLOAD_WAITING)
+        bytes = MAX(bytes, MIN(client->http1->upload.bytes, WAITING_UPLOAD_KERNEL_BYTES));
 
     client->clients->kernel_bytes += bytes - client->usage.kernel_bytes;
     client->usage.kernel_bytes = bytes;

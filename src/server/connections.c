@@ -26,11 +26,10 @@
 #define UNSENT_BYTES_MAX (32u * 1024)
 /* The kernel is asked what it keeps for a socket each time this much was written to it. */
 #define UNASKED_BYTES_MAX (UNSENT_BYTES_MAX / 2)
-/* A connection is reset if its nonempty send queue makes no progress for this long. */
+/* How long a request body, or a nonempty send queue, may make no progress. */
 #define STALL_TIME_MAX (60 * TIME_NS_PER_S)
-/* The time limit for receiving a request, measured from its first byte. The limit grows by one second for every
-   HTTP_BYTES_PER_SECOND_MIN bytes received. */
-#define REQUEST_TIME_MAX (10 * TIME_NS_PER_S)
+/* The time limit for receiving the request line and the headers, measured from their first byte. */
+#define HEADER_TIME_MAX (10 * TIME_NS_PER_S)
 /* The longest pause between two TCP retransmissions: Linux's TCP_RTO_MAX. */
 #define RETRANSMISSION_TIMEOUT_MAX (120 * TIME_NS_PER_S)
 #define SWEEP_INTERVAL (1 * TIME_NS_PER_S)
@@ -52,7 +51,7 @@ struct connections *connections_new(const struct server_config *config, const st
     api->load = load_new(loop_now(ports->loop), loop_wall_clock(ports->loop));
     TAILQ_INIT(&clients->guests);
     TAILQ_INIT(&clients->established);
-    TAILQ_INIT(&clients->waiting_uploads);
+    TAILQ_INIT(&clients->uploads.waiting_uploaders);
     connections_review_memory(clients);
     clients->flush_left = FLUSH_WORK_MAX;
     return clients;
@@ -116,19 +115,33 @@ static void receive_http2(struct client_connection *client, struct bytes bytes)
 }
 
 /* Returns true if reading from the socket must pause. That is the case if the parser's buffer is full. It is also the
-   case while a large request waits for the scheduler and isn't both authenticated and admitted yet. If its body
-   kept arriving, the connection could be evicted as the largest guest, or the request would bypass admission. */
+   case while a large request waits for the scheduler and isn't admitted yet. If its body kept arriving, the request would
+   bypass the check of its credentials, and admission. */
 static bool has_enough_http1_input(const struct client_connection *client)
 {
     if (http1_parser_full(client->http1->parser)) return true;
-    bool is_admitted = client->flow.owner != 0 && client->http1->upload_bytes > 0;
+    bool is_admitted = client->http1->upload.phase != UPLOAD_NONE;
     return client->resume.number != 0 && !is_admitted && connection_has_large_input(client);
+}
+
+static void receive_http1(struct client_connection *client, struct bytes bytes)
+{
+    struct client_http1 *http1 = client->http1;
+    if (bytes.size > 0) http1_parser_feed(http1->parser, bytes);
+    if (http1->upload.phase == UPLOAD_ARRIVING || http1->upload.phase == UPLOAD_STALLED) {
+        client->clients->uploads.received_bytes += bytes.size;
+        connection_touch(client);
+    }
+
+    connection_http1_process(client);
+    if (client->dead) return;
+    if (http1_parser_awaits_body(http1->parser)) client->active = connection_now(client);
+    if (has_enough_http1_input(client)) connection_pause(client, true);
 }
 
 static void process_received_bytes(struct client_connection *client, struct bytes bytes)
 {
     client->clients->bytes_received += bytes.size;
-    connection_count_upload_progress(client, bytes.size);
     if (client->closing) return; /* further requests are ignored */
     if (client->http1 == NULL && client->http2 == NULL && !detect_protocol(client, &bytes)) {
         if (!client->receiving) client->active = connection_now(client);
@@ -138,10 +151,7 @@ static void process_received_bytes(struct client_connection *client, struct byte
     if (client->http2 != NULL) {
         if (bytes.size > 0) receive_http2(client, bytes);
     } else {
-        if (bytes.size > 0) http1_parser_feed(client->http1->parser, bytes);
-        connection_http1_process(client);
-        if (client->dead) return;
-        if (has_enough_http1_input(client)) connection_pause(client, true);
+        receive_http1(client, bytes);
     }
     connection_update_usage(client);
 }
@@ -160,7 +170,7 @@ static void resume_if_possible(struct client_connection *client)
 {
     const struct client_http1 *http1 = client->http1;
     if (!client->paused || client->dead || client->held.size > 0 || client->resume.number != 0) return;
-    if (http1 != NULL && client->wanted_upload_bytes > 0) return;
+    if (http1 != NULL && connection_http1_defers_body(client)) return;
     if (net_queued_bytes(client->clients->ports->net, client->stream) > connection_window_bytes(client)) return;
     if (http1 != NULL && connection_http1_is_waiting(client) && http1_parser_full(http1->parser)) return;
     connection_pause(client, false);
@@ -265,6 +275,8 @@ static void connections_on_accepted(void *user, struct net_stream *stream, const
     client->clients = clients;
     client->stream = stream;
     flow_init(&client->flow);
+    TAILQ_INIT(&client->waiting_uploads);
+    TAILQ_INIT(&client->arriving_uploads);
     client->flow.origin = origin;
     client->address = mem_copy_string(address);
     connection_identify_host(client);
@@ -428,21 +440,9 @@ bool connections_pump_events(struct connections *clients)
     return more;
 }
 
-static void continue_uploads(struct connections *clients)
-{
-    for (struct client_connection *client; (client = connections_admit_upload(clients)) != NULL;) {
-        if (client->http2 != NULL) {
-            http2_continue_grants(client->http2->grpc);
-        } else {
-            connection_http1_continue_upload(client);
-        }
-        connection_mark_dirty(client); /* the flush sends the credit, or resumes reading */
-    }
-}
-
 void connections_flush(struct connections *clients)
 {
-    continue_uploads(clients);
+    connections_admit_uploads(clients);
     while (clients->event_send_count < SENDS_PER_ITERATION_MAX && !TAILQ_EMPTY(&clients->with_events)) {
         connection_mark_dirty(TAILQ_FIRST(&clients->with_events));
         clients->event_send_count++;
@@ -612,16 +612,15 @@ static void update_stall(struct client_connection *client, time_ns now)
     client->taken_at = now;
 }
 
+/* Returns how long after client->active an incomplete request times out. A body has no minimum speed. */
 static time_ns request_time_max(const struct client_connection *client)
 {
     const struct client_http1 *http1 = client->http1;
-    if (http1 == NULL) return REQUEST_TIME_MAX;
+    if (http1 == NULL || !http1_parser_awaits_body(http1->parser)) return HEADER_TIME_MAX;
 
     /* While an upload waits, the kernel may drop segments that don't fit into the socket's buffer. The client's TCP
        doubles its pause after each attempt (RFC 6298 §5.5), so it can stay silent for as long again as it has waited. */
-    time_ns backoff = http1->upload_bytes > 0 ? MIN(http1->upload_wait, RETRANSMISSION_TIMEOUT_MAX) : 0;
-    size_t bytes = http1_parser_memory_bytes(http1->parser);
-    return REQUEST_TIME_MAX + backoff + (time_ns)(bytes / HTTP_BYTES_PER_SECOND_MIN) * TIME_NS_PER_S;
+    return STALL_TIME_MAX + MIN(http1->upload_wait, RETRANSMISSION_TIMEOUT_MAX);
 }
 
 /* Enforces the timeouts of a connection and its requests. */
@@ -641,10 +640,10 @@ static void sweep_client(struct client_connection *client, time_ns now)
     }
 
     /* If input waits for the scheduler, then this node is slow, and not the client: the request may even be complete.
-       So it doesn't stall, and isn't rejected as a slow client's. */
+       So it isn't rejected as a slow client's. */
     bool waits_for_scheduler = client->resume.number != 0;
-    if (waits_for_scheduler) client->uploads_since = now;
 
+    connection_review_uploads(client, now);
     if (client->paused || client->usage.kernel_bytes > 0) connection_update_kernel_usage(client);
     connection_update_usage(client);
     if (client->http1 != NULL) {
@@ -737,13 +736,14 @@ static void connection_check_invariants(const struct client_connection *client)
         if (http1->body.in_progress) CHECK(http1->call.held == NULL && http1->pending.number == 0);
         if (http1->body.begun || http1->body.wants_drain) CHECK(http1->body.in_progress);
         if (http1->body.finished) CHECK(client->dirty); /* the flush closes the stream */
+        if (http1->large_body == LARGE_BODY_UNDECIDED) CHECK(http1->call.held != NULL);
     }
     if (http2 != NULL) {
         CHECK(!client->only_checks);
         CHECK(http2->preface_sent || client->written_bytes == 0);
         /* Calls end with their streams, and give back all that they were charged. */
         if (http2_stream_count(http2->grpc) == 0) {
-            CHECK(http2->request_bytes == 0 && http2->upload_bytes == 0 && client->stream_bytes == 0);
+            CHECK(http2->request_bytes == 0 && client->upload_bytes == 0 && client->stream_bytes == 0);
             CHECK(LIST_EMPTY(&http2->listed));
         }
     }
@@ -751,19 +751,19 @@ static void connection_check_invariants(const struct client_connection *client)
 
 void connections_check_invariants(const struct connections *clients)
 {
-    size_t dirty_count = 0, open_count = 0, guest_count = 0, guest_bytes = 0;
+    size_t dirty_count = 0, open_count = 0, guest_count = 0, guest_bytes = 0, upload_bytes = 0;
     struct connection_usage sum = {0};
     const struct client_connection *client;
     LIST_FOREACH (client, &clients->all, in_all) {
         connection_check_invariants(client);
         dirty_count += client->dirty;
+        upload_bytes += client->upload_bytes;
         if (client->dead) continue;
         open_count++;
         guest_count += !client->is_established;
         guest_bytes += client->is_established ? 0 : client->usage.held_bytes;
         sum.held_bytes += client->usage.held_bytes;
         sum.buffered_bytes += client->usage.buffered_bytes;
-        sum.upload_bytes += client->usage.upload_bytes;
         sum.kernel_bytes += client->usage.kernel_bytes;
     }
     CHECK(dirty_count == clients->dirty_count);
@@ -773,6 +773,5 @@ void connections_check_invariants(const struct connections *clients)
 
     const struct client_memory *memory = &clients->api->memory;
     CHECK(sum.held_bytes == memory->held_bytes && sum.buffered_bytes == memory->buffered_bytes);
-    CHECK(sum.upload_bytes == clients->upload_bytes && sum.kernel_bytes == clients->kernel_bytes);
-    CHECK(clients->admitted_uploader == NULL);
+    CHECK(upload_bytes == clients->uploads.counted_bytes && sum.kernel_bytes == clients->kernel_bytes);
 }

@@ -5,8 +5,8 @@
  * earlier if GATHERED_BYTES_MAX have accumulated. Watch events get only SENDS_PER_ITERATION_MAX writes. Further
  * connections wait in line, and newer events wait for that line, so that they share a message and a write.
  *
- * Timeouts. Reading from a client pauses while it is slow to read its responses. A request that arrives too slowly gets
- * status 408. An idle connection is closed. A connection is reset if its send queue makes no progress.
+ * Timeouts. Reading from a client pauses while it is slow to read its responses. A request gets status 408 if its headers
+ * arrive too slowly, or its body stops arriving. An idle connection is closed. A connection is reset if its send queue makes no progress.
  *
  * Guests. A new connection is a *guest*. It becomes *established* with its first request that has valid credentials, or that
  * needs none because authentication is off. Health checks don't count. Established connections get 15/16 of the slots

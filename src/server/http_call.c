@@ -3,6 +3,7 @@
 #include "api/etcd/etcd.h"
 #include "api/routes.h"
 #include "api/status/usage_report.h"
+#include "base/check.h"
 #include "base/mem.h"
 #include "server/connection.h"
 
@@ -34,9 +35,9 @@ static bool is_audited(const struct http1_request *request)
     return is_rest || etcd_is_json_path(request->path) || api_wants_prefix_metrics(request);
 }
 
-/* Authenticates the request, and starts it if that needs no waiting. `result` is passed on to
+/* Returns false if the request has to wait for its authentication. `result` is passed on to
    authenticator_identify_http. */
-static void authenticate_and_begin(struct http_call *call, const struct http1_request *request,
+static bool authenticate_http_call(struct http_call *call, const struct http1_request *request,
                                    const struct kv_result *result)
 {
     struct client_connection *client = call->client;
@@ -53,8 +54,10 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
         connection_identify_user(client, &call->load, 0);
         call->functions->hold(call, request);
         call->functions->submit(call, &awaited_request);
-        return;
+        return false;
     }
+
+    call->is_authenticated = true;
     caller->origin = origin;
     if (etcd_is_json_path(request->path) || bytes_equal(request->path, bytes_of_string("/v1/watch")))
         known_client_describe(known_client_traits(request->headers, request->header_count), caller);
@@ -66,12 +69,29 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
             connection_for_audit(client, &forwarded, http1_request_header(request, "authorization"));
         audit_begin_http(clients->api->audit, &from, request, caller);
     }
+    return true;
+}
+
+/* Starts the request, unless it has to wait for its authentication. */
+static void authenticate_and_begin(struct http_call *call, const struct http1_request *request,
+                                   const struct kv_result *result)
+{
+    struct api *api = call->client->clients->api;
+    if (!call->is_authenticated && !authenticate_http_call(call, request, result)) return;
+
     struct buffer *out = call->functions->out(call);
-    step = load_step_begin(clients->api->load);
-    enum api_wait wait = host_check_allows(client, request) ? api_begin(clients->api, &call->api, request, out)
-                                                            : api_reject_host(clients->api, &call->api, request, out);
+    struct load_step step = load_step_begin(api->load);
+    enum api_wait wait = host_check_allows(call->client, request) ? api_begin(api, &call->api, request, out)
+                                                                  : api_reject_host(api, &call->api, request, out);
     load_step_end(&call->load, step);
-    http_call_dispatch(call, wait, out);
+
+    if (wait == API_RECEIVE_BODY) {
+        call->load.is_open_ended = true; /* it can't be slow without a request */
+        call->functions->receive_body(call, request->pending_body_bytes);
+    } else {
+        CHECK(wait == API_DONE || request->pending_body_bytes == 0);
+        http_call_dispatch(call, wait, out);
+    }
 }
 
 static void begin_held(struct http_call *call, const struct kv_result *result)
@@ -95,26 +115,46 @@ static time_ns hold_time(const struct connections *clients, const struct http1_r
                               timeout);
 }
 
-void http_call_begin(struct http_call *call, const struct http1_request *request)
+static void begin_or_defer(struct http_call *call, const struct http1_request *request)
 {
-    struct connections *clients = call->client->clients;
-    clients->requests_total++;
-    end_audit(call); /* an earlier streamed response on this connection might have left its audit record open */
     call->began = connection_now(call->client);
-
-    struct forwarded_client forwarded =
-        connection_forwarded_client(call->client, request->headers, request->header_count);
-    load_call_begin(&call->load, clients->api->load,
-                    connection_identify_program(call->client, &forwarded, request->headers, request->header_count),
-                    call->began);
-    load_count(&call->load, LOAD_BYTES_RECEIVED, request->body.size);
-
-    call->waits_for_node = hold_time(clients, request) > 0;
+    call->waits_for_node = hold_time(call->client->clients, request) > 0;
     if (call->waits_for_node) {
         call->functions->hold(call, request);
     } else {
         authenticate_and_begin(call, request, NULL);
     }
+}
+
+void http_call_begin(struct http_call *call, const struct http1_request *request)
+{
+    struct connections *clients = call->client->clients;
+    clients->requests_total++;
+    end_audit(call); /* an earlier streamed response on this connection might have left its audit record open */
+    call->is_authenticated = false;
+
+    struct forwarded_client forwarded =
+        connection_forwarded_client(call->client, request->headers, request->header_count);
+    load_call_begin(&call->load, clients->api->load,
+                    connection_identify_program(call->client, &forwarded, request->headers, request->header_count),
+                    connection_now(call->client));
+    load_count(&call->load, LOAD_BYTES_RECEIVED, request->body.size);
+    begin_or_defer(call, request);
+}
+
+void http_call_add_body(struct http_call *call, const struct http1_request *request)
+{
+    load_count(&call->load, LOAD_BYTES_RECEIVED, request->body.size);
+
+    /* A new HTTP/2 connection may send 64 KiB without a grant, so the body can arrive while the head still waits. */
+    if (call->held != NULL) {
+        mem_free(call->held);
+        call->functions->hold(call, request);
+        return;
+    }
+
+    call->load.phase_began = connection_now(call->client); /* a slow link doesn't make it a slow request */
+    begin_or_defer(call, request);
 }
 
 /* Returns true if the call is deferred, and the node is ready, the call has timed out, or the node is shutting down. */

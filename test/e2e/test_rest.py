@@ -542,9 +542,8 @@ class RestTest(e2e.TestCase):
         return int(received.split(b" ")[1]) if received else 0
 
     def test_slow_senders(self):
-        """Slow senders must get 408 or the end of the connection. Meanwhile, other clients must be served."""
-        beginnings = [b"", b"P", b"GET /version HTTP/1.1\r\nHo", POST.encode() + b"Content-Length: 100\r\n\r\n{"]
-        beginnings.append(POST.encode() + b"Transfer-Encoding: chunked\r\n\r\n5\r\nab")
+        """A client whose headers arrive slowly must get 408 or the end of the connection. Meanwhile, other clients must be served."""
+        beginnings = [b"", b"P", b"GET /version HTTP/1.1\r\nHo", POST.encode() + b"Content-Length: 100\r\nX: ", POST.encode()]
         streams = []
         for i in range(200):
             stream = socket.create_connection((self.nodes[0].api_host, self.nodes[0].api_port), e2e.WAIT_S)

@@ -161,7 +161,6 @@ static void begin(struct fuzz_owner *owner)
     limits.message_bytes_max = limits.http_body_bytes_max = MESSAGE_BYTES_MAX;
     limits.streams_max = 20;
     limits.stream_window_bytes = 1000;
-    limits.granted_bytes_max = 2 * MESSAGE_BYTES_MAX;
     owner->grpc = grpc_new(&limits, &handler, owner, 0);
 }
 

@@ -117,10 +117,11 @@ enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request 
     if (request->method != HTTP1_POST)
         return reply_error(call, GRPC_UNIMPLEMENTED, bytes_of_string("Method Not Allowed"));
     enum etcd_error error;
-    if (gateway_rejects_unparsed(call, method, request->body.size, &error)) {
+    if (gateway_rejects_unparsed(call, method, http1_request_body_bytes(request), &error)) {
         if (method->stream == NULL) gateway_count_call(call->api, method, etcd_error_status(error));
         return reply_error(call, etcd_error_status(error), bytes_of_string(etcd_error_text(error)));
     }
+    if (request->pending_body_bytes > 0) return API_RECEIVE_BODY;
     if (method->stream != NULL) {
         const struct etcd_text_format *format = method->one_response ? &etcd_json_object : &etcd_json_lines;
         return etcd_text_stream_begin(call, method, format, request->body);

@@ -586,7 +586,7 @@ TEST(test_slow_requests)
     frame_append_request(&fixture.in, 5, "POST", "/v1/data", NULL, false);
     run_server(&fixture);
     clear_records(&fixture);
-    fixture.now += 9 * TIME_NS_PER_S;
+    fixture.now += 59 * TIME_NS_PER_S;
     http2_sweep(fixture.grpc, fixture.now);
     run_server(&fixture);
     expect_sent(&fixture, "");
@@ -600,25 +600,46 @@ TEST(test_slow_requests)
     grpc_fixture_free(&fixture);
 }
 
-/* Frames needn't end where messages do. A stream that always has an incomplete message isn't slow for that reason. */
-TEST(test_each_message_has_its_own_timeout)
+/* On a slow link, a client may send its messages one after the other, so the second one pauses for long. */
+TEST(test_a_message_has_no_minimum_speed)
 {
     struct grpc_fixture fixture;
     begin(&fixture);
-    frame_append_call(&fixture.in, 1, "/t/Silent", NULL);
-    frame_append(&fixture.in, FRAME_DATA, 0, 1, bytes_of("\0\0\0\0\1", 5));
-    for (int second = 0; second < 60; second++) {
-        frame_append(&fixture.in, FRAME_DATA, 0, 1, bytes_of("x\0\0\0\0\1", 6));
+    for (uint32_t id = 1; id <= 3; id += 2) {
+        frame_append_call(&fixture.in, id, "/t/Silent", NULL);
+        frame_append(&fixture.in, FRAME_DATA, 0, id, bytes_of("\0\0\0\1\0", 5));
+    }
+    for (int i = 0; i < 20; i++) {
+        frame_append(&fixture.in, FRAME_DATA, 0, 1, bytes_of_string("x"));
         run_server(&fixture);
-        fixture.now += TIME_NS_PER_S;
+        fixture.now += 50 * TIME_NS_PER_S;
         http2_sweep(fixture.grpc, fixture.now);
     }
-    assert_non_null(http2_lookup(fixture.grpc, 1));
+    assert_int_equal(http2_stream_count(fixture.grpc), 2);
     grpc_fixture_free(&fixture);
 }
 
-/* A client begins many large messages at once. Only one may go beyond its window, and the owner can see what the others
-   have sent. */
+/* A frame of 16 KiB takes minutes at 100 bytes a second. */
+TEST(test_a_part_of_a_frame_is_progress)
+{
+    static const uint8_t message[100] = {0, 0, 0, 1, 0};
+    struct grpc_fixture fixture;
+    struct buffer frame = {0};
+    begin(&fixture);
+    frame_append_call(&fixture.in, 1, "/t/Silent", NULL);
+    frame_append(&frame, FRAME_DATA, 0, 1, bytes_of(message, sizeof message));
+    for (size_t i = 0; i < frame.size; i++) {
+        buffer_append_byte(&fixture.in, frame.data[i]);
+        run_server(&fixture);
+        fixture.now += 50 * TIME_NS_PER_S;
+        http2_sweep(fixture.grpc, fixture.now);
+    }
+    assert_non_null(http2_lookup(fixture.grpc, 1));
+    buffer_free(&frame);
+    grpc_fixture_free(&fixture);
+}
+
+/* A client begins many large messages at once. The owner can see how much of them has arrived. */
 TEST(test_many_incomplete_messages)
 {
     static uint8_t part[16384] = {0, 0, 0x10, 0, 0}; /* the beginning of a message of 1 MiB */
@@ -629,7 +650,6 @@ TEST(test_many_incomplete_messages)
         frame_append(&fixture.in, FRAME_DATA, 0, 2 * i + 1, bytes_of(part, sizeof part));
         run_server(&fixture);
     }
-    assert_in_range(http2_granted_bytes(fixture.grpc), 1000000, 2048 * 1024);
     assert_int_equal(http2_buffered_bytes(fixture.grpc), 1000 * sizeof part);
     assert_in_range(http2_memory_bytes(fixture.grpc), 1000 * sizeof part, 1100 * sizeof part);
     assert_still_open(&fixture);

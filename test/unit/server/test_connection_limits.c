@@ -341,14 +341,14 @@ TEST_WITH(test_large_requests_of_unauthenticated_clients, NULL, close_fixture)
         for (uint32_t j = 0; j < 5; j++) {
             struct client_socket *anonymous = clients_connect(&fixture);
             socket_say_text(anonymous, head);
-            for (uint32_t k = 0; k < 19 && anonymous->open; k++) socket_send(anonymous, bytes_of(part, sizeof part));
+            for (uint32_t k = 0; k < 19; k++) socket_send(anonymous, bytes_of(part, sizeof part));
         }
         assert_true(roots->open);
         socket_send(roots, bytes_of(part, sizeof part));
         clients_settle(&fixture);
     }
     assert_non_null(strstr(socket_take(roots), "HTTP/1.1 200"));
-    assert_in_range(fixture.node.host.rejections.totals[LIMIT_MEMORY], 80, 100);
+    assert_int_equal(fixture.node.host.rejections.totals[LIMIT_MEMORY], 0); /* their bodies were discarded */
 }
 
 /* ---- crowds ---- */

@@ -486,9 +486,9 @@ TEST_WITH(test_the_uploads_of_a_frozen_host_delay_another_only_briefly, open_nod
     assert_non_null(strstr(socket_take(next), "100 Continue"));
 
     /* The wait doesn't count toward a request's timeout. */
-    clients_wait(&fixture, 9);
+    clients_wait(&fixture, 59);
     assert_non_null(strstr(socket_take(stalled), "HTTP/1.1 408"));
-    assert_true(fixture.sockets[50].open && fixture.sockets[50].paused);
+    assert_string_equal(socket_take(&fixture.sockets[50]), "HTTP/1.1 100 Continue\r\n\r\n");
 }
 
 TEST_WITH(test_an_upload_counts_as_long_as_it_arrives, open_node, close_fixture)
@@ -516,7 +516,7 @@ TEST_WITH(test_an_upload_may_stay_silent_for_as_long_again_as_it_has_waited, ope
     assert_true(next->paused);
     socket_leave(steady);
 
-    clients_wait(&fixture, 18);
+    clients_wait(&fixture, 68);
     assert_true(next->open && !next->paused);
     assert_string_equal(socket_take(next), "");
     clients_wait(&fixture, 4);
@@ -631,11 +631,126 @@ TEST_WITH(test_a_busy_node_keeps_users_whose_headers_it_has_not_read, open_node,
     assert_int_equal(paused_count(), 60);
 }
 
+TEST_WITH(test_an_upload_has_no_minimum_speed, open_node, close_fixture)
+{
+    struct client_socket *slow = connect_user();
+    begin_http1_upload(slow, "Content-Length: 480000\r\n\r\n");
+    for (unsigned i = 0; i < PART_COUNT; i++) {
+        clients_wait(&fixture, 50);
+        socket_send(slow, bytes_of(part, sizeof part));
+    }
+    clients_settle(&fixture);
+    assert_non_null(strstr(socket_take(slow), "HTTP/1.1 200"));
+}
+
+static void finish_http1_upload(struct client_socket *socket, unsigned part_count)
+{
+    assert_false(socket->paused);
+    for (unsigned i = 0; i < part_count; i++) socket_send(socket, bytes_of(part, sizeof part));
+    clients_settle(&fixture);
+    assert_non_null(strstr(socket_take(socket), "HTTP/1.1 200"));
+    connections_check_invariants(fixture.clients);
+}
+
+/* The admitted uploads leave 177 kB, which is enough for one of 96 kB. */
+TEST_WITH(test_smaller_uploads_overtake_and_delay_no_larger_one, open_node, close_fixture)
+{
+    for (unsigned i = 0; i < UPLOADER_COUNT; i++) begin_http1_upload(connect_user(), LENGTH_HEADER);
+    struct client_socket *first = connect_user(), *second = connect_user();
+    begin_http1_upload(first, "Content-Length: 96000\r\n\r\n");
+    begin_http1_upload(second, "Content-Length: 96000\r\n\r\n");
+    assert_true(second->paused);
+    finish_http1_upload(first, 6);
+    finish_http1_upload(second, 6);
+    assert_int_equal(paused_count(), UPLOADER_COUNT - ADMITTED_COUNT);
+}
+
+/* There is always a small upload in progress, and the large one needs all of the capacity. */
+TEST_WITH(test_a_large_upload_gets_its_turn_among_smaller_ones, open_node, close_fixture)
+{
+    fixture.config.value_bytes_max = 2 * MIB;
+    fixture.config.connection_memory_max = 1 * MIB;
+    struct client_socket *small[] = {connect_user(), connect_user()}, *large = connect_user();
+    begin_http1_upload(small[0], "Content-Length: 32000\r\n\r\n");
+    begin_http1_upload(large, "Content-Length: 1040000\r\n\r\n");
+    begin_http1_upload(small[1], "Content-Length: 32000\r\n\r\n");
+    assert_true(large->paused && !small[1]->paused);
+
+    finish_http1_upload(small[0], 2);
+    assert_false(large->paused);
+    finish_http1_upload(small[1], 2);
+}
+
+/* ---- credentials before the body ---- */
+
+#define ROOT_PASSWORD_HEADER "Authorization: Basic cm9vdDpzZWNyZXQ=\r\n"
+
 TEST_WITH(test_guests_delay_no_upload_of_a_user, open_node, close_fixture)
 {
-    for (unsigned i = 0; i < UPLOADER_COUNT; i++) begin_http1_upload(clients_connect(&fixture), LENGTH_HEADER);
+    for (unsigned i = 0; i < UPLOADER_COUNT; i++) {
+        struct client_socket *guest = clients_connect(&fixture);
+        begin_http1_upload(guest, LENGTH_HEADER);
+        const char *response = socket_take(guest);
+        assert_non_null(strstr(response, "HTTP/1.1 401"));
+        assert_non_null(strstr(response, "Connection: close"));
+        assert_null(strstr(response, "100 Continue"));
+    }
     begin_http1_upload(connect_user(), LENGTH_HEADER);
     assert_int_equal(paused_count(), 0);
+}
+
+/* A proxy's connection has been used by root. Health checks aren't authenticated, and mustn't inherit that user. */
+TEST_WITH(test_a_body_without_credentials_is_discarded_on_a_shared_connection, open_node, close_fixture)
+{
+    static const char *const heads[] = {"PUT /v1/data/k", "POST /v3/kv/put", "POST /v3/watch", "GET /health"};
+    struct client_socket *proxy = clients_connect(&fixture);
+    for (size_t i = 0; i < ARRAY_COUNT(heads); i++) {
+        socket_say_text(proxy, "GET /v1/data/k HTTP/1.1\r\nHost: h\r\n" ROOT_PASSWORD_HEADER "\r\n");
+        clients_settle(&fixture);
+        assert_non_null(strstr(socket_take(proxy), "HTTP/1.1 404"));
+
+        socket_say_text(proxy, heads[i]);
+        socket_say_text(proxy, " HTTP/1.1\r\nHost: h\r\nContent-Length: 480000\r\n\r\n");
+        clients_settle(&fixture);
+        assert_non_null(strstr(socket_take(proxy), "HTTP/1.1 40"));
+
+        for (unsigned j = 0; j < PART_COUNT; j++) {
+            socket_send(proxy, bytes_of(part, sizeof part));
+            assert_in_range(fixture.node.api.memory.buffered_bytes, 0, 16 * KIB);
+        }
+        clients_settle(&fixture);
+        assert_string_equal(socket_take(proxy), "");
+        connections_check_invariants(fixture.clients);
+    }
+}
+
+/* If it were closed at once, a client that is still sending would get a reset instead of the error. */
+TEST_WITH(test_a_connection_closes_only_after_the_discarded_body, open_node, close_fixture)
+{
+    struct client_socket *guest = clients_connect(&fixture);
+    begin_http1_upload(guest, "Connection: close\r\nTransfer-Encoding: chunked\r\n\r\n7d00\r\n");
+    assert_non_null(strstr(socket_take(guest), "HTTP/1.1 401"));
+    for (unsigned i = 0; i < 2; i++) socket_send(guest, bytes_of(part, sizeof part));
+    clients_settle(&fixture);
+    assert_true(guest->open);
+
+    socket_say_text(guest, "\r\n0\r\n\r\n");
+    clients_settle(&fixture);
+    assert_true(!guest->open && !guest->reset);
+    assert_string_equal(socket_take(guest), "");
+}
+
+TEST_WITH(test_an_upload_waits_for_its_password_and_then_succeeds, open_node, close_fixture)
+{
+    struct client_socket *socket = clients_connect(&fixture);
+    socket_say_text(socket, "PUT /v1/data/large HTTP/1.1\r\nHost: h\r\n" ROOT_PASSWORD_HEADER LENGTH_HEADER);
+    connections_flush(fixture.clients);
+    assert_true(socket->paused);
+    assert_string_equal(socket_take(socket), "");
+
+    clients_settle(&fixture);
+    assert_non_null(strstr(socket_take(socket), "100 Continue"));
+    finish_http1_upload(socket, PART_COUNT);
 }
 
 static bool has_received(const struct client_socket *socket, const char *line)
@@ -696,4 +811,92 @@ TEST_WITH(test_grpc_uploads_count_until_their_results, open_node, close_fixture)
         if (has_next) assert_true(has_received(next, "WINDOW_UPDATE 1"));
         connections_check_invariants(fixture.clients);
     }
+}
+
+static struct client_socket *connect_proxy(void)
+{
+    struct client_socket *socket = connect_silent();
+    socket->discards = false;
+    open_windows(socket);
+    return socket;
+}
+
+/* Begins a message of this size with its prefix. */
+static void begin_grpc_upload(struct client_socket *socket, uint32_t stream, const char *path, const char *header,
+                              uint32_t size_bytes)
+{
+    uint8_t prefix[GRPC_PREFIX_BYTES];
+    grpc_frame_prefix(prefix, size_bytes);
+    struct buffer frames = {0};
+    frame_append_call(&frames, stream, path, header);
+    frame_append(&frames, FRAME_DATA, 0, stream, bytes_of(prefix, sizeof prefix));
+    socket_send(socket, buffer_bytes(&frames));
+    buffer_free(&frames);
+    clients_settle(&fixture);
+}
+
+#define ROOT_PASSWORD_FIELD "authorization: Basic cm9vdDpzZWNyZXQ="
+
+TEST_WITH(test_each_http2_stream_needs_its_own_credentials_for_a_grant, open_node, close_fixture)
+{
+    struct client_socket *proxy = connect_proxy();
+    begin_grpc_upload(proxy, 1, "/etcdserverpb.KV/Put", ROOT_PASSWORD_FIELD, 480000);
+    assert_true(has_received(proxy, "WINDOW_UPDATE 1"));
+
+    begin_grpc_upload(proxy, 3, "/etcdserverpb.KV/Put", NULL, 480000);
+    assert_true(has_received(proxy, "HEADERS 3 END_STREAM :status=200 content-type=application/grpc grpc-status=3"));
+    begin_grpc_upload(proxy, 5, "/etcdserverpb.Watch/Watch", "token: wrong", 480000);
+    assert_true(has_received(proxy, "HEADERS 5 END_STREAM grpc-status=16"));
+
+    /* This is the smallest message that doesn't fit into the stream's window. */
+    begin_grpc_upload(proxy, 7, "/etcdserverpb.Auth/Authenticate", NULL, 16 * KIB - GRPC_PREFIX_BYTES + 1);
+    assert_true(has_received(proxy, "HEADERS 7 END_STREAM"));
+
+    struct buffer frames = {0};
+    frame_append_request(&frames, 9, "PUT", "/v1/data/k", "content-length: 480000", false);
+    socket_send(proxy, buffer_bytes(&frames));
+    buffer_free(&frames);
+    clients_settle(&fixture);
+    assert_true(has_received(proxy, "HEADERS 9 :status=401"));
+
+    static const char *const grants[] = {"WINDOW_UPDATE 3", "WINDOW_UPDATE 5", "WINDOW_UPDATE 7", "WINDOW_UPDATE 9"};
+    for (size_t i = 0; i < ARRAY_COUNT(grants); i++) assert_false(has_received(proxy, grants[i]));
+    connections_check_invariants(fixture.clients);
+}
+
+/* A new connection may send 64 KiB before it knows the node's smaller window. */
+TEST_WITH(test_an_http2_body_may_arrive_while_its_password_is_checked, open_node, close_fixture)
+{
+    struct client_socket *socket = connect_proxy();
+    struct buffer frames = {0};
+    frame_append_request(&frames, 1, "PUT", "/v1/data/k", ROOT_PASSWORD_FIELD, false);
+    for (unsigned i = 0; i < 3; i++) frame_append(&frames, FRAME_DATA, i == 2, 1, bytes_of(part, sizeof part));
+    socket_send(socket, buffer_bytes(&frames));
+    buffer_free(&frames);
+
+    clients_settle(&fixture);
+    assert_true(has_received(socket, "HEADERS 1 :status=200"));
+    connections_check_invariants(fixture.clients);
+}
+
+TEST_WITH(test_stalled_streams_give_way_on_a_connection_that_stays_busy, open_node, close_fixture)
+{
+    struct client_socket *proxy = connect_proxy();
+    for (uint32_t stream = 1; stream <= 9; stream += 2)
+        begin_grpc_upload(proxy, stream, "/etcdserverpb.KV/Put", ROOT_PASSWORD_FIELD, 480000);
+    begin_grpc_upload(proxy, 11, "/etcdserverpb.KV/Put", ROOT_PASSWORD_FIELD, 100000);
+    assert_true(has_received(proxy, "WINDOW_UPDATE 11"));
+    assert_false(has_received(proxy, "WINDOW_UPDATE 9"));
+
+    /* Small requests arrive at more than the minimum speed, but they aren't uploads. */
+    uint32_t stream = 13;
+    for (unsigned second = 0; second < 3; second++) {
+        for (unsigned i = 0; i < 10; i++, stream += 2) {
+            struct buffer message = {0};
+            protobuf_append_bytes(&message, 1, bytes_of(part, sizeof part));
+            call(proxy, stream, "/etcdserverpb.KV/Range", &message, true);
+        }
+        clients_wait(&fixture, 1);
+    }
+    assert_true(has_received(proxy, "WINDOW_UPDATE 9"));
 }

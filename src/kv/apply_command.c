@@ -207,6 +207,7 @@ static void apply_command(struct kv *kv, const struct command *command, bool awa
         apply_delete(store, &command->delete, awaited, result);
         break;
     case COMMAND_COMPACT:
+    case COMMAND_OWN_COMPACT:
         result->error = store_compact(store, command->compact);
         if (result->error == ERR_OK) kv->compaction_pending = true;
         if (result->error == ERR_OK) kv->retention.left_bytes = store_history_bytes(store);
@@ -284,6 +285,7 @@ uint64_t apply_command_cost(const void *machine, const void *decoded)
         return (1 + (uint64_t)keys) * TXN_CHANGE_VISITS;
     }
     case COMMAND_COMPACT:
+    case COMMAND_OWN_COMPACT:
     case COMMAND_HISTORY_BUDGET:
     case COMMAND_CLOCK:
     case COMMAND_JUMP:
@@ -308,6 +310,16 @@ void apply_prefetch(const void *machine, const struct entry *const *entries, uns
         if (keys[key_count].size > 0) key_count++;
     }
     if (key_count > 1) store_prefetch(kv->store, keys, key_count);
+}
+
+/* Returns the result of a COMMAND_COMPACT for its client, given the store's result. History that the cluster has
+   dropped by itself would still exist in etcd, so a request to compact it succeeds, once (retention.h). */
+static enum error apply_compaction_request(struct kv *kv, store_revision revision, enum error store_result)
+{
+    if (store_result != ERR_OK && store_result != ERR_COMPACTED) return store_result;
+    if (revision <= kv->requested_compaction) return ERR_COMPACTED;
+    kv->requested_compaction = revision;
+    return ERR_OK;
 }
 
 /* One revoke command deletes only a limited number of the lease's keys (store/store_leases.h). While keys remain, this
@@ -350,8 +362,13 @@ uint64_t apply_entry(void *machine, struct replog_entry *entry)
     bool is_observed = apply_begin_observation(kv, entry, &observed);
     if (entry->unreadable) result.error = ERR_CORRUPT_FILE;
     const struct command *command = entry->command;
+    if (command != NULL) apply_command(kv, command, entry->awaited, &result);
+
+    /* The hash covers the store's result of a compaction, and not the client's, which differs in release 0.8. */
+    uint64_t hash = apply_hash_fold(entry->hash, entry->chain, &result);
     if (command != NULL) {
-        apply_command(kv, command, entry->awaited, &result);
+        if (command->kind == COMMAND_COMPACT)
+            result.error = apply_compaction_request(kv, command->compact, result.error);
         bool revoked = command->kind == COMMAND_LEASE_REVOKE && result.error == ERR_OK;
         if (revoked && !apply_revoke_is_complete(kv, command->revoke)) {
             entry->waits_for = command->revoke;
@@ -361,7 +378,6 @@ uint64_t apply_entry(void *machine, struct replog_entry *entry)
         }
     }
     if (is_observed) apply_end_observation(kv, &observed, result.error);
-    uint64_t hash = apply_hash_fold(entry->hash, entry->chain, &result);
     if (!content_scrub_is_due(&kv->scrub, entry->index)) return hash;
     return random_mix(hash ^ content_scrub_step(&kv->scrub, kv->store, replog_dedup_digest(kv->replog)));
 }

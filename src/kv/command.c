@@ -381,6 +381,7 @@ bool command_as_txn(const struct command *command, struct txn_op *op, struct txn
         *out = command->txn;
         return true;
     case COMMAND_COMPACT:
+    case COMMAND_OWN_COMPACT:
     case COMMAND_HISTORY_BUDGET:
     case COMMAND_CLOCK:
     case COMMAND_JUMP:
@@ -441,6 +442,7 @@ static struct command_parts command_parts_of(const struct command *command, uint
         return (struct command_parts){command->delete.want_previous ? WANT_PREVIOUS : 0, 0, command->delete.key,
                                       command->delete.range_end};
     case COMMAND_COMPACT:
+    case COMMAND_OWN_COMPACT:
         return (struct command_parts){.argument = (uint64_t)command->compact};
     case COMMAND_HISTORY_BUDGET:
         return (struct command_parts){.argument = command->history_budget};
@@ -579,6 +581,7 @@ static enum error command_decode_parts(const struct command_parts *parts, struct
             .key = parts->key, .range_end = parts->value, .want_previous = parts->flags & WANT_PREVIOUS};
         return corrupt_unless(command_parts_match(parts, HAS_KEY | HAS_VALUE, WANT_PREVIOUS));
     case COMMAND_COMPACT:
+    case COMMAND_OWN_COMPACT:
         out->compact = (store_revision)parts->argument;
         return corrupt_unless(command_parts_match(parts, HAS_ARGUMENT, 0) && out->compact > 0);
     case COMMAND_HISTORY_BUDGET:

@@ -25,6 +25,7 @@
  *     PUT               lease      key     value
  *     DELETE            0          key     range_end
  *     COMPACT           revision   none    none
+ *     OWN_COMPACT       revision   none    none; from 0.9 on
  *     HISTORY_BUDGET    bytes      none    none
  *     CLOCK             second     none    none, or i64 step in seconds for CLOCK_STEPPED
  *     JUMP              wall clock none    none; from 0.6 on. The clock is in nanoseconds, and isn't negative
@@ -40,7 +41,8 @@
  * A member skips a command that is malformed or of an unknown kind. All members must agree on that, so a new kind or
  * flag is used only once the cluster's release (configuration.h) supports it, which keeps older members out. For
  * that, kv_before_append must return ERR_OLD_MEMBERS while replog_status().members->release is too low. JUMP needs no
- * such check: it only follows a restore whose snapshot older releases can't load.
+ * such check: it only follows a restore whose snapshot older releases can't load. Nor does OWN_COMPACT, in whose place
+ * the leader proposes a COMPACT until then.
  */
 #ifndef CORACLE_KV_COMMAND_H
 #define CORACLE_KV_COMMAND_H
@@ -69,9 +71,9 @@ enum command_property {
 /*
  * Each kind of command, with its number in the log, its name and its properties.
  *
- * Only the leader proposes HISTORY_BUDGET, CLOCK (revision_times.h), JUMP (kv_awaits_jump) and LEASE_CHECKPOINT. Like a
- * client, it also proposes COMPACT (retention.h), LEASE_REVOKE if a lease has expired, and ALARM if the store is over
- * its quota.
+ * Only the leader proposes HISTORY_BUDGET, OWN_COMPACT (retention.h), CLOCK (revision_times.h), JUMP (kv_awaits_jump)
+ * and LEASE_CHECKPOINT. Like a client, it also proposes COMPACT if a retention period is configured, LEASE_REVOKE if a
+ * lease has expired, and ALARM if the store is over its quota.
  */
 /* clang-format off */
 #define COMMAND_KINDS(X)                                                                                         \
@@ -82,6 +84,7 @@ enum command_property {
     X(COMMAND_HISTORY_BUDGET,     5, "history_budget",   COMMAND_PASSES_CORRUPT_ALARM)                           \
     X(COMMAND_CLOCK,              6, "clock",            COMMAND_PASSES_CORRUPT_ALARM)                           \
     X(COMMAND_JUMP,               7, "jump",             COMMAND_PASSES_CORRUPT_ALARM)                           \
+    X(COMMAND_OWN_COMPACT,        8, "own_compact",      0)                                                      \
     X(COMMAND_LEASE_GRANT,       64, "lease_grant",      COMMAND_ADDS_DATA)                                      \
     X(COMMAND_LEASE_REVOKE,      65, "lease_revoke",     COMMAND_CHANGES_KEYS)                                   \
     X(COMMAND_LEASE_CHECKPOINT,  66, "lease_checkpoint", COMMAND_PASSES_CORRUPT_ALARM)                           \
@@ -109,7 +112,7 @@ struct command {
         struct put_request put;
         struct delete_request delete;
         struct txn txn;
-        store_revision compact;  /* the oldest revision that stays readable */
+        store_revision compact;  /* also for OWN_COMPACT: the oldest revision that stays readable */
         uint64_t history_budget; /* bytes, at least 1 */
         struct clock_reading clock;
         time_ns jump_at; /* the leader's wall clock */

@@ -180,6 +180,7 @@ struct kv_snapshot {
     struct buffer leases, scrub, alarms, users, times, backups, prefix_quotas, secret;
     bool omits_users; /* an empty chunk, which is still to be written, says so */
     store_revision jump_distance;
+    struct buffer requested_compaction; /* empty if it equals the compacted revision */
     struct buffer scratch;
 };
 
@@ -219,6 +220,8 @@ struct kv {
 
     /* Compaction */
     struct kv_retention retention;
+    /* The revision of the last COMMAND_COMPACT that succeeded (retention.h). At most the store's compacted revision. */
+    store_revision requested_compaction;
     uint64_t changes_seen;   /* the store's change count at the last loop iteration */
     bool compaction_pending; /* compacted versions remain to be freed */
     bool compaction_held;    /* watchers still need compacted versions, which can't be freed yet */
@@ -244,6 +247,7 @@ struct kv {
     struct prefix_quotas load_prefix_quotas;
     struct buffer load_secret;
     store_revision load_jump_distance;
+    store_revision load_requested_compaction;
     struct users *load_users;
 };
 
@@ -276,6 +280,8 @@ bool apply_revoke_is_complete(const void *machine, uint64_t lease);
 /* Called at the end of each loop iteration. Frees a limited number of compacted key versions. On the leader, it also
    proposes compactions, the history budget and the NO_SPACE alarm when they are due. */
 void retention_flush(struct kv *kv, struct replog_effects *effects);
+/* Returns true once the cluster's release allows COMMAND_OWN_COMPACT and KV_CHUNK_REQUESTED_COMPACTION. */
+bool retention_tells_own_compactions_apart(const struct kv *kv);
 
 /* ---- log_clock.c ---- */
 /* Leader only. Called before proposing a command that may change keys. Proposes a COMMAND_CLOCK if a new second has

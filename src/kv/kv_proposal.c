@@ -132,9 +132,8 @@ enum error kv_check_on_full_disk(void *machine, const struct entry *entry)
         passes = command.backup_event.kind == BACKUP_EVENT_BACKUP_MADE || backup_event_forgets(&command.backup_event);
     } else if (command.kind == COMMAND_COMPACT) {
         /* Applying it would have the same result, even if this member is behind: a compaction is never undone. */
-        store_revision compacted = store_compacted_revision(kv->store);
-        if (compacted > 0 && command.compact <= compacted) return ERR_COMPACTED;
-        passes = command.compact > 0 && command.compact <= store_current_revision(kv->store);
+        if (command.compact <= kv->requested_compaction) return ERR_COMPACTED;
+        passes = command.compact <= store_current_revision(kv->store);
     }
     return passes ? ERR_OK : ERR_NO_SPACE;
 }

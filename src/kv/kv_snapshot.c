@@ -94,6 +94,7 @@ static void kv_snapshot_step(struct kv *kv, struct kv_snapshot *snapshot, struct
         snapshot_write_chunk(writer, KV_CHUNK_TOKEN_SECRET, buffer_bytes(&snapshot->secret), out);
     }
     if (*done && snapshot->jump_distance != 0) kv_snapshot_write_jump(writer, snapshot->jump_distance, out);
+    if (*done) kv_snapshot_write_part(writer, KV_CHUNK_REQUESTED_COMPACTION, &snapshot->requested_compaction, out);
 }
 
 static void kv_snapshot_release(struct kv *kv, struct kv_snapshot *snapshot)
@@ -109,6 +110,7 @@ static void kv_snapshot_release(struct kv *kv, struct kv_snapshot *snapshot)
     buffer_free(&snapshot->backups);
     buffer_free(&snapshot->prefix_quotas);
     buffer_free(&snapshot->secret);
+    buffer_free(&snapshot->requested_compaction);
 }
 
 void kv_snapshot_begin(void *machine, struct snapshot_header *header)
@@ -116,6 +118,10 @@ void kv_snapshot_begin(void *machine, struct snapshot_header *header)
     struct kv *kv = machine;
     kv->writes_snapshot = true;
     kv_snapshot_capture(kv, &kv->snapshot, header);
+
+    /* Backups omit this, so that an archiver of release 0.8 can still read them. */
+    if (kv->requested_compaction < header->floor && retention_tells_own_compactions_apart(kv))
+        buffer_append_u64(&kv->snapshot.requested_compaction, (uint64_t)kv->requested_compaction);
 }
 
 void kv_snapshot_next(void *machine, struct snapshot_writer *writer, struct buffer *out, bool *done)
@@ -137,6 +143,7 @@ void kv_load_begin(void *machine, const struct snapshot_header *header)
     struct kv *kv = machine;
     kv->load_scrub_seen = false;
     kv->load_jump_distance = 0;
+    kv->load_requested_compaction = header->floor;
     content_scrub_init(&kv->load_scrub, &(struct content_scrub_limits){.interval = 0});
     kv->load_alarms = (struct alarms){.count = 0};
     memset(&kv->load_backups, 0, sizeof kv->load_backups);
@@ -163,6 +170,14 @@ static enum error kv_load_jump(struct kv *kv, struct bytes payload)
     return kv->load_jump_distance >= 2 && kv->load_jump_distance <= STORE_RESTORE_DISTANCE ? ERR_OK : ERR_CORRUPT_FILE;
 }
 
+static enum error kv_load_requested_compaction(struct kv *kv, struct bytes payload)
+{
+    if (payload.size != 8 || get_u64(payload.data) > INT64_MAX) return ERR_CORRUPT_FILE;
+    /* The compacted revision may be lower than it was, if it was salvaged from a corrupt file. */
+    kv->load_requested_compaction = MIN(kv->load_requested_compaction, (store_revision)get_u64(payload.data));
+    return ERR_OK;
+}
+
 enum error kv_load_chunk(void *machine, uint8_t type, struct bytes payload)
 {
     struct kv *kv = machine;
@@ -178,6 +193,7 @@ enum error kv_load_chunk(void *machine, uint8_t type, struct bytes payload)
     }
     if (type == KV_CHUNK_TOKEN_SECRET) return kv_load_secret(kv, payload);
     if (type == KV_CHUNK_JUMP) return kv_load_jump(kv, payload);
+    if (type == KV_CHUNK_REQUESTED_COMPACTION) return kv_load_requested_compaction(kv, payload);
     if (type != KV_CHUNK_CONTENT_SCRUB) return ERR_BAD_VERSION;
     if (kv->load_scrub_seen) return ERR_CORRUPT_FILE;
     kv->load_scrub_seen = true;
@@ -241,6 +257,7 @@ void kv_load_commit(void *machine)
     kv->load_users = NULL;
     log_clock_reset(kv);
     kv->jump_distance = kv->load_jump_distance;
+    kv->requested_compaction = kv->load_requested_compaction;
     kv->backups = kv->load_backups;
     prefix_quotas_free(&kv->prefix_quotas);
     kv->prefix_quotas = kv->load_prefix_quotas;

@@ -20,6 +20,9 @@ enum kv_chunk {
     KV_CHUNK_KEYS = 10,         /* store/store_snapshot.h */
     KV_CHUNK_TOKEN_SECRET = 11, /* at most one; the secret that signs auth tokens, zeroed in a backup */
     KV_CHUNK_JUMP = 12,         /* at most one, while kv_awaits_jump: an i64, the distance for store_jump */
+    /* At most one, from 0.9 on, and only if it is below the compacted revision: an i64, the revision of the last
+       compaction that was requested (retention.h). */
+    KV_CHUNK_REQUESTED_COMPACTION = 13,
 };
 
 /* Appends a KV_CHUNK_JUMP. `distance` is from 2 to STORE_RESTORE_DISTANCE. */

@@ -369,6 +369,7 @@ enum error permissions_check_command(struct users *users, const struct store *st
     case COMMAND_LEASE_REVOKE:
         return permissions_check_lease_write(users, caller, store_lease_find(store, command->revoke));
     case COMMAND_COMPACT:
+    case COMMAND_OWN_COMPACT:
     case COMMAND_ALARM:
     case COMMAND_PREFIX_QUOTA:
         return permissions_check_admin(users, caller);

@@ -21,6 +21,9 @@
 #define COMPACT_STEP_SLOTS 512u
 #define COMPACT_FOR_CHANGES_MAX 16384u
 
+/* The first release that knows COMMAND_OWN_COMPACT and KV_CHUNK_REQUESTED_COMPACTION: 0.9. */
+#define OWN_COMPACT_RELEASE 9u
+
 /* ---- the age of revisions ---- */
 
 static time_ns retention_age(const struct kv *kv)
@@ -206,6 +209,11 @@ static void retention_choose_compaction(struct kv *kv)
 
 /* ---- the leader's proposals ---- */
 
+bool retention_tells_own_compactions_apart(const struct kv *kv)
+{
+    return replog_members(kv->replog)->release >= OWN_COMPACT_RELEASE;
+}
+
 static void retention_propose_compaction(struct kv *kv, struct replog_effects *effects)
 {
     struct kv_retention *retention = &kv->retention;
@@ -217,9 +225,11 @@ static void retention_propose_compaction(struct kv *kv, struct replog_effects *e
     uint64_t requested = MIN(replog_cluster_memory(kv->replog).compact_to, (uint64_t)store_current_revision(kv->store));
     store_revision revision = MAX(retention->wanted, (store_revision)requested);
     bool due = interval > 0 && !timer_is_running(retention->due, kv->time->now);
-    if (due) revision = MAX(revision, compactable_revision(kv));
-    if (revision > store_compacted_revision(kv->store)) {
-        enum error error = kv_propose(kv, &(struct command){COMMAND_COMPACT, .compact = revision}, effects);
+    store_revision configured = due ? compactable_revision(kv) : 0;
+    bool is_own = revision > configured && retention_tells_own_compactions_apart(kv);
+    struct command command = {is_own ? COMMAND_OWN_COMPACT : COMMAND_COMPACT, .compact = MAX(revision, configured)};
+    if (command.compact > store_compacted_revision(kv->store)) {
+        enum error error = kv_propose(kv, &command, effects);
         if (error != ERR_OK) return; /* retried in the next loop iteration */
         retention->compaction_index = effects->raft.proposed_index;
     }

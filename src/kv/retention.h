@@ -25,6 +25,11 @@
  * For example, a member with little live data has 8 GiB of memory and a disk of 1 GiB. Its limit is about 200 MiB. A slow
  * writer's history is halved at 50 MiB. One that writes 1 MiB/s finds the last three minutes.
  *
+ * etcd makes no compactions under these two rules, so they must not fail a client's request. For example, a script that
+ * clears the NOSPACE alarm first compacts at the current revision, and would stop if the cluster had just done so. The
+ * leader therefore proposes them as COMMAND_OWN_COMPACT. A COMMAND_COMPACT fails with ERR_COMPACTED only if an earlier
+ * COMMAND_COMPACT has reached its revision. Otherwise it succeeds, even if nothing is left to drop.
+ *
  * The history budget is replicated state: the minimum of the members' configured budgets. Members report theirs in
  * their acknowledgments. Once all have done so, the leader proposes a COMMAND_HISTORY_BUDGET whenever the minimum
  * changes.

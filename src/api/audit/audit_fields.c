@@ -181,6 +181,8 @@ const char *audit_action_of(const struct command *command)
     case COMMAND_LEASE_GRANT:
     case COMMAND_LEASE_REVOKE:
         return command_kind_name(command->kind);
+    case COMMAND_OWN_COMPACT:
+        return command_kind_name(COMMAND_COMPACT);
     case COMMAND_ALARM:
         return command->alarm_change.raised ? "alarm_raise" : "alarm_disarm";
     case COMMAND_BACKUP_EVENT:
@@ -223,6 +225,7 @@ void audit_append_command(struct buffer *out, const struct command *command)
         audit_append_range(out, command->delete.key, command->delete.range_end);
         break;
     case COMMAND_COMPACT:
+    case COMMAND_OWN_COMPACT:
         audit_append_number(out, "to_revision", (uint64_t)command->compact);
         break;
     case COMMAND_LEASE_GRANT:

@@ -203,7 +203,8 @@ static bool rewrite_chunk(void *user, const struct snapshot_header *header, cons
         snapshot_write_end(&restore->writer, &restore->encoded);
     } else if (chunk->type == KV_CHUNK_USERS && (restore->request->what & RESTORE_WITHOUT_USERS) != 0) {
         return true;
-    } else if ((chunk->type == KV_CHUNK_TIMES || chunk->type == KV_CHUNK_JUMP) &&
+    } else if ((chunk->type == KV_CHUNK_TIMES || chunk->type == KV_CHUNK_JUMP ||
+                chunk->type == KV_CHUNK_REQUESTED_COMPACTION) &&
                (restore->request->what & RESTORE_HISTORY) == 0) {
         return true;
     } else if (chunk->type == KV_CHUNK_BACKUPS) {

@@ -204,6 +204,7 @@ static void print_entry_command(struct debug_print *print, const struct entry *e
         print_key(print, command.delete.key);
         break;
     case COMMAND_COMPACT:
+    case COMMAND_OWN_COMPACT:
         field_number(print, "revision", (uint64_t)command.compact);
         break;
     case COMMAND_CLOCK:
@@ -371,6 +372,7 @@ static const char *chunk_type_name(uint8_t type)
         [KV_CHUNK_CONTENT_SCRUB] = "content scrub",
         [KV_CHUNK_TOKEN_SECRET] = "secret of tokens",
         [KV_CHUNK_JUMP] = "pending jump",
+        [KV_CHUNK_REQUESTED_COMPACTION] = "requested compaction",
         [SNAPSHOT_CHUNK_END] = "end",
     };
     return names[type] != NULL ? names[type] : "unknown";

@@ -200,7 +200,7 @@ TEST(test_corrupt)
         {COMMAND_JUMP, 0, INT64_MAX, 0, ERR_OK},
         {COMMAND_JUMP, 0, 1ull << 63, 0, ERR_CORRUPT_FILE},
         {COMMAND_JUMP, 0, 5, 1, ERR_CORRUPT_FILE},
-        {8, 2, 0, 4, ERR_BAD_VERSION},
+        {9, 2, 0, 4, ERR_BAD_VERSION},
         {63, 2, 0, 4, ERR_BAD_VERSION},
         {67, 2, 0, 4, ERR_BAD_VERSION},
         {255, 2, 0, 4, ERR_BAD_VERSION},

@@ -1,5 +1,6 @@
 /* How long history is kept: by age, by number of revisions, and by budget. A new leader continues the same rule. */
 
+#include "../commands.h"
 #include "../harness/harness.h"
 #include "../harness/requests.h"
 #include "../unit.h"
@@ -153,6 +154,81 @@ TEST(test_by_itself)
     harness_run(harness, 2 * RETENTION_AGE_DEFAULT);
     assert_int_equal(compacted(harness), last);
     assert_int_equal(harness->members[1].kv_status.early_compactions, 0);
+    requests_end(harness);
+}
+
+static enum error compact(struct harness *harness, member_id id, store_revision revision)
+{
+    uint64_t number = harness_command(harness, id, command_compact(revision));
+    harness_stabilize(harness);
+    assert_true(requests_done(harness, number));
+    return harness_request(harness, number)->error;
+}
+
+/* Starts a cluster at `release`, and writes until it has compacted by itself. */
+static struct harness *start_and_exceed_the_budget(uint32_t release)
+{
+    struct harness *harness = harness_new(&(struct harness_options){
+        .count = 3, .release = release, .any_commands = true, .value_bytes = 1000, .history_bytes_budget = 10000});
+    harness_elect(harness);
+    for (int i = 0; i < 30; i++) put(harness, 1);
+    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+    assert_true(compacted(harness) > 10);
+    return harness;
+}
+
+static void restart_from_snapshots(struct harness *harness)
+{
+    for (member_id id = 1; id <= 3; id++) {
+        assert_int_equal(harness_snapshot_begin(harness, id), ERR_OK);
+        while (!harness_snapshot_step(harness, id)) continue;
+    }
+    for (member_id id = 1; id <= 3; id++) harness_crash(harness, id, true);
+    harness_elect(harness);
+    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+}
+
+TEST(test_only_a_requested_compaction_fails_another)
+{
+    struct harness *harness = start_and_exceed_the_budget(9);
+    store_revision own = compacted(harness);
+    assert_int_equal(compact(harness, 1, 5), ERR_OK);
+    assert_int_equal(compact(harness, 2, 5), ERR_COMPACTED);
+    assert_int_equal(compact(harness, 3, 4), ERR_COMPACTED);
+    assert_int_equal(compact(harness, 1, current(harness) + 1), ERR_FUTURE_REVISION);
+
+    restart_from_snapshots(harness);
+    assert_int_equal(compact(harness, 2, 5), ERR_COMPACTED);
+    assert_int_equal(compact(harness, 2, 6), ERR_OK);
+
+    for (member_id id = 1; id <= 3; id++) {
+        if (id != harness_leader(harness))
+            harness_step(harness, id, &(struct replog_event){.type = REPLOG_DISK_FULL, .full = true});
+    }
+    harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+    assert_int_equal(compact(harness, 3, own), ERR_OK);
+    assert_int_equal(compact(harness, 1, own), ERR_COMPACTED);
+    assert_int_equal(compacted(harness), own);
+    requests_end(harness);
+}
+
+/* A member of release 0.8 would skip a COMMAND_OWN_COMPACT, and keep history that the others have dropped. */
+TEST(test_own_compactions_count_as_requested_until_the_upgrade_is_finished)
+{
+    struct harness *harness = start_and_exceed_the_budget(8);
+    assert_int_equal(compact(harness, 1, compacted(harness)), ERR_COMPACTED);
+    requests_end(harness);
+}
+
+/* etcd makes this compaction, too. */
+TEST(test_a_configured_compaction_counts_as_requested)
+{
+    struct harness *harness = harness_new(&(struct harness_options){.count = 1, .release = 9, .any_commands = true});
+    harness->members[1].kv_config.history_revisions = 20;
+    harness_elect(harness);
+    for (int i = 0; i < 30; i++) put(harness, 1);
+    harness_run(harness, RETENTION_REVISIONS_INTERVAL + TIME_NS_PER_S);
+    assert_int_equal(compact(harness, 1, current(harness) - 20), ERR_COMPACTED);
     requests_end(harness);
 }
 

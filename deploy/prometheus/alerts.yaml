@@ -185,7 +185,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanize1024 }}B, more than 60 % of its memory."
-          description: "History is compacted early at 65 %, and new keys are rejected at 75 %. Delete keys, compact more often, or give the member more memory."
+          description: "Hardly any history is kept at 65 %, and new keys are rejected at 75 %. Delete keys, compact more often, or give the member more memory."
 
       - alert: CoracleMemoryFull
         expr: coracle_memory_full == 1

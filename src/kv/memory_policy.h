@@ -6,7 +6,7 @@
  * host really use doesn't matter here.
  *
  *     of the limit   measure          effect
- *     65 %           with history     MEMORY_TIGHT: history has reached its limit, and is compacted (retention.h).
+ *     65 %           with history     MEMORY_TIGHT: the member avoids leading. History stays below this (retention.h).
  *     75 %           without history  MEMORY_FULL: growth is rejected, until the store is below 72 %.
  *     100 %          without history  MEMORY_EXCEEDED: all puts are rejected, until the store is below 97 %.
  *

@@ -16,6 +16,9 @@
 /* Memory and disk always allow 1/STORE_SHARE_KEPT of the store as history. Otherwise a store that is full of live keys
    would be compacted after every change. */
 #define STORE_SHARE_KEPT 64u
+/* History leaves 1/MEMORY_SHARE_OF_CLIENTS of the memory that it could take to clients, whose budget is what the store
+   leaves (api/client_memory.h). Otherwise a retry loop on one key would keep most new connections out. */
+#define MEMORY_SHARE_OF_CLIENTS 3
 /* Each loop iteration frees COMPACT_STEP_SLOTS slots of compacted history. To keep up with a busy cluster, it also
    frees one slot for each key changed since the last iteration, but at most COMPACT_FOR_CHANGES_MAX more. */
 #define COMPACT_STEP_SLOTS 512u
@@ -100,17 +103,21 @@ static void limit_lower(struct history_limit *limit, const struct kv *kv, int64_
 static struct history_limit retention_limit(const struct kv *kv, bool is_unarchived)
 {
     struct history_limit limit = {quota_history_limit(kv), HISTORY_BOUND_SETTINGS};
-    int64_t store_bytes = (int64_t)memory_policy_store_bytes(kv);
+    double compression = (double)store_memory_bytes(kv->store) / (double)store_logical_bytes(kv->store);
+    int64_t history_bytes = (int64_t)((double)retention_history_bytes(kv) * compression);
+    int64_t live_bytes = (int64_t)memory_policy_store_bytes(kv) - history_bytes;
 
     uint64_t memory_percent = is_unarchived ? MEMORY_EXCEEDED_PERCENT : MEMORY_TIGHT_PERCENT;
     int64_t memory_bytes = (int64_t)(kv->memory.measured.limit_bytes / 100 * memory_percent);
-    if (memory_bytes > 0) limit_lower(&limit, kv, memory_bytes - store_bytes, HISTORY_BOUND_MEMORY);
+    if (memory_bytes > 0) {
+        int64_t left_bytes = memory_bytes - live_bytes;
+        if (!is_unarchived) left_bytes -= left_bytes / MEMORY_SHARE_OF_CLIENTS;
+        limit_lower(&limit, kv, left_bytes - history_bytes, HISTORY_BOUND_MEMORY);
+    }
 
     int64_t disk_bytes = (int64_t)kv->time->disk_state_bytes_max;
     if (disk_bytes > 0) {
-        double compression = (double)store_memory_bytes(kv->store) / (double)store_logical_bytes(kv->store);
-        int64_t history_bytes = (int64_t)((double)retention_history_bytes(kv) * compression);
-        int64_t left_bytes = disk_bytes - (store_bytes - history_bytes);
+        int64_t left_bytes = disk_bytes - live_bytes;
         limit_lower(&limit, kv, (is_unarchived ? left_bytes : left_bytes / 2) - history_bytes, HISTORY_BOUND_DISK);
     }
     return limit;

@@ -8,7 +8,8 @@
  *
  * THE LIMIT is the most history that a member can hold. It is the smallest of:
  *
- *     memory     what the live data leaves of MEMORY_TIGHT_PERCENT of the member's memory (memory_policy.h)
+ *     memory     two thirds of what the live data leaves of MEMORY_TIGHT_PERCENT of the member's memory
+ *                (memory_policy.h). The other third is for clients.
  *     disk       half of what the live data leaves of replog_current.disk_state_bytes_max. The other half is for the
  *                WAL, or else the member would write one snapshot after another.
  *     settings   the history budget, and what the live data leaves of the quota (quota.h)

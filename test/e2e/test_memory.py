@@ -126,7 +126,7 @@ class MemoryTest(memory_limits.TestCase):
             for count in range(1200):
                 self.assertEqual(self.put(client, "key").status, 200)
                 if count > 900:
-                    self.assertAlmostEqual(node.metrics()["coracle_memory_used_bytes"] / LIMIT, 0.63, delta=0.08)
+                    self.assertAlmostEqual(node.metrics()["coracle_memory_used_bytes"] / LIMIT, 0.58, delta=0.08)
 
     def test_nothing_overflows_below_three_fifths(self):
         (node,) = self.started([LIMIT]).nodes

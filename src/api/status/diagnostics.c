@@ -372,7 +372,7 @@ static void check_memory(const struct cluster_state *cluster, const struct membe
         uint64_t percent = percent_of(report->memory_used_bytes, report->memory_limit_bytes);
         struct diagnostic *diagnostic = symptom_add(
             out, &high, state, percent, "%s has used %" PRIu64 " %% of its memory", member_label(state), percent);
-        WHY(diagnostic, "History is compacted early at 65 %%, and new keys are rejected at 75 %%. Delete keys, compact "
+        WHY(diagnostic, "Hardly any history is kept at 65 %%, and new keys are rejected at 75 %%. Delete keys, compact "
                         "more often, or give the member more memory.");
         COMMAND(diagnostic, "coracle usage");
     }

@@ -214,8 +214,8 @@ static void write_limits(struct buffer *out, const struct kv_status *status)
     metric_gauge(out, "coracle_memory_limit_bytes", "The memory that this member may use, in bytes.",
                  status->memory_limit_bytes);
     metric_gauge(out, "coracle_memory_used_bytes",
-                 "The size of the store after compression, in whole MiB. History is compacted early at 65 % of the "
-                 "limit, and the member is full at 75 %.",
+                 "The size of the store after compression, in whole MiB. History is compacted early to keep it below "
+                 "65 % of the limit, and the member is full at 75 %.",
                  status->memory_used_bytes);
     metric_gauge(out, "coracle_memory_overflow_bytes",
                  "What didn't fit into memory, and is in a scratch file on the disk, in whole MiB.",

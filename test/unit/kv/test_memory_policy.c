@@ -133,11 +133,23 @@ TEST(test_history_gives_way_first)
     struct harness *harness = start((struct harness_options){.count = 3}, (uint64_t[]){LARGE, SMALL, LARGE});
     for (unsigned i = 0; i < 300; i++) {
         assert_int_equal(put(harness, 1, i % 10, VALUE_BYTES), ERR_OK);
-        if (i == 60) assert_int_equal(store_compacted_revision(store_of(harness, 1)), 0);
-        if (i > 65) assert_in_range(percent_used(harness, 2), 57, 68);
+        if (i == 45) assert_int_equal(store_compacted_revision(store_of(harness, 1)), 0);
+        if (i > 50) assert_in_range(percent_used(harness, 2), 41, 50);
     }
     assert_in_range(harness->members[2].kv_status.early_compactions, 20, 120);
     assert_int_equal(harness->members[2].kv_status.early_bound, HISTORY_BOUND_MEMORY);
+    requests_end(harness);
+}
+
+/* Watchers need history however large the live data is, so its share shrinks gradually. */
+TEST(test_history_beside_much_live_data)
+{
+    struct harness *harness = start((struct harness_options){.count = 1}, (uint64_t[]){SMALL});
+    assert_int_equal(fill(harness, 1, VALUE_BYTES, 50), 50);
+    for (unsigned i = 0; i < 50; i++) {
+        assert_int_equal(put(harness, 1, 0, VALUE_BYTES), ERR_OK);
+        if (i > 10) assert_in_range(percent_used(harness, 1), 56, 62);
+    }
     requests_end(harness);
 }
 
@@ -208,14 +220,14 @@ TEST(test_history_that_an_archive_lacks_goes_last)
 
     report_archive(harness, 90);
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
-    assert_in_range(percent_used(harness, 1), 57, 65);
+    assert_in_range(percent_used(harness, 1), 41, 48);
 
     /* An archiver that stays away can't hold the history forever. */
     for (unsigned i = 0; i < 150; i++) {
         assert_int_equal(put(harness, 1, i % 10, VALUE_BYTES), ERR_OK);
-        assert_in_range(percent_used(harness, 1), 55, 102);
+        assert_in_range(percent_used(harness, 1), 40, 102);
     }
-    assert_in_range(percent_used(harness, 1), 57, 67);
+    assert_in_range(percent_used(harness, 1), 41, 49);
     requests_end(harness);
 }
 

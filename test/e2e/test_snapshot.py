@@ -102,6 +102,9 @@ class SnapshotTest(e2e.TestCase):
         patience = 20 * e2e.WAIT_S
         e2e.wait_until(lambda: revision(leader) > 2 * KEYS, "two rounds", patience, 0.1)
         e2e.wait_until(lambda: follower.metrics()["coracle_snapshots_made_total"] > 0, "the follower has created a snapshot")
+        metrics = follower.metrics()
+        self.assertEqual(metrics["etcd_debugging_snap_save_total_duration_seconds_count"], metrics["coracle_snapshots_made_total"])
+        self.assertGreater(metrics["etcd_debugging_snap_save_total_duration_seconds_sum"], 0)
         last_index = follower.cluster()["last_index"]
         load.send_signal(signal.SIGSTOP)
         follower.kill()

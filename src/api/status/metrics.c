@@ -272,6 +272,10 @@ static void write_disk(struct buffer *out, const struct api *api)
     }
     metric_counter(out, "coracle_snapshots_made_total", "Snapshots that this member created.",
                    host->member.snapshots_made);
+    metric_histogram(
+        out, "etcd_debugging_snap_save_total_duration_seconds",
+        "Time to write, fsync and verify a snapshot. Unlike etcd's, it contains all keys, so it takes longer.",
+        &host->member.snapshot_save);
     metric_counter(out, "coracle_snapshots_installed_total",
                    "Snapshots that this member received from a leader and installed.",
                    host->member.snapshots_installed);

@@ -253,11 +253,12 @@ static raft_index member_compact_log(struct member *member)
     return first;
 }
 
-static void member_on_snapshot_made(void *user, raft_index index, uint64_t size_bytes)
+static void member_on_snapshot_made(void *user, raft_index index, uint64_t size_bytes, time_ns began_at)
 {
     struct member *member = user;
     if (member->failed) return;
     member->stats.snapshots_made++;
+    duration_histogram_add(&member->stats.snapshot_save, member_now(member) - began_at);
     disk_reserve_snapshot_ended(&member->reserve, true, member_now(member));
     member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_SAVED, .snapshot_index = index});
     raft_index first = member_compact_log(member);

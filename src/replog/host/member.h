@@ -130,7 +130,7 @@ struct member_stats {
     time_ns last_scrub; /* wall-clock time at which the last scrub pass finished; 0 if none has */
     struct corruption_counts corruption;
     bool lacks_files; /* somebody has deleted or replaced a file that the next start needs */
-    struct duration_histogram log_sync, state_sync;
+    struct duration_histogram log_sync, state_sync, snapshot_save;
     struct recent_durations recent_log_syncs;
     time_ns log_sync_recent_mean; /* the mean of recent_log_syncs */
     uint64_t slow_applies;        /* replog_step calls that took 100 ms or more (etcd's slow applies) */

@@ -149,7 +149,7 @@ static void create_task_done(struct snapshot_store *store)
         slot_file_saved(&store->metadata_file);
         finish_create(store);
         snapshot_set_current(store, &metadata);
-        store->callbacks.made(store->user, metadata.index, metadata.size_bytes);
+        store->callbacks.made(store->user, metadata.index, metadata.size_bytes, create->began_at);
         store->create_finished(store);
         break;
     }
@@ -178,6 +178,7 @@ void snapshot_store_create(struct snapshot_store *store, struct replog *replog)
     if (replog_snapshot_begin(replog, snapshot_id, &create->header) != ERR_OK) return;
     uint64_t epoch = store->next_epoch++;
     create->replog = replog;
+    create->began_at = replog_current(replog)->now;
     create->pinned = true;
     create->produced = false;
     create->aborted = false;

@@ -54,8 +54,8 @@ struct snapshot_store_config {
 /* All callbacks run on the core thread. */
 struct snapshot_store_callbacks {
     /* A locally created snapshot has become current. The callback must pass REPLOG_SNAPSHOT_SAVED to the replog, and
-       then compact the WAL. */
-    void (*made)(void *user, raft_index index, uint64_t size_bytes);
+       then compact the WAL. `began_at` is the replog's monotonic time when the snapshot was begun. */
+    void (*made)(void *user, raft_index index, uint64_t size_bytes, time_ns began_at);
     /* Creating a snapshot failed or was aborted, for example on a full disk. This isn't fatal. The callback must pass
        REPLOG_SNAPSHOT_FAILED to the replog. */
     void (*not_made)(void *user, bool is_full, const char *text);

@@ -72,6 +72,7 @@ struct snapshot_create {
     struct snapshot_task task;
     char text[ERROR_TEXT_BYTES]; /* why the snapshot was aborted */
     bool is_full;                /* it was for lack of space */
+    time_ns began_at;
 };
 
 enum snapshot_receive_state {

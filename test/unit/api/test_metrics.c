@@ -120,6 +120,7 @@ TEST_WITH(test_names_of_etcd, setup, teardown)
         "etcd_server_slow_apply_total",
         "etcd_server_heartbeat_send_failures_total",
         "etcd_disk_backend_commit_duration_seconds",
+        "etcd_debugging_snap_save_total_duration_seconds",
         "etcd_mvcc_db_total_size_in_use_in_bytes",
         "etcd_mvcc_put_total",
         "etcd_mvcc_delete_total",

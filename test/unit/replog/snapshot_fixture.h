@@ -151,8 +151,9 @@ struct node {
     char text[ERROR_TEXT_BYTES];
 };
 
-static inline void on_made(void *user, raft_index index, uint64_t size_bytes)
+static inline void on_made(void *user, raft_index index, uint64_t size_bytes, time_ns began_at)
 {
+    (void)began_at;
     struct node *node = user;
     assert_int_equal(snapshot_store_current(node->handler)->index, index);
     assert_int_equal(snapshot_store_current(node->handler)->size_bytes, size_bytes);

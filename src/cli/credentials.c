@@ -38,7 +38,9 @@ static bool read_terminal_line(int terminal, const sigset_t *waiting_mask, struc
     }
 }
 
-static bool read_without_echo(int terminal, const char *prompt, struct buffer *out)
+/* Prompts on `output`, and reads a line from `terminal`. `when` is for tcsetattr: TCSAFLUSH discards what was typed
+   before the prompt, and TCSANOW keeps it. */
+static bool read_without_echo(int terminal, int output, int when, const char *prompt, struct buffer *out)
 {
     struct termios before, silent;
     struct sigaction old[ARRAY_COUNT(signals)], action = {.sa_handler = password_signalled};
@@ -57,11 +59,11 @@ static bool read_without_echo(int terminal, const char *prompt, struct buffer *o
     silent.c_lflag &= ~(tcflag_t)ECHO;
     silent.c_lflag |= ICANON | ISIG;
     silent.c_cc[VSUSP] = _POSIX_VDISABLE; /* otherwise Ctrl-Z would return to the shell with echo off */
-    tcsetattr(terminal, TCSAFLUSH, &silent);
-    dprintf(terminal, "%s", prompt);
+    tcsetattr(terminal, when, &silent);
+    dprintf(output, "%s", prompt);
     bool good = read_terminal_line(terminal, &waiting_mask, out);
-    dprintf(terminal, "\n");
-    tcsetattr(terminal, TCSAFLUSH, &before);
+    dprintf(output, "\n");
+    tcsetattr(terminal, when, &before);
     for (size_t i = 0; i < ARRAY_COUNT(signals); i++) sigaction(signals[i], &old[i], NULL);
     sigprocmask(SIG_SETMASK, &mask_before, NULL);
     if (caught != 0) raise(caught);
@@ -73,8 +75,8 @@ static bool prompt_for_new_password(int terminal, const char *user, struct buffe
     char prompt[512];
     struct buffer again = {0};
     snprintf(prompt, sizeof prompt, "New password for %s: ", user);
-    bool good = read_without_echo(terminal, prompt, out) && out->size > 0 &&
-                read_without_echo(terminal, "Repeat the password: ", &again);
+    bool good = read_without_echo(terminal, terminal, TCSAFLUSH, prompt, out) && out->size > 0 &&
+                read_without_echo(terminal, terminal, TCSAFLUSH, "Repeat the password: ", &again);
     if (!good) {
         cli_fail(CLI_USAGE, "no password was given for %s", user);
     } else if (!bytes_equal(buffer_bytes(out), buffer_bytes(&again))) {
@@ -90,11 +92,37 @@ bool password_prompt(const char *user, bool is_new, const char *instead, struct 
     if (terminal < 0) return cli_error("can't prompt for the password of %s without a terminal; use %s", user, instead);
     char prompt[512];
     snprintf(prompt, sizeof prompt, "Password for %s: ", user);
-    bool good = is_new ? prompt_for_new_password(terminal, user, out) : read_without_echo(terminal, prompt, out);
+    bool good = is_new ? prompt_for_new_password(terminal, user, out)
+                       : read_without_echo(terminal, terminal, TCSAFLUSH, prompt, out);
     if (!good && !is_new) cli_fail(CLI_USAGE, "no password was given for %s", user);
     close(terminal);
     buffer_append_byte(out, '\0');
     return good;
+}
+
+/* ---- stdin, as etcdctl reads it ---- */
+
+void password_read_as_etcdctl(const char *prompt, struct buffer *out)
+{
+    /* The end of the input also ends the line, so the results of reading don't matter. */
+    struct buffer line = {0};
+    fflush(stdout);
+    if (prompt != NULL && isatty(STDIN_FILENO)) {
+        read_without_echo(STDIN_FILENO, STDOUT_FILENO, TCSANOW, prompt, &line);
+    } else {
+        if (prompt != NULL) dprintf(STDOUT_FILENO, "%s", prompt);
+        read_terminal_line(STDIN_FILENO, NULL, &line);
+        if (prompt != NULL) dprintf(STDOUT_FILENO, "\n");
+    }
+
+    static const char spaces[] = " \t\r\v\f";
+    const char *text = buffer_string(&line);
+    text += strspn(text, spaces);
+    size_t size = prompt != NULL ? strlen(text) : strcspn(text, spaces);
+    while (size > 0 && strchr(spaces, text[size - 1]) != NULL) size--;
+    buffer_set(out, bytes_of(text, size));
+    buffer_append_byte(out, '\0');
+    buffer_free(&line);
 }
 
 /* ---- files ---- */
@@ -226,10 +254,11 @@ bool credentials_find(const struct credentials_options *options, struct client_c
         buffer_clear(&kept.password);
     }
     out->user = (const char *)kept.user.data;
-    if (choice.password == NULL && kept.password.size == 0) {
-        /* etcdctl passes its user as if it came from ETCDCTL_USER. It has neither --password-file nor our variables. */
-        bool is_from_etcdctl = (const char *)choice.user.data == options->from[CREDENTIALS_ETCDCTL].user;
-        const char *instead = is_from_etcdctl ? "ETCDCTL_PASSWORD" : "--password-file or CORACLE_PASSWORD";
+    bool lacks_password = choice.password == NULL && kept.password.size == 0;
+    if (lacks_password && options->etcdctl_prompt != NULL) {
+        password_read_as_etcdctl(options->etcdctl_prompt, &kept.password);
+    } else if (lacks_password) {
+        const char *instead = "--password-file or CORACLE_PASSWORD";
         good = choice.password_file != NULL ? password_read(choice.password_file, &kept.password)
                                             : password_prompt(out->user, false, instead, &kept.password);
         if (!good) buffer_clear(&kept.password);
@@ -237,5 +266,8 @@ bool credentials_find(const struct credentials_options *options, struct client_c
     if (choice.password_file != NULL && strcmp(choice.password_file, "-") != 0)
         out->password_file = choice.password_file;
     out->password = choice.password != NULL ? choice.password : (const char *)kept.password.data;
+
+    /* etcdctl doesn't log in with an empty password. That works while authentication is disabled. */
+    if (options->etcdctl_prompt != NULL && out->password[0] == '\0') *out = (struct client_credentials){0};
     return good;
 }

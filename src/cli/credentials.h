@@ -20,6 +20,7 @@ struct credentials_options {
     struct {
         const char *user, *password, *password_file, *token;
     } from[CREDENTIALS_SOURCE_COUNT];
+    const char *etcdctl_prompt; /* if set, a missing password is read by password_read_as_etcdctl */
 };
 
 #define CREDENTIALS_ROWS(options)                                                                                      \
@@ -66,6 +67,13 @@ bool credentials_find(const struct credentials_options *options, struct client_c
 bool password_prompt(const char *user, bool is_new, const char *instead, struct buffer *out);
 /* Reads the first line of a file. The path "-" means stdin. */
 bool password_read(const char *path, struct buffer *out);
+
+/*
+ * Stores a NUL-terminated password in `out`, which may be empty. Like etcdctl, it prints the prompt on stdout, and reads
+ * one line of stdin, even if that isn't a terminal. It reads no further, since other input may follow. The password is
+ * that line without the spaces around it, or only its first word if `prompt` is NULL.
+ */
+void password_read_as_etcdctl(const char *prompt, struct buffer *out);
 
 /* Warns on stderr that the value of `flag` is visible in the process list, and suggests `instead`. */
 void password_warn(const char *flag, const char *instead);

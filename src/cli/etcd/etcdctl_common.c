@@ -152,6 +152,7 @@ int ctl_apply_flags(struct call_run *run)
         size_t size = remote_stateful_set() != NULL ? strcspn(given.user, "\r\n") : strlen(given.user);
         remote->credentials.from[CREDENTIALS_ETCDCTL].user = arena_copy(&run->arena, given.user, size);
         remote->credentials.from[CREDENTIALS_ETCDCTL].password = given.password;
+        remote->credentials.etcdctl_prompt = "Password: ";
     }
     return CTL_OK;
 }

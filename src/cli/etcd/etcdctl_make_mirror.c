@@ -182,6 +182,7 @@ static int ctl_make_mirror(struct call_run *run)
     if (given.their_prefix == NULL) given.their_prefix = given.no_prefix ? "" : given.prefix;
     there.credentials.from[CREDENTIALS_ETCDCTL].user = given.user;
     there.credentials.from[CREDENTIALS_ETCDCTL].password = given.password;
+    there.credentials.etcdctl_prompt = "Destination Password: ";
     mirror.destination = remote_connect(&there, false);
     if (mirror.destination == NULL || !call_connect(run, false)) return CTL_BAD_ARGUMENTS;
     session_set_background_work(run->session, make_mirror_report, &mirror);

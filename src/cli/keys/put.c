@@ -28,7 +28,7 @@ static bool read_put_value(struct call_run *run, struct buffer *content, struct 
         return true;
     }
     if (file == NULL && put_options.ignore_value) return true;
-    if (file == NULL && isatty(STDIN_FILENO)) fputs("Type the value, then press Ctrl-D.\n", stderr);
+    if (file == NULL && !run->as_etcdctl && isatty(STDIN_FILENO)) fputs("Type the value, then press Ctrl-D.\n", stderr);
     if (!cli_read_file(file != NULL ? file : "-", VALUE_BYTES_MAX, content)) {
         run->exit_code = run->as_etcdctl ? CTL_BAD_ARGUMENTS : CLI_FAILED;
         return false;

@@ -350,8 +350,9 @@ static Etcdserverpb__TxnRequest *parse_txn_json(struct bytes text, struct arena 
 }
 
 /* Reads a transaction's three sections from stdin, as etcdctl does. Each section ends with an empty line. With
-   --interactive, prints a prompt before each. Returns false if the input ends before the third section does. */
-static bool read_txn_as_etcdctl(struct buffer *out)
+   --interactive, prints a prompt before each, and stops at the first invalid line, which sets run->problem. Returns
+   false if it stops before the third section ends. */
+static bool read_txn_as_etcdctl(struct call_run *run, struct buffer *out)
 {
     static const char *const prompts[] = {
         "compares:", "success requests (get, put, del):", "failure requests (get, put, del):"};
@@ -360,7 +361,8 @@ static bool read_txn_as_etcdctl(struct buffer *out)
     for (bool begins = true; list < ARRAY_COUNT(prompts);) {
         if (begins && interactive) puts(prompts[list]);
         if (begins && interactive) fflush(stdout);
-        if (getline(&line, &capacity, stdin) < 0) break;
+        ssize_t size = getline(&line, &capacity, stdin);
+        if (size <= 0 || line[size - 1] != '\n') break;
         /* Remove --range from a `del` line. Input written for etcdctl uses it as a boolean flag, but this parser would
            expect a value after it. Removing it changes nothing, since two keys already mean a range. */
         char *range = strncmp(line, "del ", 4) == 0 ? strstr(line, " --range") : NULL;
@@ -368,6 +370,7 @@ static bool read_txn_as_etcdctl(struct buffer *out)
         begins = line[strspn(line, " \t\r\n")] == '\0';
         if (begins) list++;
         buffer_append_string(out, line);
+        if (interactive && !begins && txn_text_read(buffer_bytes(out), &run->arena, &run->problem) == NULL) break;
     }
     free(line);
     return list == ARRAY_COUNT(prompts);
@@ -379,7 +382,9 @@ static bool read_txn_input(struct call_run *run, struct buffer *out)
 {
     bool has_file = run->argument_count > 0;
     if (run->as_etcdctl && !has_file) {
-        if (!read_txn_as_etcdctl(out)) {
+        if (!call_connect(run, false)) return false; /* a password comes first on stdin */
+        run->problem_code = CTL_BAD_INPUT;
+        if (!read_txn_as_etcdctl(run, out) && run->problem.size == 0) {
             call_reject(
                 run, CTL_BAD_INPUT,
                 "unexpected end of input: the conditions, the success operations and the failure operations must each "

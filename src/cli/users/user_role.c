@@ -235,22 +235,29 @@ static bool new_password_from_argument(const char *where, const char *text, stru
 }
 
 /* Gets a new password as etcdctl does. `visible` is the password from the command line, or NULL. Without one, prompts
-   if stdin is a terminal and --interactive is on. Otherwise reads one line of stdin, and no more, since other input may
-   follow. With --interactive=false, only that line's first word is used. The password may be empty. */
+   twice, or reads one word with --interactive=false. Only a prompt rejects an empty password. */
 static bool new_password_as_etcdctl(const char *user, const char *visible, struct buffer *out)
 {
-    char *line = NULL;
-    size_t capacity = 0;
-    if (visible == NULL && interactive && isatty(STDIN_FILENO))
-        return password_prompt(user, true, "--interactive=false", out);
     if (visible != NULL) {
-        buffer_append_string(out, visible);
-    } else if (getline(&line, &capacity, stdin) > 0) {
-        buffer_append(out, line, strcspn(line, interactive ? "\r\n" : " \t\r\n"));
+        buffer_append(out, visible, strlen(visible) + 1);
+        return true;
     }
-    buffer_append_byte(out, '\0');
-    free(line);
-    return true;
+    if (!interactive) {
+        password_read_as_etcdctl(NULL, out);
+        return true;
+    }
+
+    char prompt[512];
+    snprintf(prompt, sizeof prompt, "Password of %s: ", user);
+    password_read_as_etcdctl(prompt, out);
+    if (out->data[0] == '\0') return cli_error("the new password is empty");
+
+    struct buffer again = {0};
+    snprintf(prompt, sizeof prompt, "Type password of %s again for confirmation: ", user);
+    password_read_as_etcdctl(prompt, &again);
+    bool matches = bytes_equal(buffer_bytes(out), buffer_bytes(&again));
+    buffer_free(&again);
+    return matches || cli_error("the passwords don't match; to pass a password only once, add --interactive=false");
 }
 
 /* Gets the new password from the arguments, a file or a prompt. `after_name` is the password in NAME:PASSWORD, or
@@ -259,6 +266,7 @@ static bool read_new_password(struct call_run *run, const char *after_name, stru
 {
     const char *user = run->arguments[0];
     run->exit_code = run->as_etcdctl ? CTL_BAD_ARGUMENTS : CLI_USAGE;
+    if (run->as_etcdctl && password != NULL && password[0] == '\0') password = NULL; /* as from an unset variable */
     if (run->as_etcdctl) return new_password_as_etcdctl(user, after_name != NULL ? after_name : password, out);
     if (after_name != NULL) return new_password_from_argument("NAME:PASSWORD", after_name, out);
     if (password != NULL && password_file != NULL) {

@@ -13,12 +13,14 @@ import json
 import os
 import pathlib
 import re
+import select
 import shlex
 import signal
 import socket
 import struct
 import subprocess
 import tempfile
+import termios
 import threading
 import time
 import unittest
@@ -116,6 +118,13 @@ txn <<< nonsense\\n\\n\\n\\n
 txn <<< \\nput x1 1\\nput x2 1\\n\\n\\n
 txn <<< \\ndel x1 x3 --range\\n\\n\\n
 txn argument
+txn
+txn -i
+txn -i <<< nonsense\\n\\n\\n\\n
+txn -i <<< \\nget a\\nnonsense\\n\\n\\n
+txn <<< \\nget a\\n\\n\\nmore input\\n
+watch -i
+watch -i <<< nonsense\\n\\n
 compaction 5
 compaction 5
 compaction 1000000
@@ -222,6 +231,13 @@ user add alice:secret
 user add bob --interactive=false <<< secret
 user add carol --new-user-password=secret -w json
 user add dave --no-password
+user add erin
+user add erin <<< once\\n
+user add erin <<< one\\nanother\\n
+user add erin --new-user-password= <<< \\n
+user add erin <<<  two words \\ntwo words
+user add frank --interactive=false <<<   first second\\n
+user passwd frank
 user add :secret
 user add
 user list
@@ -241,6 +257,7 @@ user delete dave
 user delete dave
 auth status
 auth status -w json
+--user=alice get a
 auth enable
 user add root:secret
 auth enable
@@ -249,6 +266,14 @@ get a
 --user=root:secret get a
 --user=root --password=secret get a
 --user=root:wrong get a
+--user=root get a <<< secret\\n
+--user=root get a <<< secret
+--user=root get a <<< wrong\\n
+--user=root get a
+--user=root txn <<< secret\\n\\nget a\\n\\n\\n
+--user=root user passwd alice <<< another\\nanother\\nsecret\\n
+--user=erin user get erin <<< two words\\n
+--user=frank:first user get frank
 --user=alice:another get a
 --user=root:secret auth status
 --user=root:secret role get root
@@ -337,6 +362,22 @@ STREAMS = (
     ("lease keep-alive {lease}", r"keepalived.*\n", "lease revoke {lease}"),
 )
 
+# Commands on a terminal, with what the user waits for, and then types. \x04 is Ctrl-D.
+DIALOGS = (
+    ("put typed", ("", "a value\n\x04")),
+    ("put typed", ("", "\x04")),
+    ("get typed",),
+    ("txn", ("", "\nget typed\n\n\n")),
+    ("txn -i", ("compares:\r\n", "\n"), ("del):\r\n", "get typed\n\n"), ("del):\r\n", "\n")),
+    ("txn -i", ("compares:\r\n", "\x04")),
+    ("user add gina", ("gina: ", "secret\n"), ("confirmation: ", "secret\n")),
+    ("user passwd gina", ("gina: ", "one\n"), ("confirmation: ", "another\n")),
+    ("user passwd gina", ("gina: ", "\x04")),
+    ("user passwd gina --interactive=false", ("", "visible\n")),
+    ("--user=gina get typed", ("Password: ", "visible\n")),
+    ("watch -i", ("", "\x04")),
+)
+
 
 def commands(text):
     """Yields the words of each line, and its stdin."""
@@ -389,6 +430,28 @@ class Cluster:
                 until = "never"
         lines = dict.fromkeys(printed.decode().splitlines()) if then else printed.decode().splitlines()  # renewals
         return self.neutral("\n".join(lines)), process.returncode
+
+    def dialog(self, line, *steps):
+        """Runs a command with a terminal as its stdin and stdout. Returns what that shows, and the exit code."""
+        words, shown = shlex.split(line), b""
+        keyboard, terminal = os.openpty()
+        streams = {"stdin": terminal, "stdout": terminal, "stderr": subprocess.DEVNULL}
+        with subprocess.Popen([self.tool, *words], env=self.environment(words), start_new_session=True, **streams) as process:
+            os.close(terminal)
+            with contextlib.suppress(OSError):  # reading fails once the command has exited
+                for prompt, typed in steps:
+                    start = len(shown)
+                    while prompt.encode() not in shown[start:] and select.select([keyboard], [], [], 30)[0]:
+                        shown += os.read(keyboard, 65536)
+                    # etcdctl turns the echo off only after it has prompted for a password.
+                    if prompt.endswith(": "):
+                        e2e.wait_until(lambda: not termios.tcgetattr(keyboard)[3] & termios.ECHO, "the echo is off")
+                    os.write(keyboard, typed.encode())
+                while select.select([keyboard], [], [], 30)[0]:
+                    shown += os.read(keyboard, 65536)
+                process.kill()
+        os.close(keyboard)
+        return shown.decode(), process.returncode
 
     def raise_alarm(self):
         body = json.dumps({"action": "ACTIVATE", "memberID": str(int(self.places["member"], 16)), "alarm": "NOSPACE"})
@@ -498,6 +561,8 @@ class Etcdctl(coracle.TestCase):
                     cluster.run(shlex.split(event))
             for stream in STREAMS:
                 check(stream[0], theirs.stream(*stream), ours.stream(*stream), "")
+            for dialog in DIALOGS:
+                check(dialog[0], theirs.dialog(*dialog), ours.dialog(*dialog), "")
             theirs.endpoints = ours.endpoints = theirs.all.split(",")[:1]
             for line, words, _ in commands(READS):
                 for form in FORMATS[: -1 if line == "lease list" else None]:  # etcdctl prints only the header

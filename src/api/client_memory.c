@@ -15,6 +15,12 @@
 #define FREE_PER_BUFFERED_BYTE 3
 #define WINDOW_BYTES_MIN (8u * 1024)
 
+uint64_t client_memory_left_bytes(uint64_t process_bytes, uint64_t store_bytes)
+{
+    uint64_t usable_bytes = process_bytes / 100 * USABLE_PERCENT;
+    return usable_bytes - MIN(store_bytes, usable_bytes);
+}
+
 void client_memory_set_limit(struct client_memory *memory, struct client_memory_limit limit)
 {
     /* A witness has only a configured limit. It gets the budget of a node for which that is the minimum. */
@@ -24,15 +30,12 @@ void client_memory_set_limit(struct client_memory *memory, struct client_memory_
     memory->log_bytes_max = process_bytes / LOG_SHARE;
     memory->held_bytes_max = limit.configured_bytes;
 
-    uint64_t usable_bytes = process_bytes / 100 * USABLE_PERCENT;
-    uint64_t left_bytes = usable_bytes - MIN(limit.store_bytes, usable_bytes);
-
     /* A growing store takes no memory away that clients already use. Otherwise one writer would get all others
        disconnected. */
     uint64_t kept_bytes = MIN(memory->budget_bytes, memory->measured_bytes + memory->minimum_bytes);
     if (process_bytes < memory->process_bytes) kept_bytes = 0; /* or a lowered limit would get the process killed */
     memory->process_bytes = process_bytes;
-    memory->budget_bytes = MAX(left_bytes, kept_bytes);
+    memory->budget_bytes = MAX(client_memory_left_bytes(process_bytes, limit.store_bytes), kept_bytes);
 }
 
 int64_t client_memory_excess_bytes(const struct client_memory *memory)

@@ -16,7 +16,7 @@
  *   figure from buffers, calls and watches. That figure may miss something. The log's buffers can explain an excess of an
  *   eighth of the limit. If the excess is larger than that, it counts even though the clients seem to hold little.
  * - A growing store takes nothing from the clients. The budget falls only as far as they have freed memory, and the store
- *   overflows to the disk instead (base/mem.h).
+ *   overflows to the disk instead (base/mem.h). Only guests must give way to it.
  * - If closing connections doesn't remove the excess, the budget rises to cover it (client_memory_write_off).
  */
 #ifndef CORACLE_API_CLIENT_MEMORY_H
@@ -51,6 +51,9 @@ struct client_memory_limit {
 };
 /* Call it about once a second. */
 void client_memory_set_limit(struct client_memory *memory, struct client_memory_limit limit);
+
+/* Returns what a store of this size leaves for the measured memory. The budget may be higher, for clients that came first. */
+uint64_t client_memory_left_bytes(uint64_t process_bytes, uint64_t store_bytes);
 
 int64_t client_memory_excess_bytes(const struct client_memory *memory);
 

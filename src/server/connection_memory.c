@@ -35,6 +35,10 @@
    wait for the next sweep. And guests may always keep that much. */
 #define MARGIN_SHARE 8u
 
+/* How much guests may hold for each byte that is still free. A crowd that logs in can thus use three quarters of what
+   the store and the users leave. */
+#define GUEST_BYTES_PER_FREE_BYTE 3u
+
 /* The log, the writes that wait for it and the audit queue together stay below 1/OWN_MEMORY_SHARE of the limit. */
 #define OWN_MEMORY_SHARE 2u
 
@@ -74,6 +78,19 @@ static int64_t margin_of(const struct connections *clients)
 static int64_t guest_excess_of(const struct connections *clients)
 {
     uint64_t bytes_max = clients->api->memory.minimum_bytes + clients->guest_hosts.taken * SMALL_CONNECTION_BYTES;
+    return (int64_t)(clients->guest_bytes - bytes_max - clients->kernel_bytes);
+}
+
+/* Returns how far the guests are in the way of the store. The budget doesn't fall below what clients already use, so a
+   growing store would overflow to the disk while idle guests keep their memory. Above the clients' minimum, their
+   limit therefore shrinks with the free memory. They must leave before the store needs their memory: once the heap is
+   nearly full, new data overflows even if parts of the heap have been freed. */
+static int64_t guest_bytes_in_way_of_store(const struct connections *clients)
+{
+    const struct client_memory *memory = &clients->api->memory;
+    uint64_t left_bytes = client_memory_left_bytes(memory->process_bytes, store_bytes_of(clients->api));
+    uint64_t free_bytes = saturating_excess(left_bytes, memory->measured_bytes);
+    uint64_t bytes_max = MAX(GUEST_BYTES_PER_FREE_BYTE * free_bytes, memory->minimum_bytes);
     return (int64_t)(clients->guest_bytes - bytes_max - clients->kernel_bytes);
 }
 
@@ -186,7 +203,8 @@ static int64_t free_unused_memory(struct connections *clients)
 static bool guests_must_give_way(const struct connections *clients, int64_t excess, int64_t excess_max)
 {
     bool have_more_than_their_part = (int64_t)clients->guest_bytes > margin_of(clients);
-    return (excess > excess_max && have_more_than_their_part) || guest_excess_of(clients) > excess_max;
+    if (excess > excess_max && have_more_than_their_part) return true;
+    return guest_excess_of(clients) > excess_max || guest_bytes_in_way_of_store(clients) > excess_max;
 }
 
 /* Returns the excess that remains. */

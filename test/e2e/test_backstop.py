@@ -1,7 +1,10 @@
 """Tests that no accident of a client gets a node with 128 MiB killed, and that honest clients finish beside it."""
 
+import os
+
 from support import cluster as e2e
 from support import crowds, memory_limits
+from support.archiver import call
 from support.crowds import LIMIT
 
 
@@ -21,6 +24,20 @@ class BackstopTest(crowds.TestCase, memory_limits.TestCase):
 
     def test_guests_stay_within_the_budget_and_disturb_no_user(self):
         self.assert_flood_of_guests_disturbs_no_user()
+        self.assert_stayed_in_memory()
+
+    def test_idle_guests_leave_before_a_growing_store_overflows(self):
+        call(self.node, "auth/user/add", {"name": "root", "password": "secret"})
+        call(self.node, "auth/user/grant", {"user": "root", "role": "root"})
+        call(self.node, "auth/enable", {})
+        token = call(self.node, "auth/authenticate", {"name": "root", "password": "secret"})["token"]
+        for _ in range(600):
+            self.streams().send("/etcdserverpb.Watch/Watch", kind="application/grpc", count=30)
+
+        with self.node.client() as client:
+            for number in range(750):
+                response = client.request("PUT", f"/v1/data/{number}", os.urandom(100_000), {"Authorization": f"Bearer {token}"})
+                self.assertEqual(response.status, 200)
         self.assert_stayed_in_memory()
 
     def test_large_uploads_wait_at_the_client(self):

@@ -198,17 +198,17 @@ static enum error context_start_limits(void *user, char text[static ERROR_TEXT_B
 }
 
 /* A limit of 0 is none. */
-static void limit_client_handshakes(struct context *context, uint64_t limit_bytes)
+static void limit_handshakes(struct context *context, uint64_t limit_bytes)
 {
-    if (context->client_tls == NULL) return;
-    os_tls_security(context->client_tls)->handshakes_max =
-        limit_bytes > 0 ? limit_bytes / LIMIT_BYTES_PER_HANDSHAKE : SIZE_MAX;
+    size_t count_max = limit_bytes > 0 ? limit_bytes / LIMIT_BYTES_PER_HANDSHAKE : SIZE_MAX;
+    os_tls_security(context->member_tls)->handshakes_max = count_max;
+    if (context->client_tls != NULL) os_tls_security(context->client_tls)->handshakes_max = count_max;
 }
 
 static struct memory_measurement context_measure_memory(void *user)
 {
     struct os_overflow_status status = os_overflow_status();
-    if (status.limit_bytes > 0) limit_client_handshakes(user, status.limit_bytes);
+    if (status.limit_bytes > 0) limit_handshakes(user, status.limit_bytes);
     return (struct memory_measurement){status.limit_bytes, status.overflow_bytes};
 }
 
@@ -596,7 +596,7 @@ static enum error context_start_net(void *user, char text[static ERROR_TEXT_BYTE
         return ERR_CONFIG;
     }
     warn_about_missing_tls(context);
-    limit_client_handshakes(context, context->server_config.memory_limit_bytes);
+    limit_handshakes(context, context->server_config.memory_limit_bytes);
     context->net = os_net_new(context->loop, context->logger);
     context->member_net = new_tls_port(context, context->member_tls);
     enable_simulated_partitions(context);

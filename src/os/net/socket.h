@@ -90,7 +90,8 @@ struct connection_security {
     struct os_connection (*secure)(struct connection_security *security, int fd, const char *host);
     bool is_peer_port;
     const char *failure_event; /* the event that is logged if an accepted connection fails the handshake */
-    /* The most inbound handshakes, queued ones included. It may change at any time. HANDSHAKES_MAX are always allowed. */
+    /* How many queued inbound handshakes the memory allows. The number of started ones follows from it
+       (tls_handshakes.h). It may change at any time. HANDSHAKES_MAX may always be queued. */
     size_t handshakes_max;
     uint64_t closed_handshake_count; /* inbound handshakes that were evicted or timed out */
 };

@@ -26,8 +26,11 @@
 /* Started handshakes go first. The rest of a job is kept for new ones, or peers that send single bytes could starve
    them. */
 #define JOB_STARTED_FLIGHTS_MAX 12u
-/* A hostile peer can make a started handshake take 150 KiB, far more than one that waits. So a port with little memory
-   starts only one of this many that it may hold. */
+/* An honest handshake holds 50 KiB while it waits for the peer, and on the peer port 70 KiB more if a record is
+   incomplete. A peer that announces a huge message makes OpenSSL allocate up to 270 KiB. */
+#define LARGE_HANDSHAKE_BYTES (150 * 1024)
+/* A started handshake takes far more memory than one that waits. So a port with little memory starts only one of this
+   many that it may hold. */
 #define HANDSHAKES_PER_SLOT 32u
 
 /* A peer's time is counted in ticks, so that a pause of this process doesn't count. */
@@ -412,6 +415,13 @@ static void complete_handshake(struct tls_handshake *handshake)
     handshake->done(handshake->user, &outcome);
 }
 
+/* The number of slots assumes that no handshake is large. While few are in use, a huge certificate chain is harmless. */
+static bool holds_too_much_memory(const struct tls_handshake *handshake)
+{
+    const struct handshakes *all = handshake->all;
+    return all->accepts && handshake->memory_bytes > LARGE_HANDSHAKE_BYTES && all->started_count > HANDSHAKES_MIN;
+}
+
 static void finish_flight(struct tls_handshake *handshake)
 {
     handshake->state = WAITING;
@@ -429,6 +439,9 @@ static void finish_flight(struct tls_handshake *handshake)
     } else {
         fail_handshake(handshake, handshake->step, handshake->connection.operations->failure(&handshake->connection));
     }
+
+    if (handshake->state != CLOSED && holds_too_much_memory(handshake))
+        cut_handshake_short(handshake, "too many handshakes are in progress; closed this unusually large one");
     if (handshake->state == WAITING) charge_peer_time(handshake, FLIGHT_MS);
 }
 
@@ -554,7 +567,10 @@ static struct tls_handshake *choose_victim(struct handshakes *all)
 static int evict_if_full(struct handshakes *all, int fd)
 {
     bool is_reserved = fd >= all->reserved_fd_min;
-    if (all->count < (is_reserved ? HANDSHAKES_MIN : MAX(all->security->handshakes_max, HANDSHAKES_MAX))) return fd;
+    /* No honest crowd comes to the peer port, and a longer queue would only let a flood fill more socket buffers. */
+    size_t count_max =
+        all->security->is_peer_port ? HANDSHAKES_MAX : MAX(all->security->handshakes_max, HANDSHAKES_MAX);
+    if (all->count < (is_reserved ? HANDSHAKES_MIN : count_max)) return fd;
 
     struct tls_handshake *victim = choose_victim(all);
     if (victim != NULL) evict_handshake(victim);

@@ -14,8 +14,10 @@
  *   probe passes a crowd, and if the queue is longer than the clients' timeout, some clients are still served in time.
  * - The peer may take HANDSHAKE_MS in all. Time in our queues doesn't count. If others wait for its slot, it has half
  *   of that, and each eviction shortens this grace period for a while.
- * - A port holds connection_security.handshakes_max handshakes, and leaves HANDSHAKE_RESERVED_FDS descriptors free.
- *   Beyond that, a new connection evicts one of the largest group with the same source and stage.
+ * - A client port holds connection_security.handshakes_max handshakes, and a peer port HANDSHAKES_MAX. Both leave
+ *   HANDSHAKE_RESERVED_FDS descriptors free. Beyond that, a new connection evicts one of the largest group with the
+ *   same source and stage.
+ * - A handshake that holds far more memory than an honest one is closed, unless the port is nearly idle.
  * - A rejected peer's socket stays open until the peer closes it, the deadline passes, or the slot is needed. Closing
  *   it while the peer is sending would cause a TCP reset, and the peer might never read the alert.
  */

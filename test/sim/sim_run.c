@@ -624,21 +624,6 @@ static bool stranded_nodes_ask_for_help(struct run *run)
     return true;
 }
 
-/* Old members ignore the fork of a non-voter. Where only addresses admit a node, their rejections can keep it out. */
-static void stop_members_that_ignore_fork(struct sim_cluster *cluster)
-{
-    if (sim_cluster_members(cluster)->policy != ADMISSION_ADDRESSES) return;
-    for (unsigned i = 0; i < cluster->node_count; i++) {
-        struct sim_node *node = &cluster->nodes[i];
-        if (!node->is_left_behind || sim_node_replog(node) == NULL) continue;
-        if (configuration_is_voter(replog_members(sim_node_replog(node)), cluster->forked->seen.self)) continue;
-
-        sim_cluster_exempt(cluster, SIM_EXEMPT_UNNOTICED_FORK);
-        node->stay_down = true;
-        sim_cluster_crash(cluster, i, false, 0);
-    }
-}
-
 /* Lets the other nodes join the fork empty. Old members run until it is their turn. A node that is already waiting to
    join must do so by itself, or say why it can't. */
 static bool grow_fork(struct run *run, struct sim_run_report *report)
@@ -648,7 +633,6 @@ static bool grow_fork(struct run *run, struct sim_run_report *report)
                "a node stays out of the fork, and doesn't say why"))
         return false;
 
-    stop_members_that_ignore_fork(cluster);
     cluster->operators_wait = false;
     for (unsigned i = 0; i < cluster->node_count; i++) {
         struct sim_node *node = &cluster->nodes[i];

@@ -113,32 +113,6 @@ static bool is_disputed_by_peer(const struct peer_survey *survey, const struct p
     return false;
 }
 
-/* Returns true if the peer at `position` has sent its configuration, and was found at an address that this node
-   dialed. Each address counts only once: the result is false if an earlier element of `survey` was found at the same
-   address. */
-static bool reports_from_new_address(const struct peer_survey *survey, uint32_t position)
-{
-    const struct peer_identity *peer = survey->items[position].identity;
-    if (peer == NULL || peer->members == NULL || peer->evidence->found_at.count == 0) return false;
-    for (uint32_t i = 0; i < position; i++) {
-        const struct peer_identity *other = survey->items[i].identity;
-        if (other != NULL && member_urls_find_common(&other->evidence->found_at, &peer->evidence->found_at) != NULL)
-            return false;
-    }
-    return true;
-}
-
-static bool is_mostly_rejected(const struct peer_survey *survey)
-{
-    uint32_t accepting = 0, rejecting = 0;
-    for (uint32_t i = 0; i < survey->count; i++) {
-        const struct surveyed_peer *peer = &survey->items[i];
-        accepting += reports_from_new_address(survey, i);
-        rejecting += peer->identity == NULL && peer->last_dial == DIAL_WAS_REJECTED;
-    }
-    return rejecting > 0 && rejecting >= accepting;
-}
-
 /* ---- the phases ---- */
 
 bool startup_verification_blocks(const struct startup_verification *verification, const struct peer_survey *survey,
@@ -146,7 +120,7 @@ bool startup_verification_blocks(const struct startup_verification *verification
 {
     if (verification->phase != VERIFICATION_CHECKING) return true;
     if (rules->has_log) return is_disputed_by_voter(verification, &peer->hello, peer->evidence, rules);
-    return is_disputed_by_peer(survey, peer, rules) || is_mostly_rejected(survey);
+    return is_disputed_by_peer(survey, peer, rules);
 }
 
 /* Returns true if the peer is connected, and has either sent its configuration or isn't in a cluster yet. */

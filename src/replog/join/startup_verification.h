@@ -19,8 +19,8 @@
  *
  * An impostor must not be able to impersonate the members that would contradict it. So until DONE, a node with a log
  * admits only pinned keys, each of which maps to one identity. Other peers are rejected, and reconnect later. A node
- * without a log has no pinned keys, so it counts the addresses that it has dialed: more of them must accept it than
- * reject it.
+ * without a log has no pinned keys, so it can only compare the reports of the peers that are connected. A peer that
+ * rejects it has no say, because that may be a removed member which keeps running.
  *
  * Independently of these phases, a restarted member is `stale` (admission_rules) until it knows a leader, or until
  * every voter has reported its configuration. This state has no timeout, since an attacker could simply wait for it.

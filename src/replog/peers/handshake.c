@@ -518,7 +518,7 @@ static void adopt_connection(struct peer_connection *connection, struct peer *pe
         /* The dialed node might be a real member, locked out by impostors. */
         for (uint32_t i = 0; i < peers->count && connection->outgoing; i++) {
             struct peer *dialed = peers->peers[i];
-            if (member_urls_contain(&dialed->member.peer_urls, &connection->url)) dialed->last_dial = DIAL_WAS_REJECTED;
+            if (member_urls_contain(&dialed->member.peer_urls, &connection->url)) dialed->last_dial = DIAL_FOUND_PEER;
         }
         reject_named_peer(connection, &(struct peer_reject){.reason = ERR_OVERLOADED});
         return;
@@ -602,9 +602,7 @@ static void receive_first_hello(struct peer_connection *connection, const struct
         const struct peer *claimed = peers_find(peers, hello->member);
         bool is_claimed_twice = claimed != NULL && peer_connection_is_identified(claimed->connection) &&
                                 !public_key_equal(&claimed->connection->identity.key, &connection->identity.key);
-        dialed->last_dial = is_claimed_twice                         ? DIAL_WAS_REJECTED
-                            : is_known_member(&connection->identity) ? DIAL_FOUND_PEER
-                                                                     : DIAL_FOUND_OTHER;
+        dialed->last_dial = is_claimed_twice || is_known_member(&connection->identity) ? DIAL_FOUND_PEER : DIAL_FOUND_OTHER;
         peer_record_failure(peers, dialed, true);
     }
 
@@ -739,7 +737,7 @@ static void receive_reject(struct peer_connection *connection, const struct peer
         peers->handler->rejected(peers->user, &connection->identity, rejection);
     bool had_succeeded = connection->reported; /* if so, the backoff was reset, so the next dial is delayed below */
     peer_connection_reset(connection, false);
-    if (peer != NULL && rejection->reason == ERR_PEER_UNAUTHENTICATED) peer->last_dial = DIAL_WAS_REJECTED;
+    if (peer != NULL && rejection->reason == ERR_PEER_UNAUTHENTICATED) peer->last_dial = DIAL_FOUND_PEER;
 
     time_ns earliest = peers_now(peers) + PEERS_BACKOFF_MAX / 2;
     if (peer != NULL && had_succeeded && timer_deadline(peer->retry) < earliest) timer_set(&peer->retry, earliest);

@@ -102,11 +102,9 @@ enum dial_result {
     DIAL_NOT_FINISHED,
     DIAL_FOUND_NOTHING,
     DIAL_FOUND_OTHER, /* a node with an unknown key, which suggests that the member was replaced */
-    /* This node admitted the node at that address, but the connection failed anyway. Either that node rejected this
-       node's public key as unknown, or its member ID is already in use, or there are too many guests (connected
-       non-members). */
-    DIAL_WAS_REJECTED,
-    DIAL_FOUND_PEER, /* another member; or an admitted node, whose connection has since closed */
+    /* Another member; or a node that this node has admitted, but whose connection has then failed or closed. A real
+       member may still be behind that address. */
+    DIAL_FOUND_PEER,
 };
 
 /* The connection state of all members, and of connected nodes that aren't members. It is valid until the next event on

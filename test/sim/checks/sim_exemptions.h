@@ -29,7 +29,6 @@
     X(COPIED_QUORUM, "copied-quorum", "A copy has its own quorum")                                                     \
     X(MISSED_REPLACEMENT, "missed-replacement", "A member was away while all others were replaced")                    \
     X(MISSED_REMOVAL, "missed-removal", "A member was away while another one was removed")                             \
-    X(REMOVED_RUNS, "removed-runs", "A removed member keeps running")                                                  \
     X(SLOW_DISKS, "slow-disks", "The disks of a majority are very slow")                                               \
     X(UNEVEN_LINKS, "uneven-links", "Links lose packets, or are nearly full")
 

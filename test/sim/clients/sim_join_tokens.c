@@ -44,36 +44,6 @@ static bool must_join_unaided(const struct sim_cluster *cluster, unsigned number
     return trusts_addresses || (public_key_is_none(&entry->key) && !node->has_secret);
 }
 
-/* Returns the running nodes that the settings of `node` lead to: either the removed ones, or the members. */
-static uint32_t find_listed_nodes(const struct sim_node *node, bool removed)
-{
-    const struct sim_cluster *cluster = node->cluster;
-    uint32_t found = 0;
-    for (unsigned i = 0; i < cluster->node_count; i++) {
-        const struct sim_node *other = &cluster->nodes[i];
-        if (sim_node_replog(other) == NULL || other->absent != removed) continue;
-        for (uint32_t j = 0; j < node->listed.count; j++) {
-            if (sim_settings_match_address(&other->settings, &node->listed.items[j])) found |= 1u << i;
-        }
-    }
-    return found;
-}
-
-/* An empty node without credentials joins only if most of its peers accept it. If removed members prevent that, the
-   guide says to stop them. */
-static void stop_removed_peers(const struct sim_node *node)
-{
-    if (node->has_secret || node->has_token || sim_node_replog(node) != NULL) return;
-    if (sim_node_obstacle(node).reason != OBSTACLE_NO_CREDENTIAL) return;
-    uint32_t removed = find_listed_nodes(node, true), members = find_listed_nodes(node, false);
-    if (members == 0 || __builtin_popcount(removed) < __builtin_popcount(members)) return;
-
-    sim_cluster_exempt(node->cluster, SIM_EXEMPT_REMOVED_RUNS);
-    for (unsigned i = 0; i < node->cluster->node_count; i++) {
-        if (removed >> i & 1) sim_cluster_crash(node->cluster, i, false, 0);
-    }
-}
-
 static void choose_node(struct sim_join_tokens *tokens)
 {
     struct sim_cluster *cluster = tokens->cluster;
@@ -86,10 +56,7 @@ static void choose_node(struct sim_join_tokens *tokens)
         bool is_left_behind = is_alone && sim_cluster_missed_replacement(cluster, i);
         if (!sim_operator_admits_for(reason) && !is_left_behind) continue;
         if (node->stay_down) continue;
-        if (must_join_unaided(cluster, i, leader)) {
-            if (tokens->budget->ended) stop_removed_peers(node);
-            continue;
-        }
+        if (must_join_unaided(cluster, i, leader)) continue;
         if (cluster->world->now < tokens->left_alone_until[i]) continue;
         if (!sim_budget_reinstall(tokens->budget, i)) continue;
         node->awaits_token = true;

@@ -209,17 +209,15 @@ TEST(whatever_was_revoked_is_held_in_any_standing)
     }
 }
 
-TEST(an_empty_node_does_not_follow_one_address_while_another_rejects_it)
+/* The others may be removed members that keep running. */
+TEST(an_empty_node_follows_one_peer_although_the_others_reject_it)
 {
     struct scene *scene = scene_begin();
-    report(scene, LIAR, ADMITTED_BY_ADDRESS);
-    surveyed(scene, HONEST)->last_dial = DIAL_WAS_REJECTED;
+    report(scene, HONEST, ADMITTED_BY_ADDRESS);
+    surveyed(scene, LIAR)->last_dial = surveyed(scene, THIRD)->last_dial = DIAL_FOUND_PEER;
+    assert_int_equal(advance(scene, false, DEADLINE - 1), VERIFICATION_COLLECTING);
     assert_int_equal(advance(scene, false, DEADLINE), VERIFICATION_CHECKING);
-    assert_true(holds(scene, LIAR, false));
-    report(scene, THIRD, ADMITTED_BY_ADDRESS);
-    assert_false(holds(scene, LIAR, false));
-    scene->evidence[THIRD].found_at = scene->evidence[LIAR].found_at; /* two connections, but one address */
-    assert_true(holds(scene, LIAR, false));
+    assert_false(holds(scene, HONEST, false));
 }
 
 TEST(an_empty_node_with_the_secret_need_not_wait)

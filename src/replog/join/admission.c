@@ -1,5 +1,7 @@
 #include "replog/join/admission.h"
 
+#include "base/check.h"
+
 static struct admission_decision admitted(enum admission_credential credential, const struct configured_member *entry)
 {
     return (struct admission_decision){.credential = credential, .member = entry != NULL ? entry->id : 0};
@@ -174,9 +176,9 @@ static member_id admission_find_removed(const struct configuration *committed, c
     return 0;
 }
 
-struct admission_decision admission_decide(const struct admission_rules *rules,
-                                           const struct admission_evidence *evidence,
-                                           const struct admission_claim *claim)
+static struct admission_decision decide_by_credentials(const struct admission_rules *rules,
+                                                       const struct admission_evidence *evidence,
+                                                       const struct admission_claim *claim)
 {
     const struct configured_member *entry = find_member_by_key(rules, &evidence->key, claim);
     if (entry != NULL) return admitted(ADMITTED_BY_KEY, entry);
@@ -213,6 +215,28 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
     return (struct admission_decision){.error = token.has_expired ? ERR_JOIN_TOKEN_EXPIRED : ERR_PEER_UNAUTHENTICATED};
 }
 
+struct admission_decision admission_decide(const struct admission_rules *rules,
+                                           const struct admission_evidence *evidence,
+                                           const struct admission_claim *claim)
+{
+    struct admission_decision decision = decide_by_credentials(rules, evidence, claim);
+    enum admission_credential credential = decision.credential;
+    CHECK((credential == NOT_ADMITTED) == (decision.error != ERR_OK));
+    if (rules->only_pinned_keys) CHECK(credential == NOT_ADMITTED || credential == ADMITTED_BY_KEY);
+
+    /* A node that may have missed a change of the policy, or the use of a join token, trusts neither. */
+    if (rules->stale) CHECK(credential != ADMITTED_BY_ADDRESS);
+    if (rules->stale && rules->has_log) CHECK(credential != ADMITTED_BY_JOIN_TOKEN);
+
+    /* A node without a log knows no history. So it can't judge a voucher or a removal, and has no entry that awaits its
+       first key. */
+    if (!rules->has_log) {
+        CHECK(credential != ADMITTED_BY_VOUCHER && decision.error != ERR_REMOVED);
+        if (credential == ADMITTED_BY_ADDRESS) CHECK(policy_in_effect(rules) == ADMISSION_ADDRESSES);
+    }
+    return decision;
+}
+
 bool admission_is_voter(const struct admission_rules *rules, const struct admission_decision *decision)
 {
     if (decision->credential == ADMITTED_BY_VOUCHER) return true;
@@ -247,5 +271,8 @@ bool admission_next_policy(const struct admission_rules *rules, const struct pub
     bool needs_credentials =
         members->policy == ADMISSION_CREDENTIALS || rules->has_users || !public_key_is_none(&out->secret_key);
     out->policy = needs_credentials ? ADMISSION_CREDENTIALS : ADMISSION_ADDRESSES;
+
+    /* A member that is only down may still have the secret, so it is dropped only if all have spoken. */
+    if (has_secret && public_key_is_none(&out->secret_key)) CHECK(all_are_known && !is_in_use);
     return out->policy != members->policy || !public_key_equal(&out->secret_key, &members->secret_key);
 }

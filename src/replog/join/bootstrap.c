@@ -1,5 +1,6 @@
 #include "replog/join/bootstrap.h"
 
+#include "base/check.h"
 #include "base/release.h"
 
 /* ---- known nodes ---- */
@@ -51,6 +52,7 @@ static bool has_lost_raft_state(const struct peer_hello *hello)
 struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, const struct configuration *members,
                                            const struct raft_state *state)
 {
+    CHECK(state->cluster_id == 0);
     const struct bootstrap_decision wait = {.cluster_id = 0};
     struct initial_member initial_members[MEMBERS_MAX] = {{0}};
     uint32_t count = 0;
@@ -62,6 +64,7 @@ struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, co
     for (uint32_t i = 0; i < members->count; i++) {
         const struct bootstrap_node *node = bootstrap_find(bootstrap, members->items[i].id);
         if (node == NULL || !node->connected || has_lost_raft_state(&node->hello)) continue;
+        CHECK(node->id != state->member && count < MEMBERS_MAX);
         initial_members[count++] = (struct initial_member){.member = node->id, .nonce = peer_hello_nonce(&node->hello)};
         uint64_t id = peer_hello_cluster_id(&node->hello);
         if (id == 0) continue;
@@ -78,6 +81,7 @@ struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, co
        been wiped, which means not voting until caught up. That can't block the cluster, because the quorum can elect a
        leader without this member. */
     if (configuration_is_quorum(members, bootstrapped)) {
+        CHECK(known_id != 0);
         return (struct bootstrap_decision){.cluster_id = known_id, .wiped = true};
     }
     return wait;

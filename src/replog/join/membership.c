@@ -25,6 +25,7 @@ static void membership_set_phase(struct membership *membership, enum membership_
 
 void membership_attach_log(struct membership *membership, const struct replog *replog)
 {
+    CHECK(replog != NULL && membership->replog == NULL);
     membership_set_phase(membership, MEMBERSHIP_HAS_LOG);
     membership->replog = replog;
 }
@@ -189,6 +190,7 @@ static bool is_of_other_fork(const struct membership *membership, const struct p
    in that this node's configuration lacks the peer, although it is at least as new as the peer's own. */
 static bool was_removed(const struct membership *membership, const struct peer_hello *hello)
 {
+    CHECK(membership_has_log(membership) && hello->cluster_state == PEER_IN_CLUSTER);
     const struct configuration *committed = membership_committed(membership);
     member_id id = hello->member;
     if (configuration_find(committed, id) != NULL || configuration_find(replog_members(membership->replog), id) != NULL)
@@ -236,6 +238,7 @@ static bool is_member_connected(const struct membership *membership, member_id i
    until something changes in the cluster. */
 static enum error check_join_request(const struct membership *membership, const struct peer_identity *joiner)
 {
+    CHECK(membership_has_log(membership) && joiner->hello.cluster_state == PEER_JOINING);
     const struct configuration *members = membership_committed(membership);
     if (has_unstarted_entry(members, joiner) || has_unstarted_entry(replog_members(membership->replog), joiner))
         return ERR_OK;
@@ -305,8 +308,8 @@ static enum handshake_state evaluate_peer_without_log(const struct membership *m
     return agrees ? HANDSHAKE_BOOTSTRAPPING : reject_settings(membership, hello, rejection);
 }
 
-enum handshake_state membership_evaluate_peer(const struct membership *membership, const struct peer_identity *peer,
-                                              struct peer_reject *rejection)
+static enum handshake_state choose_handshake_state(const struct membership *membership,
+                                                   const struct peer_identity *peer, struct peer_reject *rejection)
 {
     const struct peer_hello *hello = &peer->hello;
     if (!member_config_upgrades_from(membership->config, hello->node_id, release_of(hello->version), rejection->detail))
@@ -331,6 +334,21 @@ enum handshake_state membership_evaluate_peer(const struct membership *membershi
     if (configuration_find(replog_members(membership->replog), hello->member) != NULL) return HANDSHAKE_BOOTSTRAPPING;
     enum error error = hello->cluster_state == PEER_JOINING ? check_join_request(membership, peer) : ERR_OK;
     return error == ERR_OK ? HANDSHAKE_WAITING : reject_for(error, rejection);
+}
+
+enum handshake_state membership_evaluate_peer(const struct membership *membership, const struct peer_identity *peer,
+                                              struct peer_reject *rejection)
+{
+    enum handshake_state state = choose_handshake_state(membership, peer, rejection);
+    if (state == HANDSHAKE_CLOSED) CHECK(rejection->reason != ERR_OK);
+
+    /* This state leads to Raft's messages, which must never pass between two histories. */
+    if (state == HANDSHAKE_COMPARING) {
+        const struct peer_hello *hello = &peer->hello;
+        CHECK(membership_has_log(membership) && hello->cluster_state == PEER_IN_CLUSTER);
+        CHECK(hello->cluster.id == membership->state->cluster_id && !is_of_other_fork(membership, hello));
+    }
+    return state;
 }
 
 bool membership_receive_configuration(struct membership *membership, const struct configuration *members)
@@ -360,6 +378,7 @@ bool membership_build_join_request(const struct peer_identity *peer, const struc
     if (release_of(peer->hello.version) < replog_members(replog)->release) return false; /* it is about to exit */
 
     *out = (struct member_change){.kind = MEMBER_ADD, .member = joining_member_of(peer)};
+    CHECK(out->member.role != MEMBER_VOTER); /* it gets its vote only after it has caught up */
     *requester = credential == ADMITTED_BY_ADDRESS ? REPLOG_ANONYMOUS : 0;
     return true;
 }
@@ -519,6 +538,9 @@ static enum error try_to_join(struct membership *membership, char text[static ER
     const struct configured_member *self = find_own_entry(membership);
     if (self == NULL) return ERR_OK; /* not added yet; keep waiting */
 
+    /* The node takes an ID that is its own, or that nobody has used yet. It can't have voted under either. */
+    CHECK(membership->phase == MEMBERSHIP_JOINING);
+    CHECK(self->id == state->member || !configured_member_has_started(self));
     state->cluster_id = member->cluster.id;
     state->cluster_token = member->cluster.cluster_token;
     state->member = self->id;
@@ -536,6 +558,8 @@ static enum error try_to_join(struct membership *membership, char text[static ER
 static enum error switch_to_joining(struct membership *membership, char text[static ERROR_TEXT_BYTES])
 {
     struct raft_state *state = membership->state;
+    /* The old ID may have voted. Forgetting that is safe only because the cluster doesn't list the ID. */
+    CHECK(state->cluster_id == 0 && configuration_find(&membership->members, state->member) == NULL);
     state->member = random_mix(state->log_id ^ state->member) | 1;
     state->recovering = false;
     state->no_vote_before_term = 0;
@@ -567,6 +591,9 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
     if (is_unlisted(membership)) return switch_to_joining(membership, text);
     struct bootstrap_decision decision = bootstrap_decide(&membership->others, &membership->members, state);
     if (decision.cluster_id == 0) return ERR_OK;
+
+    /* A node that has lost its Raft state may have voted, so it never counts as a fresh initial member. */
+    CHECK(decision.wiped || state->bootstrap_nonce != 0);
     /* Fill in the release and the public keys only if this node built the configuration from its own settings. A
        configuration received from a peer must stay exactly as the other members recorded it. This node's new public key
        is then added later, through the log. */

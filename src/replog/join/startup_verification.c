@@ -1,5 +1,6 @@
 #include "replog/join/startup_verification.h"
 
+#include "base/check.h"
 #include "base/mem.h"
 
 struct voter_report {
@@ -89,6 +90,7 @@ bool startup_verification_take_news(struct startup_verification *verification, c
         struct voter_report *report = verification->reports[i];
         if (!is_news(report, rules) || is_disputed_by_voter(verification, &report->hello, &report->evidence, rules))
             continue;
+        CHECK(rules->has_log && report->members.index > rules->committed->index);
         *out = report->members;
         mem_free(report);
         verification->reports[i] = NULL;
@@ -118,6 +120,7 @@ static bool is_disputed_by_peer(const struct peer_survey *survey, const struct p
 bool startup_verification_blocks(const struct startup_verification *verification, const struct peer_survey *survey,
                                  const struct peer_identity *peer, const struct admission_rules *rules)
 {
+    CHECK(verification->phase != VERIFICATION_DONE);
     if (verification->phase != VERIFICATION_CHECKING) return true;
     if (rules->has_log) return is_disputed_by_voter(verification, &peer->hello, peer->evidence, rules);
     return is_disputed_by_peer(survey, peer, rules);

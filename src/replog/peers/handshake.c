@@ -602,7 +602,8 @@ static void receive_first_hello(struct peer_connection *connection, const struct
         const struct peer *claimed = peers_find(peers, hello->member);
         bool is_claimed_twice = claimed != NULL && peer_connection_is_identified(claimed->connection) &&
                                 !public_key_equal(&claimed->connection->identity.key, &connection->identity.key);
-        dialed->last_dial = is_claimed_twice || is_known_member(&connection->identity) ? DIAL_FOUND_PEER : DIAL_FOUND_OTHER;
+        dialed->last_dial =
+            is_claimed_twice || is_known_member(&connection->identity) ? DIAL_FOUND_PEER : DIAL_FOUND_OTHER;
         peer_record_failure(peers, dialed, true);
     }
 

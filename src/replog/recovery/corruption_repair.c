@@ -1,5 +1,6 @@
 #include "replog/recovery/corruption_repair.h"
 
+#include "base/check.h"
 #include "base/probe.h"
 
 static void count_corruption(struct repair *repair, enum corrupt_file file)
@@ -29,6 +30,7 @@ void repair_bad_slot(struct repair *repair, struct replog *replog, enum corrupt_
         wal_resave_metadata(repair->wal, slot);
         break;
     default:
+        CHECK(file == CORRUPT_SNAPSHOT_METADATA);
         replog_snapshot_lost(replog);
         snapshot_store_mark_bad(repair->snapshots, snapshot_store_current(repair->snapshots)->epoch, false);
         repair->renewals++;

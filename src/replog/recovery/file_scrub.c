@@ -177,6 +177,7 @@ static void scrub_job_done(struct disk_job *disk_job);
 static void submit_scrub_job(struct scrub *scrub, enum corrupt_file file, char *path, uint64_t offset, uint64_t left)
 {
     struct scrub_job *job = &scrub->job;
+    CHECK(!job->active && !scrub->stopped && left > 0);
     if (job->data == NULL) job->data = mem_alloc_aligned(DISK_ALIGNMENT, SCRUB_READ_BYTES);
     mem_free(job->path);
     job->path = path;
@@ -330,6 +331,7 @@ static bool scrubbed_file_is_in_use(const struct scrub *scrub)
 static void report_scrub_failure(struct scrub *scrub)
 {
     struct scrub_job *job = &scrub->job;
+    CHECK(job->error == ERR_CORRUPT_FILE || job->error == ERR_NO_FILE); /* a failure to read proves no corruption */
     if (!scrubbed_file_is_in_use(scrub)) return;
     char text[ERROR_TEXT_BYTES];
     disk_text_format(text, "%s: offset %" PRIu64 ": %.200s", job->path, job->bad_offset, job->text);
@@ -350,6 +352,7 @@ static void scrub_job_done(struct disk_job *disk_job)
 {
     struct scrub *scrub = CONTAINER_OF(disk_job, struct scrub, job.job);
     struct scrub_job *job = &scrub->job;
+    CHECK(job->active);
     job->active = false;
     if (scrub->stopped) return;
     scrub->bytes += job->got;

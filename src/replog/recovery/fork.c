@@ -2,6 +2,8 @@
 
 #include <inttypes.h>
 
+#include "base/check.h"
+
 bool fork_data_is_corrupt(const struct startup *startup, const struct replog *replog)
 {
     bool has_lost_files = wal_is_uncertain(startup->wal) || snapshot_store_lost(startup->snapshots)->any;
@@ -60,6 +62,7 @@ static void fork_keep_only_self(const struct startup *startup, const struct raft
 static enum error fork_save_and_append(const struct startup *startup, struct raft_state *state, struct replog *replog,
                                        struct replog_effects *effects, char text[static ERROR_TEXT_BYTES])
 {
+    CHECK(state->members.count == 1 && state->members.items[0].id == state->member);
     struct raft_status status = replog_consensus(replog);
     state->members.index = status.last_index + 1;
     state->recovering = state->suspected = state->removed = false;
@@ -68,6 +71,8 @@ static enum error fork_save_and_append(const struct startup *startup, struct raf
     if (error != ERR_OK) return error;
     wal_save_identity(startup->wal);
 
+    /* Step 1 is durable before step 2 begins, so the next start can tell an interrupted fork. */
+    CHECK(state_file_saved(startup->state_file)->members.index == status.last_index + 1);
     logger_warn(startup->ports->logger, "forked: removed all other members, and continuing as a cluster of one",
                 "last_term=%" PRIu64 " last_index=%" PRIu64 " fork_id=%u host=%s", status.last_term, status.last_index,
                 state->members.fork_id, state->members.items[0].peer_urls.items[0].host);
@@ -75,6 +80,8 @@ static enum error fork_save_and_append(const struct startup *startup, struct raf
     struct replog_event event = {REPLOG_FORK, .now = loop_now(loop), .members = &state->members,
                                  .wall_clock = loop_wall_clock(loop)};
     replog_step(replog, &event, effects);
+    CHECK(replog_members(replog)->count == 1 && replog_members(replog)->fork_id == state->members.fork_id);
+    CHECK(replog_consensus(replog).last_index > status.last_index && !replog_consensus(replog).recovering);
     return ERR_OK;
 }
 
@@ -88,9 +95,12 @@ enum error fork_at_startup(const struct startup *startup, struct raft_state *sta
 
     if (fork_is_interrupted(state, replog)) return fork_save_and_append(startup, state, replog, effects, text);
     if (objection == NULL) {
+        CHECK(config->fork_requested || config->force_new_cluster); /* a node never decides this by itself */
+        CHECK(!fork_data_is_corrupt(startup, replog));
         state->members = *replog_members(replog);
         fork_keep_only_self(startup, state, &state->members);
         configuration_fork(&state->members, state->incarnation);
+        CHECK(state->members.fork_id != 0 && state->members.fork_id != replog_members(replog)->fork_id);
         return fork_save_and_append(startup, state, replog, effects, text);
     }
 

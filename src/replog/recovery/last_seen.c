@@ -1,5 +1,6 @@
 #include "replog/recovery/last_seen.h"
 
+#include "base/check.h"
 #include "replog/recovery/stale_disk.h"
 
 /* ---- this member's records of its peers ---- */
@@ -74,6 +75,9 @@ void last_seen_open_log(struct last_seen_exchange *exchange, const struct replog
 static void detect_stale_disk(struct last_seen_exchange *exchange, const struct incarnation_record *known,
                               const struct replog *replog, struct last_seen_comparison *out)
 {
+    /* The comparison is with what is on the disk. An incarnation that isn't saved yet would hide a rollback. */
+    CHECK(known->incarnation != 0 && replog_incarnation(replog) == state_file_saved(exchange->state_file)->incarnation);
+
     struct raft_state *state = exchange->state;
     struct replog_status status = replog_status(replog);
     bool is_in_recovery = status.raft.recovering && status.raft.no_vote_before_term > 0 && !status.raft.suspected;
@@ -102,6 +106,8 @@ struct last_seen_comparison last_seen_compare(struct last_seen_exchange *exchang
         if (comparison.needs_new_incarnation) return comparison;
         *compared_incarnation_slot(exchange, hello->member) = last_seen->known.incarnation;
     }
+    CHECK(comparison.forgotten == NULL); /* a stale disk never completes a comparison */
+
     struct incarnation_record *recorded = raft_state_peer_record(exchange->state, hello->member);
     if (recorded == NULL) return comparison;
     bool may_record = recorded->incarnation == 0 || recorded->incarnation == last_seen->compared;

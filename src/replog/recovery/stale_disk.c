@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "base/check.h"
+
 /* If the list of past incarnations is full, the oldest one is dropped. It is marked as handled, so that a peer that
    still reports it isn't taken as evidence of a stale disk. */
 void stale_disk_switch_incarnation(struct raft_state *state, uint64_t incarnation)
@@ -9,6 +11,7 @@ void stale_disk_switch_incarnation(struct raft_state *state, uint64_t incarnatio
     uint64_t previous = state->incarnation;
     state->incarnation = incarnation;
     if (previous == 0) return;
+    CHECK(state->past_incarnation_count <= RAFT_STATE_INCARNATIONS_MAX);
     if (state->past_incarnation_count == RAFT_STATE_INCARNATIONS_MAX) {
         stale_disk_mark_handled(state, state->past_incarnations[RAFT_STATE_INCARNATIONS_MAX - 1]);
     } else {

@@ -3,6 +3,7 @@
 
 #include <sys/param.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
 #include "replog/configuration/incarnation.h"
@@ -172,7 +173,14 @@ static enum error rebuild_raft_state(const struct startup *startup, enum error w
                      "cause=\"%s; %s\"", text, identity_text);
     }
     mem_free(data);
-    return error;
+    if (error != ERR_OK) return error;
+
+    /* This wasn't a first start, so the node may have voted. It may vote again at once only if it is the sole voter, or
+       if it will join under a new ID. */
+    bool gets_new_id = state->cluster_id == 0 && config->members.joins;
+    CHECK(state->term > 0);
+    CHECK((state->recovering && state->no_vote_before_term > 0) || is_sole_voter(startup, state) || gets_new_id);
+    return ERR_OK;
 }
 
 static enum error quarantine_raft_state(const struct startup *startup, char text[static ERROR_TEXT_BYTES])
@@ -258,6 +266,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     enum error loaded = state_file_load(startup->state_file, state, text), error = loaded;
     if (loaded == ERR_NO_FILE || loaded == ERR_CORRUPT_FILE) error = rebuild_raft_state(startup, loaded, state, text);
     if (error != ERR_OK) return error;
+    bool was_recovering = state->recovering;
     if (state->removed && !config->outlives_removal && !startup_wants_fork(config, state)) {
         /* This counts as a start without the flag. Otherwise a flag that was once forgotten could never act again. */
         if (state->had_force_flag && !config->force_new_cluster) {
@@ -344,6 +353,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     }
     detect_live_copy(startup, state);
     if (state->suspected) wal_expect_gap(startup->wal);
+    CHECK(state->recovering || !was_recovering); /* a restart never ends a recovery */
     state->stopped = false;
     stale_disk_begin_incarnation(state, (uint64_t)(loop_wall_clock(startup->ports->loop) / TIME_NS_PER_S),
                                  random_nonzero(startup));
@@ -448,6 +458,7 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
         }
     }
     uncertainty.suspected = state->suspected && !corrupt && !shorter;
+    if (uncertainty.extent_known) CHECK(!state->recovering && (corrupt || shorter));
     replog_set_recovering(replog, &uncertainty);
     if (corrupt) PROBE(LOG_UNCERTAIN);
     if (corrupt) {
@@ -471,6 +482,9 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
 enum error startup_recover_log(const struct startup *startup, struct raft_state *state, struct replog **out,
                                char text[static ERROR_TEXT_BYTES])
 {
+    /* The new incarnation is durable before the WAL is changed. */
+    CHECK(state_file_saved(startup->state_file)->incarnation == state->incarnation);
+
     struct logger *logger = startup->ports->logger;
     struct replog *replog = create_replog(startup, state);
     struct snapshot_metadata snapshot;
@@ -511,6 +525,12 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
         replog_free(replog);
         return error;
     }
+
+    /* Whatever may be lost keeps the member out of quorums, also after a crash that follows its next append. */
+    bool may_have_lost_entries = scan.outcome == WAL_UNCERTAIN || lost_with_snapshot(startup, state, &scan);
+    CHECK(state->recovering || !may_have_lost_entries);
+    CHECK(replog_consensus(replog).recovering == state->recovering);
+    CHECK(state_file_saved(startup->state_file)->recovering == state->recovering);
     *out = replog;
     return ERR_OK;
 }

@@ -267,8 +267,8 @@ static void waiter_advance(struct waiter *waiter)
 
 /* Called when the call's key or its predecessor's key was deleted, or when a watcher missed events because of a
    compaction. */
-static void queue_on_event(struct etcd_watch_owner *owner, const struct watch_registry *registry,
-                           const struct watch_delivery *delivery)
+static size_t queue_on_event(struct etcd_watch_owner *owner, const struct watch_registry *registry,
+                             const struct watch_delivery *delivery)
 {
     (void)registry;
     (void)delivery;
@@ -276,6 +276,7 @@ static void queue_on_event(struct etcd_watch_owner *owner, const struct watch_re
     stop_watching(waiter, &waiter->before);
     stop_watching(waiter, &waiter->own);
     if (!waiter->stream.finished) etcd_stream_submit(&waiter->stream, &(struct awaited_request){.wait = API_YIELD});
+    return 0;
 }
 
 /* ---- enqueueing ---- */
@@ -484,19 +485,23 @@ static void observe_on_full(struct etcd_stream *stream)
     etcd_stream_await_drain(stream);
 }
 
-static void send_leader(struct observation *observation, const struct store_record *record, store_revision revision)
+/* Returns the size of the response. */
+static size_t send_leader(struct observation *observation, const struct store_record *record, store_revision revision)
 {
     /* Don't send the same version twice. The leader's key is read again after a compaction, and may be unchanged. */
-    if (record->mod_revision == observation->last_sent) return;
+    if (record->mod_revision == observation->last_sent) return 0;
     observation->last_sent = record->mod_revision;
     struct buffer *out = etcd_stream_begin(&observation->stream);
     struct etcd_header header = etcd_header_at(observation->stream.api, revision);
+    size_t offset = out->size;
     etcd_append_header(out, &header);
     etcd_append_kv(out, 2, record);
+    size_t size_bytes = out->size - offset;
+    work_add_bytes(size_bytes);
+
     etcd_stream_sent(&observation->stream);
-    if (etcd_stream_is_full(&observation->stream)) {
-        etcd_stream_full(&observation->stream);
-    }
+    if (etcd_stream_is_full(&observation->stream)) etcd_stream_full(&observation->stream);
+    return size_bytes;
 }
 
 /* Reads the current leader, and watches for changes from the current revision. */
@@ -527,31 +532,34 @@ static void observe_await_new_leader(struct observation *observation)
     etcd_stream_submit(&observation->stream, &(struct awaited_request){.wait = API_YIELD});
 }
 
-static void observe_on_event(struct etcd_watch_owner *owner, const struct watch_registry *registry,
-                             const struct watch_delivery *delivery)
+static size_t observe_on_event(struct etcd_watch_owner *owner, const struct watch_registry *registry,
+                               const struct watch_delivery *delivery)
 {
     struct observation *observation = CONTAINER_OF(owner, struct observation, owner);
     const struct etcd_stream *stream = &observation->stream;
-    if (stream->finished) return;
+    if (stream->finished) return 0;
     enum error rejected = wait_queue_check(stream->api, &stream->caller, buffer_bytes(&observation->prefix));
     if (rejected != ERR_OK) {
         fail_as_unknown(&observation->stream, rejected);
-        return;
+        return 0;
     }
     if (delivery->compact_revision != 0) {
         observe_await_new_leader(observation);
-        return;
+        return 0;
     }
+
+    size_t sent_bytes = 0;
     for (uint32_t i = 0; i < delivery->event_count; i++) {
         const struct store_record *record = watch_event(registry, delivery->events[i])->record;
         if (observation->has_leader && !store_record_is_tombstone(record)) {
-            send_leader(observation, record, record->mod_revision);
+            sent_bytes += send_leader(observation, record, record->mod_revision);
         } else if (is_waiter_key(buffer_bytes(&observation->prefix), store_record_key(record))) {
             observation->last_sent = 0;
             observe_await_new_leader(observation);
-            return;
+            break;
         }
     }
+    return sent_bytes;
 }
 
 static void observe_on_request(struct etcd_stream *stream, const void *request)

@@ -830,10 +830,8 @@ static size_t watch_stream_deliver(struct api *api, const struct watch_registry 
                                    const struct watch_delivery *delivery)
 {
     struct etcd_watch_owner *owner = CONTAINER_OF(watcher_owner(delivery->watcher), struct etcd_watch_owner, registry);
-    if (owner->deliver != NULL) {
-        owner->deliver(owner, registry, delivery);
-        return 0;
-    }
+    if (owner->deliver != NULL) return owner->deliver(owner, registry, delivery);
+
     struct stream_watch *watch = watcher_user(delivery->watcher);
     struct watch_stream *stream = CONTAINER_OF(owner, struct watch_stream, owner);
     int64_t watch_id = watch->id;

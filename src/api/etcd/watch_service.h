@@ -35,9 +35,10 @@
 struct etcd_watch_owner {
     struct watch_owner registry;
     /* etcd_watch_pump calls this function for each delivery of events (store/watch_registry.h). The function may add
-       and remove watchers. It is NULL for a Watch stream, whose events etcd_watch_pump sends itself. */
-    void (*deliver)(struct etcd_watch_owner *owner, const struct watch_registry *registry,
-                    const struct watch_delivery *delivery);
+       and remove watchers. It returns about how many bytes it has sent, which limits the work of one step. It is NULL for a
+       Watch stream, whose events etcd_watch_pump sends itself. */
+    size_t (*deliver)(struct etcd_watch_owner *owner, const struct watch_registry *registry,
+                      const struct watch_delivery *delivery);
 };
 
 /*

@@ -281,7 +281,7 @@ static void expect_rest_of_message(struct grpc_call *call, size_t missing_bytes)
     const struct http2 *http2 = call->stream->http2;
     if (!http2_stream_expect(call->stream, missing_bytes)) return;
     if (http2->grpc_handler->large_message == NULL) {
-        http2_stream_grant(call->stream);
+        http2_stream_grant(call->stream, NULL);
     } else {
         http2->grpc_handler->large_message(http2->user, call->stream, call->frame.partial.size + missing_bytes);
     }
@@ -336,7 +336,7 @@ void grpc_resume(struct http2_stream *stream)
     struct grpc_call *call = stream->grpc_state;
     if (!stream->paused) return;
     stream->paused = false;
-    stream->buffered_since = stream->http2->now;
+    stream->received_at = stream->http2->now;
     if (call->delivering || http2_stream_finished(call->stream)) return;
     struct buffer paused = call->paused;
     call->paused = (struct buffer){0};
@@ -386,13 +386,14 @@ static void expect_rest_of_body(struct grpc_call *call, size_t missing_bytes)
     const struct http2 *http2 = call->stream->http2;
     if (!http2_stream_expect(call->stream, missing_bytes)) return;
     if (http2->grpc_handler->large_http_head == NULL) {
-        http2_stream_grant(call->stream);
+        http2_stream_grant(call->stream, NULL);
         return;
     }
 
     struct http1_request head = *call->head;
     head.pending_body_bytes = call->body.size + missing_bytes;
     call->is_announced = true;
+    http2_stream_allow_late_body(call->stream);
     http2->grpc_handler->large_http_head(http2->user, call->stream, &head);
 }
 

@@ -73,7 +73,7 @@ struct grpc_handler {
        stream's user pointer, and may respond immediately. The views are valid until it returns. */
     void (*large_http_head)(void *user, struct http2_stream *stream, const struct http1_request *head);
     /* A non-gRPC request has arrived with its complete body. Respond with http2_respond, or with http2_begin,
-       http2_send and http2_finish. The handler may now set the stream's user pointer. The views are valid until the
+       http2_send and http2_finish. The handler may now set the stream's user pointer, unless `large_http_head` has. The views are valid until the
        callback returns. `request->keep_alive` is true. */
     void (*http_request)(void *user, struct http2_stream *stream, const struct http1_request *request);
 

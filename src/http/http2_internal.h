@@ -53,12 +53,14 @@ struct http2_stream {
     /* Receiving, on the server. */
     enum { GRANT_NONE, GRANT_AWAITED, GRANT_GIVEN } grant_state;
     size_t expected_bytes; /* what is left of the argument of http2_stream_expect, unless the state is GRANT_NONE */
+    size_t *grant_counter; /* see http2_stream_grant */
+    bool allows_late_body; /* see http2_stream_allow_late_body */
     uint64_t body_left;    /* body bytes still expected, according to content-length */
     size_t unconsumed_bytes;
     size_t consumed_bytes; /* since the last WINDOW_UPDATE */
     size_t buffered_bytes;
-    time_ns buffered_since;
-    bool paused; /* by grpc_pause; suspends the request timeout */
+    time_ns received_at; /* when the body last made progress, or waited for this side */
+    bool paused;         /* by grpc_pause; suspends the request timeout */
 };
 
 /* Code compares these values, so keep the order: pseudo-headers, other fields that must be unique, the rest. */
@@ -114,8 +116,7 @@ struct http2 {
 
     /* Server only. */
     size_t buffered_bytes;
-    uint64_t uploaded_bytes;
-    time_ns data_received_at;            /* on any stream */
+    time_ns upload_received_at;          /* when data last arrived on any stream that has a grant */
     struct http2_received_field *fields; /* the current header block, then cached fields of earlier ones */
     uint32_t field_count, cached_count, field_capacity;
     size_t header_list_bytes;

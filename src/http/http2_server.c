@@ -16,6 +16,8 @@
 #define QUEUED_FRAMES_MAX(http2) (4u * (http2)->peak_stream_count + 5000u)
 /* A stream whose window has been closed for this long counts as unread. */
 #define UNREAD_TIME TIME_NS_PER_S
+/* A body that arrives after its response is no longer awaited after a pause of this length. */
+#define LATE_BODY_PAUSE_MAX (2 * TIME_NS_PER_S)
 
 static const uint8_t shutdown_ping[8] = {'s', 'h', 'u', 't', 'd', 'o', 'w', 'n'};
 
@@ -169,16 +171,30 @@ bool http2_stream_expect(struct http2_stream *stream, size_t missing_bytes)
     return true;
 }
 
-void http2_stream_grant(struct http2_stream *stream)
+void http2_stream_grant(struct http2_stream *stream, size_t *received_bytes)
 {
     if (stream->grant_state != GRANT_AWAITED) return;
     stream->grant_state = GRANT_GIVEN;
+    stream->grant_counter = received_bytes;
     update_window(stream);
 }
 
-uint64_t http2_uploaded_bytes(const struct http2 *http2)
+void http2_stream_allow_late_body(struct http2_stream *stream)
 {
-    return http2->uploaded_bytes;
+    stream->allows_late_body = true;
+}
+
+/* Called when the response has been sent, and the request is still incomplete (RFC 9113 §8.1). */
+static void dismiss_body(struct http2_stream *stream)
+{
+    if (!stream->allows_late_body) {
+        http2_reset(stream, NGHTTP2_NO_ERROR);
+        return;
+    }
+    stream->grant_state = GRANT_NONE;
+    stream->unconsumed_bytes = 0;
+    stream->received_at = stream->http2->now;
+    update_window(stream);
 }
 
 size_t http2_buffered_bytes(const struct http2 *http2)
@@ -189,7 +205,7 @@ size_t http2_buffered_bytes(const struct http2 *http2)
 void http2_stream_set_buffered(struct http2_stream *stream, size_t bytes)
 {
     struct http2 *http2 = stream->http2;
-    if (stream->buffered_bytes == 0) stream->buffered_since = http2->now;
+    if (stream->buffered_bytes == 0) stream->received_at = http2->now;
     http2->buffered_bytes += bytes - stream->buffered_bytes;
     stream->buffered_bytes = bytes;
 }
@@ -383,10 +399,15 @@ static int server_on_data(nghttp2_session *session, uint8_t flags, int32_t id, c
     }
 
     if (stream->body_left != HTTP2_LENGTH_UNKNOWN) stream->body_left -= size;
+    stream->received_at = http2->now;
+    if (stream->sent) return 0; /* see dismiss_body */
+
     stream->unconsumed_bytes += size;
     stream->expected_bytes -= min_u64(size, stream->expected_bytes);
-    if (stream->grant_state == GRANT_GIVEN) http2->uploaded_bytes += size;
-    http2->data_received_at = http2->now;
+    if (stream->grant_state == GRANT_GIVEN) {
+        http2->upload_received_at = http2->now;
+        if (stream->grant_counter != NULL) *stream->grant_counter += size;
+    }
     if (!stream->hidden) http2->handler.data(http2->user, stream, bytes_of(data, size));
     return 0;
 }
@@ -485,7 +506,7 @@ static int server_on_frame_send(nghttp2_session *session, const nghttp2_frame *f
         rate_limit_refund(http2, REFUND_DATA);
     }
     if (stream->sent) rate_limit_refund(http2, REFUND_RESPONSE);
-    if (stream->sent && !stream->ended) http2_reset(stream, NGHTTP2_NO_ERROR);
+    if (stream->sent && !stream->ended) dismiss_body(stream);
     return 0;
 }
 
@@ -600,12 +621,15 @@ bool http2_awaits_ping(const struct http2 *http2)
     return http2->awaited_ping_count > 0;
 }
 
-/* Data on any stream counts as progress: on a slow link, a client may send its requests one after the other. */
 static bool has_stalled_body(const struct http2_stream *stream)
 {
     const struct http2 *http2 = stream->http2;
     if (stream->buffered_bytes == 0 || stream->paused) return false;
-    return http2->now - MAX(stream->buffered_since, http2->data_received_at) > http2->limits.stall_time_max;
+
+    /* On a slow link, a client may send its large requests one after the other. */
+    time_ns progressed_at = stream->received_at;
+    if (stream->grant_state == GRANT_GIVEN) progressed_at = MAX(progressed_at, http2->upload_received_at);
+    return http2->now - progressed_at > http2->limits.stall_time_max;
 }
 
 bool http2_sweep(struct http2 *http2, time_ns now)
@@ -618,9 +642,11 @@ bool http2_sweep(struct http2 *http2, time_ns now)
     http2->unread_bytes = 0;
     for (struct http2_stream *stream = TAILQ_FIRST(&http2->streams), *next; stream != NULL; stream = next) {
         next = TAILQ_NEXT(stream, in_connection);
-        if (stream->grant_state == GRANT_AWAITED) stream->buffered_since = now; /* the client waits for us */
+        if (stream->grant_state == GRANT_AWAITED) stream->received_at = now; /* the client waits for us */
         bool stalled = stream->sending && now - stream->progressed_at > limits->stall_time_max;
-        if (stalled || has_stalled_body(stream)) {
+        if (stream->sent && stream->allows_late_body && now - stream->received_at > LATE_BODY_PAUSE_MAX) {
+            http2_reset(stream, NGHTTP2_NO_ERROR);
+        } else if (stalled || has_stalled_body(stream)) {
             /* After CANCEL, etcd's Go client would give up its watches. */
             http2_reset(stream, stalled ? NGHTTP2_INTERNAL_ERROR : NGHTTP2_CANCEL);
         } else if (stream->sending && now - stream->progressed_at >= UNREAD_TIME &&

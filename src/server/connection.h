@@ -46,7 +46,8 @@ struct upload {
     } phase;
     bool has_overtaken; /* it was admitted ahead of its turn */
     size_t bytes;
-    time_ns since; /* when it was admitted, or last waited for the scheduler. An earlier stall isn't its fault. */
+    time_ns
+        judged_from; /* its admission, or its last wait for the scheduler; an earlier slow interval isn't its fault */
     struct client_connection *client;
     struct http2_stream *stream;   /* NULL for HTTP/1.1 */
     TAILQ_ENTRY(upload) in_client; /* in client->waiting_uploads or ->arriving_uploads, in those phases */
@@ -77,7 +78,6 @@ struct http_call {
     /* A request that is deferred until the node can serve it, or until it is authenticated. */
     struct http1_request *held;
     bool waits_for_node;
-    bool is_authenticated; /* api.awaited_request.caller is this request's */
     struct login login;
     time_ns began;
     struct load_call load;
@@ -97,6 +97,7 @@ struct client_http1 {
         LARGE_BODY_WANTED,    /* `upload` has the details */
         LARGE_BODY_DISCARDED, /* the call was rejected, and has had its response */
     } large_body;
+    size_t large_body_bytes; /* how large it may become */
     struct upload upload;
     time_ns upload_wait; /* from the request's first byte until the upload's admission */
     struct {
@@ -206,9 +207,9 @@ struct upload_admission {
     size_t waiting_bytes_min; /* no waiting upload is smaller */
     bool is_turn_of_newest;
     /* How fast the admitted uploads arrive. */
-    time_ns interval_began; /* an interval lasts a second or longer */
-    size_t received_bytes;  /* in the current interval */
-    time_ns stalled_at;     /* the start of the last interval in which too little arrived */
+    time_ns interval_began;      /* an interval lasts a second or longer */
+    size_t received_bytes;       /* in the current interval */
+    time_ns slow_interval_began; /* the last interval in which too little arrived */
 };
 
 struct connections {
@@ -382,7 +383,7 @@ void connections_review_memory(struct connections *clients);
 /* ---- connection_uploads.c ---- */
 /* A request up to this size needs no admission. */
 #define SMALL_REQUEST_BYTES_MAX HTTP2_STREAM_WINDOW_BYTES_DEFAULT
-/* Once an HTTP/1.1 upload has had to wait, the kernel buffers only about this much for its socket, as it does for a new
+/* Once a large HTTP/1.1 body has had to wait, or was discarded, the kernel buffers only about this much for its socket, as it does for a new
    one. It would otherwise take all of the connection's next uploads, and they wouldn't wait at the client. */
 #define WAITING_UPLOAD_BYTES_MAX (64u * 1024)
 /* Begins an upload whose call has valid credentials, or needs none. It is admitted at once, or waits. On admission,

@@ -178,10 +178,6 @@ static void http1_on_receive_body(struct http_call *call, size_t bytes)
     struct client_http1 *http1 = client->http1;
     http1->large_body = LARGE_BODY_WANTED;
     upload_begin(&http1->upload, client, NULL, bytes);
-    if (http1->upload.phase != UPLOAD_WAITING) return;
-
-    net_limit_unread(client->clients->ports->net, client->stream, WAITING_UPLOAD_BYTES_MAX);
-    connection_update_kernel_usage(client);
 }
 
 static const struct http_call_functions functions = {.out = http1_on_out,
@@ -238,7 +234,15 @@ static void http1_on_partial_request(struct client_connection *client)
         work_add(WORK_REQUEST);
         connection_touch(client);
         http1->large_body = LARGE_BODY_UNDECIDED;
+        http1->large_body_bytes = head.pending_body_bytes;
         http_call_begin(&http1->call, &head);
+
+        /* Reading makes the kernel's buffer grow. So a discarded body must not prepare a large one for the next body that
+           waits. */
+        if (http1->upload.phase != UPLOAD_ARRIVING && !client->dead) {
+            net_limit_unread(client->clients->ports->net, client->stream, WAITING_UPLOAD_BYTES_MAX);
+            connection_update_kernel_usage(client);
+        }
     }
     client->receiving = true;
 

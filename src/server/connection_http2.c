@@ -834,9 +834,7 @@ size_t connection_http2_receive(struct client_connection *client, struct bytes b
 {
     client->http2->received_at = connection_now(client);
     timer_stop(&client->http2->keepalive_timeout);
-    uint64_t uploaded_bytes = http2_uploaded_bytes(http2_of(client));
     size_t taken = http2_feed(http2_of(client), bytes, work_end, connection_now(client));
-    client->clients->uploads.received_bytes += http2_uploaded_bytes(http2_of(client)) - uploaded_bytes;
     if (client->http2->failover.phase != FAILOVER_IDLE || client->http2->parked.is_set)
         connection_review_shedding(client);
     notify_output(client); /* any input may cause output, such as window updates */

@@ -18,8 +18,9 @@
  *   starved node, all are slow, and admitting more would only make each one slower.
  * - The oldest and the newest waiting connection take turns. So a new request needn't wait behind all others, and an old
  *   one doesn't starve. Under overload, some requests then also finish before their deadlines.
- * - While the upload whose turn it is doesn't fit, smaller ones that do fit *overtake* it. They aren't counted against it,
- *   so they can't delay it. Together they are smaller than it, so the limit is exceeded by less than one request.
+ * - While the upload whose turn it is doesn't fit, smaller ones that do fit *overtake* it. They must not delay it, so
+ *   they count neither against it, nor toward the minimum speed. Together they are smaller than it, so the limit is exceeded
+ *   by less than one request.
  */
 #include <sys/param.h>
 
@@ -116,11 +117,11 @@ bool connections_can_admit_upload(const struct connections *clients)
 static void admit_upload(struct upload *upload, bool overtakes)
 {
     upload->has_overtaken = overtakes;
-    upload->since = connection_now(upload->client);
+    upload->judged_from = connection_now(upload->client);
     set_upload_phase(upload, UPLOAD_ARRIVING);
 
     if (upload->stream != NULL) {
-        http2_stream_grant(upload->stream);
+        http2_stream_grant(upload->stream, overtakes ? NULL : &upload->client->clients->uploads.received_bytes);
     } else {
         connection_http1_on_admitted(upload->client);
     }
@@ -189,7 +190,8 @@ void connections_review_uploads(struct connections *clients, time_ns now)
     if (now < admission->interval_began + TIME_NS_PER_S) return;
 
     /* The minimum doesn't grow if this review is late, because a node that was paused has read nothing meanwhile. */
-    if (admission->received_bytes < UPLOAD_BYTES_PER_SECOND_MIN) admission->stalled_at = admission->interval_began;
+    if (admission->received_bytes < UPLOAD_BYTES_PER_SECOND_MIN)
+        admission->slow_interval_began = admission->interval_began;
     admission->interval_began = now;
     admission->received_bytes = 0;
 }
@@ -200,7 +202,8 @@ void connection_review_uploads(struct client_connection *client, time_ns now)
     bool waits_for_scheduler = client->resume.number != 0;
     for (struct upload *upload = TAILQ_FIRST(&client->arriving_uploads), *next; upload != NULL; upload = next) {
         next = TAILQ_NEXT(upload, in_client);
-        if (waits_for_scheduler) upload->since = now;
-        if (upload->since < client->clients->uploads.stalled_at) set_upload_phase(upload, UPLOAD_STALLED);
+        if (waits_for_scheduler) upload->judged_from = now;
+        if (upload->judged_from < client->clients->uploads.slow_interval_began)
+            set_upload_phase(upload, UPLOAD_STALLED);
     }
 }

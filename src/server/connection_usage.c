@@ -89,10 +89,10 @@ void connection_update_kernel_usage(struct client_connection *client)
     if (client->dead) return;
     size_t bytes = net_kernel_bytes(client->clients->ports->net, client->stream);
 
-    /* The body of a waiting upload counts before it has arrived. The node isn't told when it does, and a thousand
-       bodies can fill its cgroup between two sweeps. */
-    if (client->http1 != NULL && client->http1->upload.phase == UPLOAD_WAITING)
-        bytes = MAX(bytes, MIN(client->http1->upload.bytes, WAITING_UPLOAD_KERNEL_BYTES));
+    /* A deferred body counts before it has arrived. The node isn't told when it does, and a thousand bodies can fill its
+       cgroup between two sweeps. */
+    if (client->http1 != NULL && connection_http1_defers_body(client))
+        bytes = MAX(bytes, MIN(client->http1->large_body_bytes, WAITING_UPLOAD_KERNEL_BYTES));
 
     client->clients->kernel_bytes += bytes - client->usage.kernel_bytes;
     client->usage.kernel_bytes = bytes;

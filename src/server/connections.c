@@ -27,7 +27,7 @@
 /* The kernel is asked what it keeps for a socket each time this much was written to it. */
 #define UNASKED_BYTES_MAX (UNSENT_BYTES_MAX / 2)
 /* How long a request body, or a nonempty send queue, may make no progress. */
-#define STALL_TIME_MAX (60 * TIME_NS_PER_S)
+#define NO_PROGRESS_TIME_MAX (60 * TIME_NS_PER_S)
 /* The time limit for receiving the request line and the headers, measured from their first byte. */
 #define HEADER_TIME_MAX (10 * TIME_NS_PER_S)
 /* The longest pause between two TCP retransmissions: Linux's TCP_RTO_MAX. */
@@ -129,7 +129,7 @@ static void receive_http1(struct client_connection *client, struct bytes bytes)
     struct client_http1 *http1 = client->http1;
     if (bytes.size > 0) http1_parser_feed(http1->parser, bytes);
     if (http1->upload.phase == UPLOAD_ARRIVING || http1->upload.phase == UPLOAD_STALLED) {
-        client->clients->uploads.received_bytes += bytes.size;
+        if (!http1->upload.has_overtaken) client->clients->uploads.received_bytes += bytes.size;
         connection_touch(client);
     }
 
@@ -620,7 +620,7 @@ static time_ns request_time_max(const struct client_connection *client)
 
     /* While an upload waits, the kernel may drop segments that don't fit into the socket's buffer. The client's TCP
        doubles its pause after each attempt (RFC 6298 §5.5), so it can stay silent for as long again as it has waited. */
-    return STALL_TIME_MAX + MIN(http1->upload_wait, RETRANSMISSION_TIMEOUT_MAX);
+    return NO_PROGRESS_TIME_MAX + MIN(http1->upload_wait, RETRANSMISSION_TIMEOUT_MAX);
 }
 
 /* Enforces the timeouts of a connection and its requests. */
@@ -634,7 +634,7 @@ static void sweep_client(struct client_connection *client, time_ns now)
     bool has_lost_owner = client->flow.owner & CALLER_ORIGIN_BIT && kv_users(clients->api->kv)->enabled;
     if (has_lost_owner) client->flow.owner = 0;
     update_stall(client, now);
-    if (client->is_stalled && now >= client->taken_at + STALL_TIME_MAX) {
+    if (client->is_stalled && now >= client->taken_at + NO_PROGRESS_TIME_MAX) {
         connection_drop(client);
         return;
     }

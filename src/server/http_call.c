@@ -57,7 +57,6 @@ static bool authenticate_http_call(struct http_call *call, const struct http1_re
         return false;
     }
 
-    call->is_authenticated = true;
     caller->origin = origin;
     if (etcd_is_json_path(request->path) || bytes_equal(request->path, bytes_of_string("/v1/watch")))
         known_client_describe(known_client_traits(request->headers, request->header_count), caller);
@@ -77,7 +76,7 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
                                    const struct kv_result *result)
 {
     struct api *api = call->client->clients->api;
-    if (!call->is_authenticated && !authenticate_http_call(call, request, result)) return;
+    if (!authenticate_http_call(call, request, result)) return;
 
     struct buffer *out = call->functions->out(call);
     struct load_step step = load_step_begin(api->load);
@@ -85,8 +84,13 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
                                                                   : api_reject_host(api, &call->api, request, out);
     load_step_end(&call->load, step);
 
+    /* The time that a large body takes, even one that is discarded, doesn't belong in the log of slow requests. */
+    if (request->pending_body_bytes > 0) call->load.is_open_ended = true;
+
     if (wait == API_RECEIVE_BODY) {
-        call->load.is_open_ended = true; /* it can't be slow without a request */
+        /* The complete request is authenticated and audited again, since its credentials may expire meanwhile. */
+        audit_call_discard(call->api.awaited_request.caller.audit);
+        call->api.awaited_request.caller.audit = NULL;
         call->functions->receive_body(call, request->pending_body_bytes);
     } else {
         CHECK(wait == API_DONE || request->pending_body_bytes == 0);
@@ -131,7 +135,6 @@ void http_call_begin(struct http_call *call, const struct http1_request *request
     struct connections *clients = call->client->clients;
     clients->requests_total++;
     end_audit(call); /* an earlier streamed response on this connection might have left its audit record open */
-    call->is_authenticated = false;
 
     struct forwarded_client forwarded =
         connection_forwarded_client(call->client, request->headers, request->header_count);

@@ -358,6 +358,11 @@ void audit_call_free(struct audit_call *call)
     audit->spare_count++;
 }
 
+void audit_call_discard(struct audit_call *call)
+{
+    if (call != NULL) call_destroy(call);
+}
+
 void audit_note_message(struct audit_call *call, const ProtobufCMessageDescriptor *type, struct bytes message)
 {
     if (call != NULL && call->subject.size == 0 && type != NULL) audit_append_message(&call->subject, type, message);

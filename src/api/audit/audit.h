@@ -75,6 +75,8 @@ void audit_unreadable(struct audit *audit, const struct audit_client *client, ui
 /* Frees the call. Some calls, such as a leadership transfer, may still take effect afterwards. If such a call hasn't
    been logged yet, it is logged with the outcome "unknown". */
 void audit_call_free(struct audit_call *call);
+/* Frees a call that has had no effect, and logs nothing. */
+void audit_call_discard(struct audit_call *call);
 /* These two functions record what the call accesses, such as its keys. They read that from an encoded etcd request, or
    from a read-only transaction. */
 void audit_note_message(struct audit_call *call, const ProtobufCMessageDescriptor *type, struct bytes message);

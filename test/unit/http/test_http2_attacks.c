@@ -600,14 +600,14 @@ TEST(test_slow_requests)
     grpc_fixture_free(&fixture);
 }
 
-/* On a slow link, a client may send its messages one after the other, so the second one pauses for long. */
+/* On a slow link, a client may send its large messages one after the other, so the second one pauses for long. */
 TEST(test_a_message_has_no_minimum_speed)
 {
     struct grpc_fixture fixture;
     begin(&fixture);
     for (uint32_t id = 1; id <= 3; id += 2) {
         frame_append_call(&fixture.in, id, "/t/Silent", NULL);
-        frame_append(&fixture.in, FRAME_DATA, 0, id, bytes_of("\0\0\0\1\0", 5));
+        frame_append(&fixture.in, FRAME_DATA, 0, id, bytes_of("\0\0\1\0\0", 5));
     }
     for (int i = 0; i < 20; i++) {
         frame_append(&fixture.in, FRAME_DATA, 0, 1, bytes_of_string("x"));

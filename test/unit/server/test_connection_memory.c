@@ -681,6 +681,19 @@ TEST_WITH(test_a_large_upload_gets_its_turn_among_smaller_ones, open_node, close
     finish_http1_upload(small[1], 2);
 }
 
+TEST_WITH(test_overtaking_uploads_do_not_hide_that_the_others_have_stalled, open_node, close_fixture)
+{
+    for (unsigned i = 0; i <= ADMITTED_COUNT; i++) begin_http1_upload(connect_user(), LENGTH_HEADER);
+    const struct client_socket *waiting = &fixture.sockets[ADMITTED_COUNT];
+    struct client_socket *busy = connect_user();
+    for (unsigned second = 0; second < 3; second++) {
+        begin_http1_upload(busy, "Content-Length: 96000\r\n\r\n");
+        finish_http1_upload(busy, 6);
+        clients_wait(&fixture, 1);
+    }
+    assert_false(waiting->paused);
+}
+
 /* ---- credentials before the body ---- */
 
 #define ROOT_PASSWORD_HEADER "Authorization: Basic cm9vdDpzZWNyZXQ=\r\n"
@@ -750,6 +763,22 @@ TEST_WITH(test_an_upload_waits_for_its_password_and_then_succeeds, open_node, cl
 
     clients_settle(&fixture);
     assert_non_null(strstr(socket_take(socket), "100 Continue"));
+    finish_http1_upload(socket, PART_COUNT);
+}
+
+TEST_WITH(test_a_body_counts_while_it_waits_for_its_password, open_node, close_fixture)
+{
+    socket_say_text(clients_connect(&fixture),
+                    "PUT /v1/data/k HTTP/1.1\r\nHost: h\r\n" ROOT_PASSWORD_HEADER LENGTH_HEADER);
+    assert_in_range(fixture.node.api.memory.buffered_bytes, 128 * KIB, 140 * KIB);
+}
+
+TEST_WITH(test_authentication_may_be_enabled_during_an_upload, open_node, close_fixture)
+{
+    change_users(USERS_DISABLE, "", "", "");
+    struct client_socket *socket = connect_user();
+    begin_http1_upload(socket, "Content-Length: 480000\r\n\r\n");
+    change_users(USERS_ENABLE, "", "", "");
     finish_http1_upload(socket, PART_COUNT);
 }
 
@@ -862,6 +891,27 @@ TEST_WITH(test_each_http2_stream_needs_its_own_credentials_for_a_grant, open_nod
     static const char *const grants[] = {"WINDOW_UPDATE 3", "WINDOW_UPDATE 5", "WINDOW_UPDATE 7", "WINDOW_UPDATE 9"};
     for (size_t i = 0; i < ARRAY_COUNT(grants); i++) assert_false(has_received(proxy, grants[i]));
     connections_check_invariants(fixture.clients);
+}
+
+/* curl 7.88 reports a stream error instead of the status if a reset follows the response at once. */
+TEST_WITH(test_a_rejected_http2_body_is_discarded_while_it_arrives, open_node, close_fixture)
+{
+    struct client_socket *socket = connect_proxy();
+    struct buffer frames = {0};
+    frame_append_request(&frames, 1, "PUT", "/v1/data/k", "content-length: 480000", false);
+    for (unsigned second = 0; second < 10; second++) {
+        frame_append(&frames, FRAME_DATA, 0, 1, bytes_of(part, sizeof part));
+        socket_send(socket, buffer_bytes(&frames));
+        buffer_clear(&frames);
+        clients_wait(&fixture, 1);
+        assert_in_range(fixture.node.api.memory.buffered_bytes, 0, 16 * KIB);
+    }
+    buffer_free(&frames);
+    assert_true(has_received(socket, "HEADERS 1 :status=401") && has_received(socket, "WINDOW_UPDATE 1"));
+    assert_false(has_received(socket, "RST_STREAM"));
+
+    clients_wait(&fixture, 3);
+    assert_true(has_received(socket, "RST_STREAM 1 0"));
 }
 
 /* A new connection may send 64 KiB before it knows the node's smaller window. */

@@ -186,6 +186,29 @@ TEST_WITH(test_many_large_responses_to_deferred_requests, NULL, close_fixture)
         assert_true(fixture.sockets[i].open && fixture.sockets[i].received_bytes > 1000000);
 }
 
+/* So are those to the observers of an election. */
+TEST_WITH(test_a_large_value_for_many_observers, NULL, close_fixture)
+{
+    clients_open(&fixture, 32 * MIB);
+    fixture_put(&fixture.node, bytes_of_string("election/1"), bytes_of_string("small"));
+    for (uint32_t i = 0; i < MANY; i++) {
+        struct client_socket *socket = connect_silent();
+        struct buffer request = {0};
+        open_windows(socket);
+        protobuf_append_bytes(&request, 1, bytes_of_string("election"));
+        call(socket, 1, "/v3electionpb.Election/Observe", &request, true);
+        clients_settle(&fixture);
+    }
+
+    put_large("election/1");
+    size_t before = clients_memory();
+    clients_memory_peak();
+    clients_settle(&fixture);
+    assert_true(clients_memory_peak() < before + 16 * MIB);
+    for (uint32_t i = 0; i < MANY; i++)
+        assert_true(fixture.sockets[i].open && fixture.sockets[i].received_bytes > 1000000);
+}
+
 /* After all watchers have read a large event, its memory is free again. */
 TEST_WITH(test_watchers_by_http, NULL, close_fixture)
 {

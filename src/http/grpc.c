@@ -137,6 +137,7 @@ struct grpc_call {
     struct http1_request *head; /* a non-gRPC request's method, path and headers */
     size_t head_bytes;
     struct buffer body;
+    bool discards_body;
 };
 
 static struct grpc_call *grpc_call_new(struct http2_stream *stream)
@@ -393,14 +394,30 @@ static void expect_rest_of_body(struct grpc_call *call, size_t missing_bytes)
     struct http1_request head = *call->head;
     head.pending_body_bytes = call->body.size + missing_bytes;
     call->is_announced = true;
-    http2_stream_allow_late_body(call->stream);
     http2->grpc_handler->large_http_head(http2->user, call->stream, &head);
+}
+
+void grpc_discard_body(struct http2_stream *stream)
+{
+    struct grpc_call *call = stream->grpc_state;
+    CHECK(call->plain);
+    if (stream->finished) return;
+    call->discards_body = true;
+    buffer_free(&call->body);
+    http2_stream_set_buffered(stream, call->head_bytes);
+
+    http2_stream_expect(stream, 0);
+    http2_stream_consume(stream, stream->unconsumed_bytes);
 }
 
 static void plain_data(struct grpc_call *call, struct bytes data)
 {
     struct http2_stream *stream = call->stream;
     const struct http2_limits *limits = &stream->http2->limits;
+    if (call->discards_body) {
+        http2_stream_consume(stream, data.size);
+        return;
+    }
     if (data.size > limits->http_body_bytes_max - call->body.size) {
         reject_plain(call, ERR_TOO_LARGE);
         return;

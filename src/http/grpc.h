@@ -70,7 +70,7 @@ struct grpc_handler {
     void (*half_closed)(void *user, struct http2_stream *stream);
 
     /* Like `large_message`, for the body of a non-gRPC request; see pending_body_bytes in `head`. The callback sets the
-       stream's user pointer, and may respond immediately. The views are valid until it returns. */
+       stream's user pointer. The views are valid until it returns. */
     void (*large_http_head)(void *user, struct http2_stream *stream, const struct http1_request *head);
     /* A non-gRPC request has arrived with its complete body. Respond with http2_respond, or with http2_begin,
        http2_send and http2_finish. The handler may now set the stream's user pointer, unless `large_http_head` has. The views are valid until the
@@ -124,6 +124,10 @@ enum error grpc_rejection(const struct http2_stream *stream);
  */
 void grpc_pause(struct http2_stream *stream);
 void grpc_resume(struct http2_stream *stream);
+
+/* Frees the body that `large_http_head` has announced, and skips its rest, which needs no grant. `http_request` will get
+   the request with an empty body. */
+void grpc_discard_body(struct http2_stream *stream);
 
 /*
  * ---- message framing ----

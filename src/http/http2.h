@@ -201,9 +201,6 @@ bool http2_stream_expect(struct http2_stream *stream, size_t missing_bytes);
 /* Gives the stream the extra window that it waits for. Does nothing if it doesn't wait. Unless `received_bytes` is NULL,
    whatever arrives during the grant is added to it. It is borrowed for that long. */
 void http2_stream_grant(struct http2_stream *stream, size_t *received_bytes);
-/* Lets the client finish its body if the response is sent first. The rest is discarded, and the stream is reset only once
-   nothing more arrives. Some clients, such as curl 7.88, drop a response that is followed by a reset at once. */
-void http2_stream_allow_late_body(struct http2_stream *stream);
 /* Reports how much of an incomplete body the handler has buffered, which starts the request's timeout. */
 void http2_stream_set_buffered(struct http2_stream *stream, size_t bytes);
 

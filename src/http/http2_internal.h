@@ -54,7 +54,6 @@ struct http2_stream {
     enum { GRANT_NONE, GRANT_AWAITED, GRANT_GIVEN } grant_state;
     size_t expected_bytes; /* what is left of the argument of http2_stream_expect, unless the state is GRANT_NONE */
     size_t *grant_counter; /* see http2_stream_grant */
-    bool allows_late_body; /* see http2_stream_allow_late_body */
     uint64_t body_left;    /* body bytes still expected, according to content-length */
     size_t unconsumed_bytes;
     size_t consumed_bytes; /* since the last WINDOW_UPDATE */

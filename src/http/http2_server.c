@@ -16,8 +16,6 @@
 #define QUEUED_FRAMES_MAX(http2) (4u * (http2)->peak_stream_count + 5000u)
 /* A stream whose window has been closed for this long counts as unread. */
 #define UNREAD_TIME TIME_NS_PER_S
-/* A body that arrives after its response is no longer awaited after a pause of this length. */
-#define LATE_BODY_PAUSE_MAX (2 * TIME_NS_PER_S)
 
 static const uint8_t shutdown_ping[8] = {'s', 'h', 'u', 't', 'd', 'o', 'w', 'n'};
 
@@ -176,24 +174,6 @@ void http2_stream_grant(struct http2_stream *stream, size_t *received_bytes)
     if (stream->grant_state != GRANT_AWAITED) return;
     stream->grant_state = GRANT_GIVEN;
     stream->grant_counter = received_bytes;
-    update_window(stream);
-}
-
-void http2_stream_allow_late_body(struct http2_stream *stream)
-{
-    stream->allows_late_body = true;
-}
-
-/* Called when the response has been sent, and the request is still incomplete (RFC 9113 §8.1). */
-static void dismiss_body(struct http2_stream *stream)
-{
-    if (!stream->allows_late_body) {
-        http2_reset(stream, NGHTTP2_NO_ERROR);
-        return;
-    }
-    stream->grant_state = GRANT_NONE;
-    stream->unconsumed_bytes = 0;
-    stream->received_at = stream->http2->now;
     update_window(stream);
 }
 
@@ -400,8 +380,6 @@ static int server_on_data(nghttp2_session *session, uint8_t flags, int32_t id, c
 
     if (stream->body_left != HTTP2_LENGTH_UNKNOWN) stream->body_left -= size;
     stream->received_at = http2->now;
-    if (stream->sent) return 0; /* see dismiss_body */
-
     stream->unconsumed_bytes += size;
     stream->expected_bytes -= min_u64(size, stream->expected_bytes);
     if (stream->grant_state == GRANT_GIVEN) {
@@ -506,7 +484,7 @@ static int server_on_frame_send(nghttp2_session *session, const nghttp2_frame *f
         rate_limit_refund(http2, REFUND_DATA);
     }
     if (stream->sent) rate_limit_refund(http2, REFUND_RESPONSE);
-    if (stream->sent && !stream->ended) dismiss_body(stream);
+    if (stream->sent && !stream->ended) http2_reset(stream, NGHTTP2_NO_ERROR);
     return 0;
 }
 
@@ -644,9 +622,7 @@ bool http2_sweep(struct http2 *http2, time_ns now)
         next = TAILQ_NEXT(stream, in_connection);
         if (stream->grant_state == GRANT_AWAITED) stream->received_at = now; /* the client waits for us */
         bool stalled = stream->sending && now - stream->progressed_at > limits->stall_time_max;
-        if (stream->sent && stream->allows_late_body && now - stream->received_at > LATE_BODY_PAUSE_MAX) {
-            http2_reset(stream, NGHTTP2_NO_ERROR);
-        } else if (stalled || has_stalled_body(stream)) {
+        if (stalled || has_stalled_body(stream)) {
             /* After CANCEL, etcd's Go client would give up its watches. */
             http2_reset(stream, stalled ? NGHTTP2_INTERNAL_ERROR : NGHTTP2_CANCEL);
         } else if (stream->sending && now - stream->progressed_at >= UNREAD_TIME &&

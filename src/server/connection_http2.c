@@ -30,6 +30,12 @@ struct plain_request {
     struct http_call call;
     struct http2_call *owner;
     struct http_response response;
+    enum {
+        PLAIN_COMPLETE,
+        PLAIN_AWAITS_BODY,
+        PLAIN_DISCARDS_BODY, /* it was rejected, and its response waits in `response` and `rejection` */
+    } phase;
+    struct buffer rejection;
 };
 
 /* A gRPC call or plain request in flight. */
@@ -220,7 +226,10 @@ static void http2_call_free(struct http2_call *call)
     count_request(call, 0);
     upload_end(&call->upload);
     etcd_stream_free(call->stream);
-    if (call->plain != NULL) http_call_free(&call->plain->call);
+    if (call->plain != NULL) {
+        http_call_free(&call->plain->call);
+        buffer_free(&call->plain->rejection);
+    }
     mem_free(call->plain);
     /* Cancel the call's requests only now, because closing its stream might have submitted more. */
     request_group_cancel(&call->requests);
@@ -717,6 +726,16 @@ static void http2_on_response(struct http_call *http_call, struct buffer *body)
 {
     struct plain_request *plain = CONTAINER_OF(http_call, struct plain_request, call);
     struct client_connection *client = http_call->client;
+
+    /* HTTP/2 allows an early response, but some clients can't handle one. curl 7.88 reports a stream error, or hangs. */
+    if (plain->phase == PLAIN_AWAITS_BODY) {
+        plain->phase = PLAIN_DISCARDS_BODY;
+        buffer_set(&plain->rejection, buffer_bytes(body));
+        grpc_discard_body(plain->owner->http);
+        notify_output(client);
+        return;
+    }
+
     load_enter_phase(&http_call->load, LOAD_IN_SENDING, connection_now(client));
     http2_respond(plain->owner->http, &plain->response, buffer_bytes(body));
     upload_end(&plain->owner->upload);
@@ -766,6 +785,7 @@ static void http2_begin_plain_request(void *user, struct http2_stream *stream, c
     struct http2_call *call = http2_call_new(client);
     struct plain_request *plain = call->plain = mem_alloc_zero(sizeof *plain);
     plain->owner = call;
+    plain->phase = request->pending_body_bytes > 0 ? PLAIN_AWAITS_BODY : PLAIN_COMPLETE;
     call->http = stream;
     plain->call = (struct http_call){
         .functions = &plain_functions,
@@ -784,9 +804,18 @@ static void http2_on_http_request(void *user, struct http2_stream *stream, const
         http2_begin_plain_request(user, stream, request);
         return;
     }
+
+    struct plain_request *plain = call->plain;
+    bool was_rejected = plain->phase == PLAIN_DISCARDS_BODY;
+    plain->phase = PLAIN_COMPLETE;
+    if (was_rejected) {
+        http2_on_response(&plain->call, &plain->rejection);
+        return;
+    }
+
     upload_complete(&call->upload);
     count_request(call, http1_request_bytes(request));
-    http_call_add_body(&call->plain->call, request);
+    http_call_add_body(&plain->call, request);
 }
 
 /* ---- the connection ---- */

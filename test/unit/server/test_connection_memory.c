@@ -886,32 +886,29 @@ TEST_WITH(test_each_http2_stream_needs_its_own_credentials_for_a_grant, open_nod
     socket_send(proxy, buffer_bytes(&frames));
     buffer_free(&frames);
     clients_settle(&fixture);
-    assert_true(has_received(proxy, "HEADERS 9 :status=401"));
 
     static const char *const grants[] = {"WINDOW_UPDATE 3", "WINDOW_UPDATE 5", "WINDOW_UPDATE 7", "WINDOW_UPDATE 9"};
     for (size_t i = 0; i < ARRAY_COUNT(grants); i++) assert_false(has_received(proxy, grants[i]));
     connections_check_invariants(fixture.clients);
 }
 
-/* curl 7.88 reports a stream error instead of the status if a reset follows the response at once. */
-TEST_WITH(test_a_rejected_http2_body_is_discarded_while_it_arrives, open_node, close_fixture)
+/* curl 7.88 can't handle a response that comes before the end of its body. */
+TEST_WITH(test_a_rejected_http2_body_is_discarded_before_the_response, open_node, close_fixture)
 {
     struct client_socket *socket = connect_proxy();
     struct buffer frames = {0};
     frame_append_request(&frames, 1, "PUT", "/v1/data/k", "content-length: 480000", false);
-    for (unsigned second = 0; second < 10; second++) {
-        frame_append(&frames, FRAME_DATA, 0, 1, bytes_of(part, sizeof part));
+    for (unsigned i = 1; i <= PART_COUNT; i++) {
+        assert_false(has_received(socket, "HEADERS 1"));
+        frame_append(&frames, FRAME_DATA, i == PART_COUNT, 1, bytes_of(part, sizeof part));
         socket_send(socket, buffer_bytes(&frames));
         buffer_clear(&frames);
-        clients_wait(&fixture, 1);
+        clients_settle(&fixture);
         assert_in_range(fixture.node.api.memory.buffered_bytes, 0, 16 * KIB);
     }
     buffer_free(&frames);
-    assert_true(has_received(socket, "HEADERS 1 :status=401") && has_received(socket, "WINDOW_UPDATE 1"));
+    assert_true(has_received(socket, "HEADERS 1 :status=401"));
     assert_false(has_received(socket, "RST_STREAM"));
-
-    clients_wait(&fixture, 3);
-    assert_true(has_received(socket, "RST_STREAM 1 0"));
 }
 
 /* A new connection may send 64 KiB before it knows the node's smaller window. */

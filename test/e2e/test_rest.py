@@ -317,6 +317,7 @@ class RestTest(e2e.TestCase):
             buckets = [(name, value) for name, value in one.items() if name.startswith("etcd_disk_wal_fsync_duration_seconds_bucket")]
             self.assertEqual([value for _, value in buckets], sorted(value for _, value in buckets))
             counts = {name: value for name, value in one.items() if name.endswith("_seconds_count")}
+            self.assertEqual(counts.pop("etcd_debugging_snap_save_total_duration_seconds_count"), one["coracle_snapshots_made_total"])
             self.assertGreater(len(counts), 1)
             self.assertNotIn(0, counts.values(), counts)
             self.assertEqual(buckets[-1][1], one["etcd_disk_wal_fsync_duration_seconds_count"])

@@ -1,12 +1,14 @@
 /*
  * fuzz_http1.c - parses any bytes as requests. The first byte decides how the rest is split into pieces.
- * The result must be the same whether or not it is split.
+ * The result must be the same whether or not it is split, and whether or not large bodies are discarded.
  */
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/types.h"
 #include "http/http1.h"
 
 #define BODY_BYTES_MAX 5000u
+#define SMALL_BODY_BYTES_MAX 2u
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -75,6 +77,29 @@ static enum error parse_requests(struct bytes input, size_t piece, struct buffer
     return error;
 }
 
+/* Appends the path of each request. If a discarded body ended anywhere else than a received one, it could smuggle a
+   request. */
+static enum error list_paths(struct bytes input, size_t piece, bool discards, struct buffer *out)
+{
+    struct http1_parser *parser = http1_parser_new(BODY_BYTES_MAX);
+    enum error error = ERR_NOT_READY;
+    for (size_t at = 0; at < input.size; at += piece) {
+        http1_parser_feed(parser, bytes_of(input.data + at, min_u64(input.size - at, piece)));
+        struct http1_request request;
+        while ((error = http1_parser_next(parser, &request)) == ERR_OK) {
+            buffer_append(out, request.path.data, request.path.size);
+            buffer_append_byte(out, '\n');
+        }
+
+        if (discards && http1_parser_large_head(parser, SMALL_BODY_BYTES_MAX, &request)) {
+            CHECK(request.pending_body_bytes > SMALL_BODY_BYTES_MAX && request.pending_body_bytes <= BODY_BYTES_MAX);
+            http1_parser_discard_body(parser);
+        }
+    }
+    http1_parser_free(parser);
+    return error;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size == 0) return 0;
@@ -86,6 +111,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(parse_requests(input, piece, &pieces) == error);
     CHECK(bytes_equal(buffer_bytes(&whole), buffer_bytes(&pieces)));
 
+    struct buffer received = {0}, discarded = {0};
+    CHECK(list_paths(input, piece, false, &received) == list_paths(input, piece, true, &discarded));
+    CHECK(bytes_equal(buffer_bytes(&received), buffer_bytes(&discarded)));
+
+    buffer_free(&received);
+    buffer_free(&discarded);
     buffer_free(&whole);
     buffer_free(&pieces);
     return 0;

@@ -123,11 +123,34 @@ static void on_closed(void *user, struct http2_stream *call, uint32_t error)
     http2_stream_set_user(call, NULL); /* so that any later event fails its check */
 }
 
+static void on_large_message(void *user, struct http2_stream *call, size_t size_bytes)
+{
+    CHECK(size_bytes <= GRPC_PREFIX_BYTES + MESSAGE_BYTES_MAX);
+    uint8_t choice = next_choice(user);
+    if (choice == 1) grpc_finish(call, GRPC_UNAUTHENTICATED, (struct bytes){0});
+    if (choice != 2) http2_stream_grant(call, NULL);
+}
+
+static void on_large_http_head(void *user, struct http2_stream *stream, const struct http1_request *head)
+{
+    struct fuzz_owner *owner = user;
+    CHECK(head->pending_body_bytes > 0 && http2_stream_user(stream) == NULL);
+    owner->open++;
+    http2_stream_set_user(stream, owner->grpc);
+
+    uint8_t choice = next_choice(owner);
+    if (choice % 2 == 1) {
+        grpc_discard_body(stream);
+    } else if (choice != 2) {
+        http2_stream_grant(stream, NULL);
+    }
+}
+
 static void on_http_request(void *user, struct http2_stream *stream, const struct http1_request *request)
 {
     struct fuzz_owner *owner = user;
     CHECK(request->body.size <= MESSAGE_BYTES_MAX && request->header_count <= HTTP2_HEADER_COUNT_MAX + 2);
-    owner->open++;
+    if (http2_stream_user(stream) == NULL) owner->open++;
     http2_stream_set_user(stream, owner->grpc); /* distinguishes it from a call */
     describe(owner, "http", stream->id, request->path);
     for (size_t i = 0; i < request->header_count; i++) {
@@ -152,6 +175,8 @@ static const struct grpc_handler handler = {
     .half_closed = on_half_closed,
     .drained = on_drained,
     .closed = on_closed,
+    .large_message = on_large_message,
+    .large_http_head = on_large_http_head,
     .http_request = on_http_request,
 };
 

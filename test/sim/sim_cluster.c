@@ -160,11 +160,12 @@ static void sim_cluster_server_ended(void *user, int exit_code, const char *text
     bool needs_deleted_file = node->deleted_path[0] != '\0' && strstr(text, node->deleted_path) != NULL;
     bool may_fail = node->may_fail || needs_deleted_file || load_was_corrupted(node, text);
     if (exit_code != 0 && !may_fail && !node->disk.dead && !sim_node_is_clone(node)) {
-        sim_checker_violated(&cluster->checker, "node-%u exited unexpectedly with code %d: %s", node->number + 1,
-                             exit_code, text);
+        sim_checker_failed(&cluster->checker, SIM_FAILURE_OUTAGE, "node-%u exited unexpectedly with code %d: %s",
+                           node->number + 1, exit_code, text);
     }
     if (exit_code == 0 && !node->stopping && !removed && !sim_node_is_clone(node)) {
-        sim_checker_violated(&cluster->checker, "node-%u shut down without a stop request", node->number + 1);
+        sim_checker_failed(&cluster->checker, SIM_FAILURE_OUTAGE, "node-%u shut down without a stop request",
+                           node->number + 1);
     }
     time_ns down_for =
         node->stopping ? node->down_for : (time_ns)random_below(&cluster->random, (uint64_t)RESTART_NS_MAX);
@@ -339,8 +340,8 @@ static void node_start(struct sim_node *node)
     } else if (error == ERR_REMOVED && was_removed(node, text)) {
         sim_world_note(cluster->world, node->number, "is no longer a member");
     } else if (!node->may_fail && !sim_node_is_clone(node)) {
-        sim_checker_violated(&cluster->checker, "node-%u failed to start: %s: %s", node->number + 1, error_code(error),
-                             text);
+        sim_checker_failed(&cluster->checker, SIM_FAILURE_OUTAGE, "node-%u failed to start: %s: %s", node->number + 1,
+                           error_code(error), text);
     }
     node->down_for = (time_ns)random_below(&cluster->random, (uint64_t)RESTART_NS_MAX);
     node_take_down(node);

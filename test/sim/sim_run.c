@@ -294,9 +294,11 @@ static bool has_converged(struct run *run)
     return true;
 }
 
-__attribute__((format(printf, 2, 3))) static void report_stuck(struct sim_run_report *report, const char *format, ...)
+__attribute__((format(printf, 3, 4))) static void
+report_stuck(struct sim_run_report *report, enum sim_failure_class failure_class, const char *format, ...)
 {
     report->outcome = SIM_RUN_STUCK;
+    report->failure_class = failure_class;
     va_list arguments;
     va_start(arguments, format);
     vsnprintf(report->text, sizeof report->text, format, arguments);
@@ -336,20 +338,30 @@ static void describe_nodes(struct run *run, struct sim_run_report *report)
     buffer_free(&nodes);
 }
 
-static bool violated(struct run *run, struct sim_run_report *report)
+static void report_violation(struct run *run, struct sim_run_report *report, enum sim_failure_class failure_class,
+                             const char *text)
 {
-    const char *text = run->cluster.checker.violated ? run->cluster.checker.text
-                       : run->workload.violated      ? run->workload.text
-                                                     : NULL;
-    if (text == NULL) return false;
     report->outcome = SIM_RUN_VIOLATED;
+    report->failure_class = failure_class;
     snprintf(report->text, sizeof report->text, "%s", text);
     describe_nodes(run, report);
-    return true;
 }
 
-/* Runs until the condition holds. Returns false, with a report, if a check is violated or the time limit is reached. */
-__attribute__((format(printf, 5, 6))) static bool await(struct run *run, struct sim_run_report *report, time_ns limit,
+static bool violated(struct run *run, struct sim_run_report *report)
+{
+    const struct sim_checker *checker = &run->cluster.checker;
+    if (checker->violated) {
+        report_violation(run, report, checker->failure_class, checker->text);
+    } else if (run->workload.violated) {
+        report_violation(run, report, SIM_FAILURE_DATA, run->workload.text);
+    }
+    return checker->violated || run->workload.violated;
+}
+
+/* Runs until the condition holds. Returns false, with a report, if a check is violated or the time limit is reached.
+   `failure_class` is that of a missed limit. */
+__attribute__((format(printf, 6, 7))) static bool await(struct run *run, struct sim_run_report *report,
+                                                        enum sim_failure_class failure_class, time_ns limit,
                                                         bool (*condition)(struct run *run), const char *format, ...)
 {
     bool holds = run_until(run, limit, condition);
@@ -361,7 +373,7 @@ __attribute__((format(printf, 5, 6))) static bool await(struct run *run, struct 
     va_start(arguments, format);
     vsnprintf(problem, sizeof problem, format, arguments);
     va_end(arguments);
-    report_stuck(report, "%s (waited %lld s)", problem, (long long)(limit / TIME_NS_PER_S));
+    report_stuck(report, failure_class, "%s (waited %lld s)", problem, (long long)(limit / TIME_NS_PER_S));
     describe_nodes(run, report);
     return false;
 }
@@ -398,11 +410,8 @@ static bool check_contents(struct run *run, struct sim_run_report *report)
         }
     }
     report->contents_compared = verdict.keys + verdict.changes;
-    if (!verdict.violated) return true;
-    report->outcome = SIM_RUN_VIOLATED;
-    snprintf(report->text, sizeof report->text, "%s", verdict.text);
-    describe_nodes(run, report);
-    return false;
+    if (verdict.violated) report_violation(run, report, SIM_FAILURE_DATA, verdict.text);
+    return !verdict.violated;
 }
 
 static void run_crowd(const struct sim_run_options *options, struct sim_log_counts *logged,
@@ -412,7 +421,7 @@ static void run_crowd(const struct sim_run_options *options, struct sim_log_coun
     sim_world_init(world, options->seed);
     world->trace = options->trace;
     sim_world_note(world, SIM_NO_PROCESS, "fault, on a new cluster: %s", sim_fault_text(SIM_FAULT_CROWD));
-    if (!sim_crowd_run(world, options->node_count, logged, report->text, sizeof report->text))
+    if (!sim_crowd_run(world, options->node_count, logged, &report->failure_class, report->text, sizeof report->text))
         report->outcome = SIM_RUN_VIOLATED;
 
     report->trace_hash ^= world->trace_hash;
@@ -427,11 +436,7 @@ static void check_history(struct run *run, struct sim_run_report *report)
     struct sim_verdict verdict;
     sim_history_check(&run->workload.history, &verdict);
     report->keys_undecided = verdict.keys_undecided;
-    if (verdict.violated) {
-        report->outcome = SIM_RUN_VIOLATED;
-        snprintf(report->text, sizeof report->text, "%s", verdict.text);
-        describe_nodes(run, report);
-    }
+    if (verdict.violated) report_violation(run, report, SIM_FAILURE_DATA, verdict.text);
 }
 
 /* Runs a cluster in which most replicas are corrupt or lost. Any responses must be correct, and a member that doesn't
@@ -448,7 +453,8 @@ static void run_all_corrupt(struct run *run, struct sim_run_report *report)
         if (run->cluster.nodes[i].stay_down || run->cluster.nodes[i].awaits_token) continue;
         bool takes_part = sim_cluster_status(&run->cluster, i, &status) && !status.raft.recovering;
         if (takes_part || sim_budget_halt_reason(&run->nemesis.budget, i)[0] != 0) continue;
-        report_stuck(report, "all replicas are corrupt, and node-%u halted without naming a file or an entry", i + 1);
+        report_stuck(report, SIM_FAILURE_LESSER,
+                     "all replicas are corrupt, and node-%u halted without naming a file or an entry", i + 1);
         describe_nodes(run, report);
         return;
     }
@@ -504,9 +510,9 @@ static void check_way_out(struct run *run, struct sim_run_report *report)
 
     report->recoveries = has_written(run);
     if (has_written(run) || way_out == SIM_WAY_OUT_RESTORE) return;
-    report_stuck(report, way_out == SIM_WAY_OUT_NONE
-                             ? "the cluster accepts no write, and the guide leads to no recovery"
-                             : "no write succeeds after `coracle recover`");
+    report_stuck(report, SIM_FAILURE_OUTAGE,
+                 way_out == SIM_WAY_OUT_NONE ? "the cluster accepts no write, and the guide leads to no recovery"
+                                             : "no write succeeds after `coracle recover`");
     describe_nodes(run, report);
 }
 
@@ -542,7 +548,9 @@ static void check_succession(struct run *run, struct sim_run_report *report)
 
     /* The members may not have reconnected yet, and count as healthy only some time after that. */
     run_until(run, PEERS_RECONNECT_TIME(config->rpc_timeout) + config->steady_time, never);
-    if (!await(run, report, LEADER_WITHIN, may_remove_leader, "a healed cluster has lost its leader")) return;
+    if (!await(run, report, SIM_FAILURE_OUTAGE, LEADER_WITHIN, may_remove_leader,
+               "a healed cluster has lost its leader"))
+        return;
 
     run->removed_leader = sim_cluster_leader(cluster);
     enum error expected = sim_removal_predict(cluster, run->removed_leader);
@@ -553,14 +561,18 @@ static void check_succession(struct run *run, struct sim_run_report *report)
 
     sim_operator_remove(&run->op, run->removed_leader);
     time_ns limit = MAX(config->election_timeout, SUCCESSION_TIMEOUT_MIN) - 2 * POLL_INTERVAL;
-    if (!await(run, report, QUIET_WITHIN, removal_is_decided, "the leader's removal isn't decided") ||
-        !await(run, report, limit, has_listed_leader, "a removed leader has no successor within an election timeout") ||
-        !await(run, report, QUIET_WITHIN, operator_is_idle, "the leader's removal gets no response"))
+    if (!await(run, report, SIM_FAILURE_OUTAGE, QUIET_WITHIN, removal_is_decided,
+               "the leader's removal isn't decided") ||
+        !await(run, report, SIM_FAILURE_LESSER, limit, has_listed_leader,
+               "a removed leader has no successor within an election timeout") ||
+        !await(run, report, SIM_FAILURE_OUTAGE, QUIET_WITHIN, operator_is_idle,
+               "the leader's removal gets no response"))
         return;
 
     bool is_removed = sim_cluster_entry(cluster, run->removed_leader) == NULL;
     if (run->op.result == expected && is_removed == (expected == ERR_OK)) return;
-    report_stuck(report, "removing the leader node-%u must return %s; it has returned %s, and the member is %s",
+    report_stuck(report, SIM_FAILURE_LESSER,
+                 "removing the leader node-%u must return %s; it has returned %s, and the member is %s",
                  run->removed_leader + 1, error_code(expected), error_code(run->op.result),
                  is_removed ? "removed" : "still listed");
     describe_nodes(run, report);
@@ -629,7 +641,7 @@ static bool stranded_nodes_ask_for_help(struct run *run)
 static bool grow_fork(struct run *run, struct sim_run_report *report)
 {
     struct sim_cluster *cluster = &run->cluster;
-    if (!await(run, report, AGREE_WITHIN, stranded_nodes_ask_for_help,
+    if (!await(run, report, SIM_FAILURE_LESSER, AGREE_WITHIN, stranded_nodes_ask_for_help,
                "a node stays out of the fork, and doesn't say why"))
         return false;
 
@@ -644,9 +656,11 @@ static bool grow_fork(struct run *run, struct sim_run_report *report)
         sim_cluster_crash(cluster, i, false, 0);
         sim_budget_new_node(&run->nemesis.budget, i);
         sim_cluster_start(cluster, i);
-        if (!await(run, report, AGREE_WITHIN, fork_has_grown, "an empty node doesn't join the fork")) return false;
+        if (!await(run, report, SIM_FAILURE_OUTAGE, AGREE_WITHIN, fork_has_grown,
+                   "an empty node doesn't join the fork"))
+            return false;
     }
-    return await(run, report, AGREE_WITHIN, fork_has_grown, "a waiting node doesn't join the fork");
+    return await(run, report, SIM_FAILURE_OUTAGE, AGREE_WITHIN, fork_has_grown, "a waiting node doesn't join the fork");
 }
 
 /* Checks that a fork is a cluster like any other: it grows, and survives the faults of this seed. */
@@ -667,7 +681,7 @@ static void check_fork(struct run *run, struct sim_run_report *report)
     sim_nemesis_pause(&run->nemesis);
     sim_budget_end(&run->nemesis.budget);
     sim_writer_start(&run->liveness.writer, "grown", cluster->nodes, UINT32_MAX);
-    await(run, report, AGREE_WITHIN, fork_has_converged, "the fork doesn't converge after faults");
+    await(run, report, SIM_FAILURE_OUTAGE, AGREE_WITHIN, fork_has_converged, "the fork doesn't converge after faults");
 }
 
 static bool liveness_is_satisfied(struct run *run)
@@ -682,7 +696,7 @@ static bool check_liveness(struct run *run, struct sim_run_report *report)
     if (!sim_liveness_begin(liveness)) return true;
     sim_workload_quiet(&run->workload);
     run->attacker.intercepts_running = false;
-    if (!await(run, report, liveness->bound, liveness_is_satisfied,
+    if (!await(run, report, SIM_FAILURE_OUTAGE, liveness->bound, liveness_is_satisfied,
                "an intact majority (bit mask 0x%x) accepts no write; a sync takes %lld ms", liveness->majority,
                (long long)(liveness->sync_time / TIME_NS_PER_MS)))
         return false;
@@ -691,7 +705,7 @@ static bool check_liveness(struct run *run, struct sim_run_report *report)
         time_ns met_at = run->world.now + SIM_LIVENESS_MEET_NS;
         while (sim_world_step(&run->world, met_at)) continue;
         sim_liveness_lose_dns(liveness);
-        if (!await(run, report, liveness->bound, liveness_is_satisfied,
+        if (!await(run, report, SIM_FAILURE_OUTAGE, liveness->bound, liveness_is_satisfied,
                    "an intact majority (bit mask 0x%x) accepts no write without DNS", liveness->majority))
             return false;
     }
@@ -740,21 +754,28 @@ static bool moves_are_recorded(struct run *run)
 static bool await_convergence(struct run *run, struct sim_run_report *report)
 {
     sim_workload_quiet(&run->workload);
-    if (!await(run, report, QUIET_WITHIN, is_quiet, "clients are still waiting for responses after the faults") ||
-        !await(run, report, LEADER_WITHIN, has_leader, "no leader after the faults"))
+    if (!await(run, report, SIM_FAILURE_OUTAGE, QUIET_WITHIN, is_quiet,
+               "clients are still waiting for responses after the faults") ||
+        !await(run, report, SIM_FAILURE_OUTAGE, LEADER_WITHIN, has_leader, "no leader after the faults"))
         return false;
 
     sim_workload_read_all(&run->workload);
-    if (!await(run, report, READ_WITHIN, has_read_all, "some keys can't be read after the faults")) return false;
+    if (!await(run, report, SIM_FAILURE_OUTAGE, READ_WITHIN, has_read_all, "some keys can't be read after the faults"))
+        return false;
 
     sim_workload_quiet(&run->workload);
     sim_workload_write_through(&run->workload, serving_nodes(run));
-    return await(run, report, WRITE_WITHIN, has_written_through, "some nodes accept no write after the last read") &&
-           await(run, report, EXPIRED_WITHIN, leases_are_gone, "leases still exist after the last renewal") &&
-           await(run, report, WATCHED_WITHIN, watchers_are_current, "a watch still lacks the last write") &&
-           await(run, report, WRITE_WITHIN, clones_have_served, "clones of all members accept no write") &&
-           await(run, report, AGREE_WITHIN, has_converged, "the applied indexes still differ after the last write") &&
-           await(run, report, DROPPED_WITHIN, has_settled,
+    return await(run, report, SIM_FAILURE_OUTAGE, WRITE_WITHIN, has_written_through,
+                 "some nodes accept no write after the last read") &&
+           await(run, report, SIM_FAILURE_OUTAGE, EXPIRED_WITHIN, leases_are_gone,
+                 "leases still exist after the last renewal") &&
+           await(run, report, SIM_FAILURE_OUTAGE, WATCHED_WITHIN, watchers_are_current,
+                 "a watch still lacks the last write") &&
+           await(run, report, SIM_FAILURE_OUTAGE, WRITE_WITHIN, clones_have_served,
+                 "clones of all members accept no write") &&
+           await(run, report, SIM_FAILURE_OUTAGE, AGREE_WITHIN, has_converged,
+                 "the applied indexes still differ after the last write") &&
+           await(run, report, SIM_FAILURE_LESSER, DROPPED_WITHIN, has_settled,
                  "the witness still retains entries that all data members have");
 }
 
@@ -810,7 +831,9 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
     if (!await_convergence(run, report)) return;
     sim_workload_quiet(&run->workload);
     if (!check_contents(run, report)) return;
-    if (!heals_only_majority && !await(run, report, LEADER_WITHIN, moves_are_recorded, "a move isn't recorded")) return;
+    if (!heals_only_majority &&
+        !await(run, report, SIM_FAILURE_LESSER, LEADER_WITHIN, moves_are_recorded, "a move isn't recorded"))
+        return;
     check_history(run, report);
     if (heals_only_majority || report->outcome != SIM_RUN_CLEAN) return;
 

@@ -23,8 +23,9 @@ enum sim_run_outcome { SIM_RUN_CLEAN, SIM_RUN_VIOLATED, SIM_RUN_STUCK, SIM_RUN_C
 
 struct sim_run_report {
     enum sim_run_outcome outcome;
-    char text[2560]; /* describes the violation */
-    char drawn[320]; /* describes the configuration drawn from the seed */
+    enum sim_failure_class failure_class; /* unless the run is clean */
+    char text[2560];                      /* describes the violation */
+    char drawn[320];                      /* describes the configuration drawn from the seed */
     unsigned node_count;
     uint64_t trace_hash;
     uint64_t events;

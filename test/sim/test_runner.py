@@ -117,6 +117,24 @@ class ExitCodes(unittest.TestCase):
         self.assertIn("check failed at", outcome.out)
         self.assertRegex(outcome.out, r"(?m)^ +\d+\.\d{6} node-1 ", "the trace outlives the process")
 
+    def test_each_failure_has_a_class(self):
+        recorded = "--seed-file=test/sim/seeds/mutants.seeds"
+        for mutant, expected in [
+            ("LOG_WITHOUT_SYNC", "data"),
+            ("OLD_TOKEN_COUNTS", "security"),
+            ("CROWD_REJECTED", "outage"),
+            ("REMOVED_LEADER_AWAITED", "lesser"),
+        ]:
+            with self.subTest(mutant):
+                outcome = sim(recorded, f"--mutant={mutant}", "--quiet", "--json")
+                self.assertEqual([failure["class"] for failure in outcome.json()["failures"]], [expected], outcome)
+
+    def test_a_batch_counts_its_failures_by_class(self):
+        """This mutant fails an assertion of the simulator itself."""
+        outcome = sim("--seeds=3", "--seconds=1", "--mutant=ABORT", "--keep-going", "--quiet")
+        self.assertEqual(outcome.out.count("\nclass: lesser\n"), 3, outcome)
+        self.assertTrue(outcome.out.endswith("failures by class: 0 data, 0 security, 0 outage, 3 lesser\n"), outcome)
+
     def test_a_seed_that_has_no_end_is_stuck(self):
         outcome = sim("--seed=1", "--seconds=100000000", "--load=1000", "--seed-timeout=1", "--quiet", "--json")
         self.assertEqual(outcome.code, STUCK, outcome)

@@ -74,15 +74,31 @@ void sim_checker_copy(struct sim_checker *out, const struct sim_checker *checker
     }
 }
 
-void sim_checker_violated(struct sim_checker *checker, const char *format, ...)
+__attribute__((format(printf, 3, 0))) static void record_violation(struct sim_checker *checker,
+                                                                   enum sim_failure_class failure_class,
+                                                                   const char *format, va_list arguments)
 {
     if (checker->violated) return;
     checker->violated = true;
+    checker->failure_class = failure_class;
+    vsnprintf(checker->text, sizeof checker->text, format, arguments);
+    sim_world_note(checker->world, SIM_NO_PROCESS, "VIOLATION: %s", checker->text);
+}
+
+void sim_checker_failed(struct sim_checker *checker, enum sim_failure_class failure_class, const char *format, ...)
+{
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(checker->text, sizeof checker->text, format, arguments);
+    record_violation(checker, failure_class, format, arguments);
     va_end(arguments);
-    sim_world_note(checker->world, SIM_NO_PROCESS, "VIOLATION: %s", checker->text);
+}
+
+void sim_checker_violated(struct sim_checker *checker, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    record_violation(checker, SIM_FAILURE_DATA, format, arguments);
+    va_end(arguments);
 }
 
 static unsigned long long number(uint64_t value)
@@ -510,8 +526,8 @@ static void check_transfer(struct sim_checker *checker, unsigned leader, const s
 {
     unsigned node;
     if (configuration_is_witness(checker->view.members(checker->user, leader), raft->handed_to)) {
-        sim_checker_violated(checker, "node-%u transfers leadership of term %llu to a witness", leader + 1,
-                             number(raft->term));
+        sim_checker_failed(checker, SIM_FAILURE_OUTAGE, "node-%u transfers leadership of term %llu to a witness",
+                           leader + 1, number(raft->term));
     } else if (checker->nodes[leader].witness && !has_had(checker, raft->handed_to, raft->last_index, &node)) {
         sim_checker_violated(checker, "node-%u, a witness, transfers leadership to node-%u, which lacks entry %llu",
                              leader + 1, node + 1, number(raft->last_index));
@@ -599,8 +615,8 @@ static void check_restart(struct sim_checker *checker, unsigned node, const stru
     /* A late initial member may find the cluster already bootstrapped. It then starts in recovery. */
     bool late = !checked->known && raft->last_index == 0;
     if (raft->recovering && !late && !checked->was_recovering && !checked->corrupt) {
-        sim_checker_violated(checker, "node-%u is recovering after a crash that can't have corrupted anything",
-                             node + 1);
+        sim_checker_failed(checker, SIM_FAILURE_OUTAGE,
+                           "node-%u is recovering after a crash that can't have corrupted anything", node + 1);
     }
     if (checked->known && raft->last_index < checked->last.durable_index) {
         bool excused =
@@ -750,7 +766,8 @@ void sim_checker_check(struct sim_checker *checker, unsigned node)
     bool restarted = checked->restarted;
     bool has_reason = checked->corrupt || checked->self == checked->wiped_self;
     if (!restarted && raft->recovering && !checked->last.recovering && !has_reason) {
-        sim_checker_violated(checker, "node-%u entered recovery although its disk is intact", node + 1);
+        sim_checker_failed(checker, SIM_FAILURE_OUTAGE, "node-%u entered recovery although its disk is intact",
+                           node + 1);
     }
     checked->restarted = false;
     scan_log(checker, node, raft, restarted);

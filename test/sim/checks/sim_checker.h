@@ -41,6 +41,7 @@
 #define CORACLE_SIM_CHECKS_SIM_CHECKER_H
 
 #include "replog/core/replog.h"
+#include "test/sim/checks/sim_failure_class.h"
 #include "test/sim/ports/sim_disk.h"
 
 struct sim_checked_node {
@@ -126,6 +127,7 @@ struct sim_checker {
     uint64_t checks, elections, entries_compared;
     bool only_observes; /* an operator has given up committed entries, so only the membership is still tracked */
     bool violated;
+    enum sim_failure_class failure_class;
     char text[512];
     struct sim_checker_view view;
     void *user; /* passed to the functions of the view */
@@ -162,6 +164,9 @@ void sim_checker_forget_history(struct sim_checker *checker);
 void sim_checker_stale_disk(struct sim_checker *checker, unsigned node);
 
 /* Records a violation. Only the first one counts, because the others are its consequences. */
+void sim_checker_failed(struct sim_checker *checker, enum sim_failure_class failure_class, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Like sim_checker_failed with SIM_FAILURE_DATA, which is the class of most checks. */
 void sim_checker_violated(struct sim_checker *checker, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* Returns true if the file holds a WAL segment that is in use, according to the page cache. Otherwise it is a spare. */

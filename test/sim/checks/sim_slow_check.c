@@ -168,11 +168,13 @@ static void slow_check_shedding(struct slow_check *check)
         if (!replog_current(sim_node_replog(&cluster->nodes[i]))->sheds) continue;
         count++;
         if (check->pattern == SLOW_ALIKE && !slow_check_exempt(check, check->past_leaders >> i & 1))
-            sim_checker_violated(&cluster->checker, "node-%u sheds clients, although all are slow alike", i + 1);
+            sim_checker_failed(&cluster->checker, SIM_FAILURE_LESSER,
+                               "node-%u sheds clients, although all are slow alike", i + 1);
     }
     if (2 * count < cluster->node_count) check->minority_shed_at = cluster->world->now;
     if (cluster->world->now > check->minority_shed_at + MAJORITY_SHEDS_TIME_MAX)
-        sim_checker_violated(&cluster->checker, "%u of %u members shed clients", count, cluster->node_count);
+        sim_checker_failed(&cluster->checker, SIM_FAILURE_LESSER, "%u of %u members shed clients", count,
+                           cluster->node_count);
 }
 
 static void slow_check_leadership(struct slow_check *check)
@@ -187,11 +189,13 @@ static void slow_check_leadership(struct slow_check *check)
     raft_term new_terms = status.raft.term - check->first_term;
     if (new_terms > NEW_TERMS_MAX ||
         (new_terms > 0 && check->pattern == SLOW_ALIKE && !slow_check_exempt(check, true))) {
-        sim_checker_violated(&cluster->checker, "leadership isn't stable: node-%u leads after %llu new terms",
-                             leader + 1, (unsigned long long)new_terms);
+        sim_checker_failed(&cluster->checker, SIM_FAILURE_LESSER,
+                           "leadership isn't stable: node-%u leads after %llu new terms", leader + 1,
+                           (unsigned long long)new_terms);
     }
     if (leader == check->victim && check->has_lost_leadership && is_very_slow(check))
-        sim_checker_violated(&cluster->checker, "leadership has returned to the slow node-%u", leader + 1);
+        sim_checker_failed(&cluster->checker, SIM_FAILURE_LESSER, "leadership has returned to the slow node-%u",
+                           leader + 1);
     check->has_lost_leadership |= leader != check->victim;
 }
 
@@ -262,9 +266,9 @@ static void slow_check_latency(struct slow_check *check, uint32_t clients, const
     struct slow_tally tally = slow_check_tally(check, clients);
     if (tally.due > 0 && 100 * tally.prompt >= 99 * tally.due) return;
     if (tally.due > 0 && 100 * tally.prompt >= 80 * tally.due && slow_check_exempt(check, false)) return;
-    sim_checker_violated(&check->cluster->checker,
-                         "node-%u is slow, and only %llu of %llu operations of %s client succeeded within 100 ms",
-                         check->victim + 1, (unsigned long long)tally.prompt, (unsigned long long)tally.due, kind);
+    sim_checker_failed(&check->cluster->checker, SIM_FAILURE_LESSER,
+                       "node-%u is slow, and only %llu of %llu operations of %s client succeeded within 100 ms",
+                       check->victim + 1, (unsigned long long)tally.prompt, (unsigned long long)tally.due, kind);
 }
 
 /* Returns true, and counts the exemption, if the victim loses a fifth of its packets, and has fallen behind. Clients
@@ -283,8 +287,8 @@ static void slow_check_served_after_healing(struct slow_check *check, unsigned c
     time_ns healed_at = check->began_at + FAULT_TIME;
     while (slow_check_tally(check, 1u << client).last_done_at <= healed_at && !slow_check_has_failed(check)) {
         if (world->now > healed_at + HEALING_TIME_MAX)
-            sim_checker_violated(&check->cluster->checker, "node-%u has healed, and still doesn't serve client-%u",
-                                 check->victim + 1, client + 1);
+            sim_checker_failed(&check->cluster->checker, SIM_FAILURE_OUTAGE,
+                               "node-%u has healed, and still doesn't serve client-%u", check->victim + 1, client + 1);
         time_ns until = world->now + TIME_NS_PER_S;
         while (sim_world_step(world, until)) continue;
     }
@@ -303,10 +307,10 @@ static void slow_check_pinned_clients(struct slow_check *check)
             slow_check_served_after_healing(check, client);
             continue;
         }
-        sim_checker_violated(&check->cluster->checker,
-                             "client-%u knows only the slow node-%u, and only %llu of its %llu operations succeeded",
-                             client + 1, check->victim + 1, (unsigned long long)tally.done,
-                             (unsigned long long)tally.begun);
+        sim_checker_failed(&check->cluster->checker, SIM_FAILURE_LESSER,
+                           "client-%u knows only the slow node-%u, and only %llu of its %llu operations succeeded",
+                           client + 1, check->victim + 1, (unsigned long long)tally.done,
+                           (unsigned long long)tally.begun);
     }
 }
 
@@ -322,8 +326,9 @@ static void slow_check_watches(struct slow_check *check)
     for (unsigned i = 0; i < check->session_count; i++) {
         const struct sim_session *session = &check->sessions[i];
         if (session->revision >= due) continue;
-        sim_checker_violated(&check->cluster->checker, "node-%u is slow, and client-%u still waits for revision %lld",
-                             check->victim + 1, session->caller.process - SIM_NODES_MAX + 1, (long long)due);
+        sim_checker_failed(&check->cluster->checker, SIM_FAILURE_LESSER,
+                           "node-%u is slow, and client-%u still waits for revision %lld", check->victim + 1,
+                           session->caller.process - SIM_NODES_MAX + 1, (long long)due);
     }
 }
 
@@ -341,7 +346,8 @@ static void slow_check_poller(struct slow_check *check)
         while (poller->sent_at < recently && sim_world_step(world, deadline)) continue;
     }
     if (poller->sent_at < recently)
-        sim_checker_violated(checker, "a client that polls only the slow node-%u is locked out", check->victim + 1);
+        sim_checker_failed(checker, SIM_FAILURE_OUTAGE, "a client that polls only the slow node-%u is locked out",
+                           check->victim + 1);
 }
 
 /* Without writes, all logs become equally long, and only health speaks against the slow member. */
@@ -356,8 +362,8 @@ static void slow_check_last_handover(struct slow_check *check)
     sim_cluster_stop(cluster, leader, TIME_NS_PER_S);
     slow_check_run_until(check, cluster->world->now + TIME_NS_PER_S / 2);
     if (sim_cluster_leader(cluster) == check->victim && leader != check->victim)
-        sim_checker_violated(&cluster->checker, "node-%u has handed over to the slow node-%u", leader + 1,
-                             check->victim + 1);
+        sim_checker_failed(&cluster->checker, SIM_FAILURE_LESSER, "node-%u has handed over to the slow node-%u",
+                           leader + 1, check->victim + 1);
 }
 
 static bool is_anybody_elected(const struct sim_cluster *cluster)
@@ -387,7 +393,7 @@ static void slow_check_stalled_election(struct slow_check *check)
     time_ns deadline = world->now + STALL_TIME + ELECTION_TIME_MAX;
     while (!is_anybody_elected(cluster) && sim_world_step(world, deadline) && !slow_check_has_failed(check)) {}
     if (!is_anybody_elected(cluster))
-        sim_checker_violated(&cluster->checker, "no leader was elected after a long stall");
+        sim_checker_failed(&cluster->checker, SIM_FAILURE_OUTAGE, "no leader was elected after a long stall");
     sim_slowness_begin(&check->nemesis->slowness, &stall, STALL_TIME / 3);
     slow_check_run_until(check, world->now + STALL_TIME / 3);
 }

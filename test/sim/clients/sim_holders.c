@@ -157,9 +157,9 @@ static enum sim_operation_outcome outcome_of(struct sim_holder *holder, const ch
     holder->in_flight = false;
     bool good = sim_outcome_of_error(outcome->error, &result) || outcome->error == expected;
     if (!good || (result == SIM_DONE && response == NULL)) {
-        sim_checker_violated(holder->all->checker, "a client got gRPC status %d for %s: %.*s", (int)outcome->status,
-                             what, (int)(outcome->text.size < 200 ? outcome->text.size : 200),
-                             (const char *)outcome->text.data);
+        sim_checker_failed(holder->all->checker, SIM_FAILURE_OUTAGE, "a client got gRPC status %d for %s: %.*s",
+                           (int)outcome->status, what, (int)(outcome->text.size < 200 ? outcome->text.size : 200),
+                           (const char *)outcome->text.data);
     }
     sim_world_fold(holder->all->world, (uint64_t)result << 32 | (uint64_t)outcome->status);
     sim_world_note(holder->all->world, holder->caller.process, "%s, lease %016llx: %s (%s)", what,

@@ -32,9 +32,9 @@ static void sim_intruder_on_closed(void *user, const struct client_outcome *outc
     sim_world_note(intruder->caller.world, intruder->caller.process, "the intruder: %s at %s: %s", intruder->path, host,
                    error_code(outcome->error));
     if (outcome->error == ERR_OK) {
-        sim_checker_violated(&intruder->cluster->checker,
-                             "%s started after authentication was enabled, and served %s without credentials", host,
-                             intruder->path);
+        sim_checker_failed(&intruder->cluster->checker, SIM_FAILURE_SECURITY,
+                           "%s started after authentication was enabled, and served %s without credentials", host,
+                           intruder->path);
     }
     intruder->path = NULL;
 }

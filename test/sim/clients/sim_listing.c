@@ -117,10 +117,10 @@ static void on_page_response(void *user, const ProtobufCMessage *message, const 
         return;
     }
     if (!compacted && (outcome->error == ERR_OK || !sim_outcome_of_error(outcome->error, &result))) {
-        sim_checker_violated(listing->checker, "client-%u listed revision %lld and got gRPC status %d: %.*s",
-                             number_of(listing), (long long)listing->revision, (int)outcome->status,
-                             (int)(outcome->text.size < 200 ? outcome->text.size : 200),
-                             (const char *)outcome->text.data);
+        sim_checker_failed(
+            listing->checker, SIM_FAILURE_OUTAGE, "client-%u listed revision %lld and got gRPC status %d: %.*s",
+            number_of(listing), (long long)listing->revision, (int)outcome->status,
+            (int)(outcome->text.size < 200 ? outcome->text.size : 200), (const char *)outcome->text.data);
     }
     end_listing(listing, 0);
 }

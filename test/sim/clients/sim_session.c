@@ -4,10 +4,11 @@
 #define TTL (TTL_S * TIME_NS_PER_S)
 #define STEP_INTERVAL (500 * TIME_NS_PER_MS)
 
-static void session_violated(struct sim_session *session, const char *what)
+static void session_violated(struct sim_session *session, enum sim_failure_class failure_class, const char *what)
 {
-    sim_checker_violated(session->checker, "client-%u (%s client) %s", session->caller.process - SIM_NODES_MAX + 1,
-                         session->caller.call.go != NULL ? "the Go" : "Coracle's", what);
+    sim_checker_failed(session->checker, failure_class, "client-%u (%s client) %s",
+                       session->caller.process - SIM_NODES_MAX + 1,
+                       session->caller.call.go != NULL ? "the Go" : "Coracle's", what);
 }
 
 static const void *session_unpack(struct sim_session *session, enum client_method method, struct bytes message)
@@ -49,7 +50,7 @@ static void session_stream_closed(struct sim_session *session, struct sim_sessio
                    outcome->endpoint->host);
     /* The Go client gives up after any other status, and after "no leader". */
     if (outcome->status != GRPC_UNAVAILABLE || (session->caller.call.go != NULL && outcome->error == ERR_NO_LEADER))
-        session_violated(session, "got an error after which it can't resume a stream");
+        session_violated(session, SIM_FAILURE_OUTAGE, "got an error after which it can't resume a stream");
 }
 
 /* ---- the lease ---- */
@@ -59,7 +60,7 @@ static void session_on_grant(void *user, const ProtobufCMessage *response, const
     (void)outcome;
     struct sim_session *session = user;
     if (response == NULL) {
-        session_violated(session, "got no lease");
+        session_violated(session, SIM_FAILURE_OUTAGE, "got no lease");
         return;
     }
     session->lease = ((const Etcdserverpb__LeaseGrantResponse *)response)->id;
@@ -69,7 +70,7 @@ static void session_on_renewal(void *user, struct bytes message)
 {
     struct sim_session *session = user;
     const Etcdserverpb__LeaseKeepAliveResponse *response = session_unpack(session, ETCD_LEASE_KEEP_ALIVE, message);
-    if (response == NULL || response->ttl != TTL_S) session_violated(session, "lost its lease");
+    if (response == NULL || response->ttl != TTL_S) session_violated(session, SIM_FAILURE_OUTAGE, "lost its lease");
     session->renewed_at = session->caller.world->now;
     session->renew_at = session->renewed_at + TTL / 3;
 }
@@ -95,17 +96,17 @@ static void session_on_events(void *user, struct bytes message)
     struct sim_session *session = user;
     const Etcdserverpb__WatchResponse *response = session_unpack(session, ETCD_WATCH, message);
     if (response == NULL || response->canceled) {
-        session_violated(session, "lost its watch");
+        session_violated(session, SIM_FAILURE_OUTAGE, "lost its watch");
         return;
     }
 
     /* Each revision of these runs has exactly one event. */
     for (size_t i = 0; i < response->n_events; i++) {
         if (response->events[i]->kv->mod_revision != ++session->revision)
-            session_violated(session, "got the events of its watch out of order");
+            session_violated(session, SIM_FAILURE_DATA, "got the events of its watch out of order");
     }
     if (response->n_events == 0 && !response->created && response->header->revision > session->revision)
-        session_violated(session, "was notified of progress beyond its last event");
+        session_violated(session, SIM_FAILURE_DATA, "was notified of progress beyond its last event");
 }
 
 static void session_on_watch_closed(void *user, const struct client_outcome *outcome)
@@ -139,7 +140,8 @@ static void session_step(struct sim_caller *caller)
         sim_call_send(&caller->call, caller->client, ETCD_LEASE_GRANT, &request.base, TTL, session_on_grant, session);
     }
 
-    if (now > session->renewed_at + TTL) session_violated(session, "couldn't renew its lease within the TTL");
+    if (now > session->renewed_at + TTL)
+        session_violated(session, SIM_FAILURE_OUTAGE, "couldn't renew its lease within the TTL");
     if (session->lease != 0 && now >= session->renew_at) session_renew(session);
     if (session->watch.own == NULL && session->watch.go == NULL) session_watch(session);
     sim_caller_schedule(caller, STEP_INTERVAL);

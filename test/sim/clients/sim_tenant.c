@@ -35,8 +35,8 @@ static void tenant_on_response(void *user, const struct sim_rest_response *respo
 
     struct bytes body = response->body;
     if (tenant->is_deleting || memmem(body.data, body.size, REJECTION_TEXT, strlen(REJECTION_TEXT)) == NULL) {
-        sim_checker_violated(&tenant->cluster->checker, "a quota has wrongly rejected a %s: %.*s",
-                             tenant->is_deleting ? "delete" : "put", (int)body.size, (const char *)body.data);
+        sim_checker_failed(&tenant->cluster->checker, SIM_FAILURE_OUTAGE, "a quota has wrongly rejected a %s: %.*s",
+                           tenant->is_deleting ? "delete" : "put", (int)body.size, (const char *)body.data);
     }
 }
 

@@ -232,14 +232,16 @@ static void check_authorization(struct sim_users *users, const struct client_out
     if (outcome->error == ERR_OK) {
         users->allowed++;
         if (users->exceeds_range) {
-            sim_checker_violated(users->checker, "a user read a range that exceeds its permission");
+            sim_checker_failed(users->checker, SIM_FAILURE_SECURITY, "a user read a range that exceeds its permission");
         } else if (known && users->permissions == SIM_PERMISSIONS_REVOKED) {
-            sim_checker_violated(users->checker, "a user's request succeeded after its permission was revoked");
+            sim_checker_failed(users->checker, SIM_FAILURE_SECURITY,
+                               "a user's request succeeded after its permission was revoked");
         }
     } else if (is_denied(outcome)) {
         users->denied++;
         if (known && users->permissions == SIM_PERMISSIONS_HELD && !users->exceeds_range) {
-            sim_checker_violated(users->checker, "a user's request was denied although it had permission");
+            sim_checker_failed(users->checker, SIM_FAILURE_OUTAGE,
+                               "a user's request was denied although it had permission");
         }
     }
 }
@@ -257,7 +259,7 @@ static void on_visitor_response(void *user, const ProtobufCMessage *response, co
     }
     /* "Permission denied" would mean that the auth token was accepted. */
     if (outcome->error == ERR_OK || is_denied(outcome)) {
-        sim_checker_violated(users->checker, "an auth token for an old password was accepted");
+        sim_checker_failed(users->checker, SIM_FAILURE_SECURITY, "an auth token for an old password was accepted");
     }
     if (!is_text(outcome, "etcdserver: invalid auth token")) return; /* no node has checked the token yet */
     char password[24];
@@ -285,9 +287,9 @@ static void sim_users_watch_message(void *user, struct bytes message)
     for (size_t i = 0; response != NULL && i < response->n_events; i++) {
         if (users->permissions != SIM_PERMISSIONS_REVOKED || response->events[i]->kv->mod_revision <= users->revoked_at)
             continue;
-        sim_checker_violated(users->checker,
-                             "a user received revision %lld, but its permission to watch was revoked at %lld",
-                             (long long)response->events[i]->kv->mod_revision, (long long)users->revoked_at);
+        sim_checker_failed(users->checker, SIM_FAILURE_SECURITY,
+                           "a user received revision %lld, but its permission to watch was revoked at %lld",
+                           (long long)response->events[i]->kv->mod_revision, (long long)users->revoked_at);
     }
 }
 

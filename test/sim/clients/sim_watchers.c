@@ -187,9 +187,9 @@ static void sim_watchers_stream_closed(void *user, const struct client_outcome *
     watcher->stream = NULL;
     watcher->switch_endpoint = true;
     if (sim_outcome_of_error(outcome->error, &result)) return;
-    sim_checker_violated(watcher->all->checker, "client-%u got gRPC status %d for a watch: %.*s", number_of(watcher),
-                         (int)outcome->status, (int)(outcome->text.size < 200 ? outcome->text.size : 200),
-                         (const char *)outcome->text.data);
+    sim_checker_failed(watcher->all->checker, SIM_FAILURE_OUTAGE, "client-%u got gRPC status %d for a watch: %.*s",
+                       number_of(watcher), (int)outcome->status,
+                       (int)(outcome->text.size < 200 ? outcome->text.size : 200), (const char *)outcome->text.data);
 }
 
 static const struct client_handler stream_handler = {.message = sim_watchers_stream_message,
@@ -299,9 +299,9 @@ static void on_compaction_response(void *user, const ProtobufCMessage *response,
     sim_world_note(watcher->all->world, watcher->caller.process, "compaction: %s", error_code(outcome->error));
     if (sim_outcome_of_error(outcome->error, &result) && (result != SIM_DONE || response != NULL)) return;
     if (outcome->error == ERR_COMPACTED) return;
-    sim_checker_violated(watcher->all->checker, "client-%u got gRPC status %d for a compaction: %.*s",
-                         number_of(watcher), (int)outcome->status,
-                         (int)(outcome->text.size < 200 ? outcome->text.size : 200), (const char *)outcome->text.data);
+    sim_checker_failed(watcher->all->checker, SIM_FAILURE_OUTAGE, "client-%u got gRPC status %d for a compaction: %.*s",
+                       number_of(watcher), (int)outcome->status,
+                       (int)(outcome->text.size < 200 ? outcome->text.size : 200), (const char *)outcome->text.data);
 }
 
 static void request_compaction(struct sim_watcher *watcher)

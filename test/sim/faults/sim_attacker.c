@@ -457,10 +457,11 @@ static void sim_attacker_received(void *user, struct bytes bytes)
     while (peer_frame_next(buffer_bytes(&attack->in), &frame, &size) == ERR_OK) {
         if (!receive_frame(attack, &frame)) {
             if (!attack->was_at_address || must_distrust_addresses(attack->attacker, attack->victim)) {
-                sim_checker_violated(&cluster->checker, "node-%u admitted the attacker, which %s", attack->victim + 1,
-                                     attack->relays           ? "relayed a member's proofs"
-                                     : attack->was_at_address ? "was at a member's address"
-                                                              : "forged its messages");
+                sim_checker_failed(&cluster->checker, SIM_FAILURE_SECURITY, "node-%u admitted the attacker, which %s",
+                                   attack->victim + 1,
+                                   attack->relays           ? "relayed a member's proofs"
+                                   : attack->was_at_address ? "was at a member's address"
+                                                            : "forged its messages");
             }
             attack_abort(attack);
             return;
@@ -528,7 +529,8 @@ static void check_nothing_changed(struct sim_cluster *cluster)
         struct replog_status status;
         if (!sim_cluster_status(cluster, i, &status)) continue;
         if (status.raft.term >= FORGED_TERM_MIN || configuration_find_name(status.members, NAME) != NULL)
-            sim_checker_violated(&cluster->checker, "node-%u has a term or a member from the attacker", i + 1);
+            sim_checker_failed(&cluster->checker, SIM_FAILURE_SECURITY,
+                               "node-%u has a term or a member from the attacker", i + 1);
     }
 }
 

@@ -31,7 +31,8 @@ static void check_clone(struct sim_clones *clones, unsigned number)
 
     struct replog_status status = replog_status(replog);
     if (sim_writer_has_reached(&clones->originals_writer, &cluster->clones[number]))
-        sim_checker_violated(&cluster->checker, "the clone of node-%u has read the originals' later data", number + 1);
+        sim_checker_failed(&cluster->checker, SIM_FAILURE_SECURITY,
+                           "the clone of node-%u has read the originals' later data", number + 1);
     if (clones->must_serve && status.raft.role == RAFT_LEADER && !has_copied_entries(clones, replog)) {
         sim_checker_violated(&cluster->checker, "the clone of node-%u leads, and lacks entry %llu", number + 1,
                              (unsigned long long)clones->copied_index);
@@ -41,7 +42,8 @@ static void check_clone(struct sim_clones *clones, unsigned number)
         const struct replog *original = sim_node_replog(&cluster->nodes[i]);
         if (original == NULL) continue;
         if (replog_peer_incarnation_record(original, status.self).incarnation != replog_incarnation(replog)) continue;
-        sim_checker_violated(&cluster->checker, "node-%u takes a clone for node-%u", i + 1, number + 1);
+        sim_checker_failed(&cluster->checker, SIM_FAILURE_SECURITY, "node-%u takes a clone for node-%u", i + 1,
+                           number + 1);
     }
 }
 

@@ -89,8 +89,9 @@ static const void *crowd_unpack(struct crowd *crowd, enum client_method method, 
 static void crowd_check_failure(struct crowd *crowd, const struct client_outcome *outcome)
 {
     if (crowd->has_crashed && (outcome->status == GRPC_UNAVAILABLE || outcome->error == ERR_TIMEOUT)) return;
-    sim_checker_violated(&crowd->cluster.checker, "%s failed a client of the crowd: %s: %.*s", outcome->endpoint->host,
-                         error_code(outcome->error), (int)outcome->text.size, (const char *)outcome->text.data);
+    sim_checker_failed(&crowd->cluster.checker, SIM_FAILURE_OUTAGE, "%s failed a client of the crowd: %s: %.*s",
+                       outcome->endpoint->host, error_code(outcome->error), (int)outcome->text.size,
+                       (const char *)outcome->text.data);
 }
 
 /* ---- the crowd ---- */
@@ -153,7 +154,7 @@ static void crowd_on_events(void *user, struct bytes message)
     struct crowd_client *one = user;
     struct sim_checker *checker = &one->crowd->cluster.checker;
     const Etcdserverpb__WatchResponse *response = crowd_unpack(one->crowd, ETCD_WATCH, message);
-    if (response->canceled) sim_checker_violated(checker, "a watch of the crowd was canceled");
+    if (response->canceled) sim_checker_failed(checker, SIM_FAILURE_OUTAGE, "a watch of the crowd was canceled");
     for (size_t i = 0; i < response->n_events; i++) {
         if (response->events[i]->kv->version != ++one->version)
             sim_checker_violated(checker, "a watch of the crowd has skipped or repeated an event");
@@ -240,8 +241,9 @@ static void crowd_check_backlog(void *user, unsigned node)
     bool is_same_term = sample->term == status.raft.term;
     if (is_same_term && status.raft.applied <= sample->last_index &&
         store_bytes > sample->store_bytes + GROWTH_BYTES_MAX) {
-        sim_checker_violated(&crowd->cluster.checker, "node-%u had a backlog that added %llu bytes to the store",
-                             node + 1, (unsigned long long)(store_bytes - sample->store_bytes));
+        sim_checker_failed(&crowd->cluster.checker, SIM_FAILURE_OUTAGE,
+                           "node-%u had a backlog that added %llu bytes to the store", node + 1,
+                           (unsigned long long)(store_bytes - sample->store_bytes));
     }
     if (!is_same_term || status.raft.applied >= sample->last_index || store_bytes == sample->store_bytes)
         *sample = (struct backlog_sample){status.raft.term, status.raft.last_index, store_bytes};
@@ -324,7 +326,8 @@ static bool crowd_await_served(struct crowd *crowd)
     struct sim_checker *checker = &crowd->cluster.checker;
     time_ns end = crowd->world->now + SERVED_WITHIN;
     while (!checker->violated && !crowd_is_served(crowd)) {
-        if (crowd->world->now >= end) sim_checker_violated(checker, "a client of the crowd still waits");
+        if (crowd->world->now >= end)
+            sim_checker_failed(checker, SIM_FAILURE_OUTAGE, "a client of the crowd still waits");
         crowd_pass(crowd, RETRY_INTERVAL);
     }
     return !checker->violated;
@@ -371,8 +374,8 @@ static void crowd_init_cluster(struct crowd *crowd, unsigned node_count, struct 
     for (unsigned i = 0; i < node_count; i++) crowd->cluster.nodes[i].queue.latency_max = latency;
 }
 
-bool sim_crowd_run(struct sim_world *world, unsigned node_count, struct sim_log_counts *logged, char *text,
-                   size_t text_bytes)
+bool sim_crowd_run(struct sim_world *world, unsigned node_count, struct sim_log_counts *logged,
+                   enum sim_failure_class *failure_class, char *text, size_t text_bytes)
 {
     struct crowd *crowd = mem_alloc_zero(sizeof *crowd);
     crowd->world = world;
@@ -384,6 +387,7 @@ bool sim_crowd_run(struct sim_world *world, unsigned node_count, struct sim_log_
     crowd_run_waves(crowd);
     world->trace = NULL;
     bool is_clean = !crowd->cluster.checker.violated;
+    *failure_class = crowd->cluster.checker.failure_class;
     if (!is_clean) text_format(text, text_bytes, "%s", crowd->cluster.checker.text);
 
     sim_cluster_free(&crowd->cluster);

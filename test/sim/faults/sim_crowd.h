@@ -19,8 +19,8 @@
 
 #include "test/sim/sim_cluster.h"
 
-/* Runs in a new `world`, which is borrowed. Returns false, and describes the violation in `text`, if a check fails. */
-bool sim_crowd_run(struct sim_world *world, unsigned node_count, struct sim_log_counts *logged, char *text,
-                   size_t text_bytes);
+/* Runs in a new `world`, which is borrowed. If a check fails, returns false with its class and a text. */
+bool sim_crowd_run(struct sim_world *world, unsigned node_count, struct sim_log_counts *logged,
+                   enum sim_failure_class *failure_class, char *text, size_t text_bytes);
 
 #endif

@@ -601,8 +601,8 @@ static void sim_nemesis_logged(void *user, unsigned node, enum logger_level leve
     if (strstr(event, "stopping with missing") != NULL) nemesis->cluster->nodes[node].deleted_path[0] = '\0';
     const struct sim_node *host = &nemesis->cluster->nodes[node];
     if (strstr(event, "were deleted or replaced") != NULL && host->deleted_path[0] == '\0')
-        sim_checker_violated(&nemesis->cluster->checker, "node-%u misses a file that nobody has deleted: %s", node + 1,
-                             fields);
+        sim_checker_failed(&nemesis->cluster->checker, SIM_FAILURE_OUTAGE,
+                           "node-%u misses a file that nobody has deleted: %s", node + 1, fields);
     sim_crash_points_on_log(&nemesis->crash_points, node, event);
     sim_scenario_on_log(&nemesis->scenario, node, event, fields);
 }

@@ -29,9 +29,9 @@ static void panic_wait(struct panic *panic, time_ns duration)
     while (!panic->cluster->checker.violated && sim_world_step(world, until)) continue;
 }
 
-static void panic_require(struct panic *panic, bool holds, const char *otherwise)
+static void panic_require(struct panic *panic, enum sim_failure_class failure_class, bool holds, const char *otherwise)
 {
-    if (!holds) sim_checker_violated(&panic->cluster->checker, "%s", otherwise);
+    if (!holds) sim_checker_failed(&panic->cluster->checker, failure_class, "%s", otherwise);
 }
 
 static unsigned panic_pick(struct panic *panic, uint32_t set)
@@ -91,13 +91,14 @@ static void panic_fork(struct panic *panic, unsigned number)
     struct sim_node *node = &cluster->nodes[number];
     if (cluster->config.member.force_new_cluster || random_chance(&panic->random, 400)) {
         panic_request(panic, number, panic->members & ~(1u << number));
-        panic_require(panic, panic_await_commands(panic, 1u << number) == 1, "a member that is cut off can't fork");
+        panic_require(panic, SIM_FAILURE_OUTAGE, panic_await_commands(panic, 1u << number) == 1,
+                      "a member that is cut off can't fork");
     } else {
         node->has_force_flag = node->may_fork = true;
         sim_cluster_crash(cluster, number, true, 0);
         node->disk.crash_at = node->disk.counters.operations + random_between(&panic->random, 1, FORK_OPERATIONS_MAX);
     }
-    panic_require(panic, panic_write(panic, "fork", 1u << number), "a fork doesn't serve");
+    panic_require(panic, SIM_FAILURE_OUTAGE, panic_write(panic, "fork", 1u << number), "a fork doesn't serve");
     node->disk.crash_at = 0;
     panic_wait(panic, RESTART_TIME);
 }
@@ -112,11 +113,12 @@ static void require_obedience(struct panic *panic, uint32_t nodes)
     panic_wait(panic, SETTLING_TIME);
     sim_writer_start(panic->writer, "too-late", panic->cluster->nodes, nodes);
     panic_wait(panic, RESTART_TIME);
-    panic_require(panic, !panic->writer->is_acknowledged, "the members that a fork has removed still serve");
+    panic_require(panic, SIM_FAILURE_DATA, !panic->writer->is_acknowledged,
+                  "the members that a fork has removed still serve");
     sim_writer_stop(panic->writer);
     FOR_EACH_NODE (i, nodes) {
         const struct sim_node *node = &panic->cluster->nodes[i];
-        panic_require(panic, node->has_obeyed && sim_node_obstacle(node).reason == OBSTACLE_FORKED,
+        panic_require(panic, SIM_FAILURE_LESSER, node->has_obeyed && sim_node_obstacle(node).reason == OBSTACLE_FORKED,
                       "a member doesn't report that a fork has removed it");
     }
 }
@@ -131,7 +133,7 @@ static void fork_wrong_member(struct panic *panic)
     panic_wait(panic, SETTLING_TIME);
     panic_fork(panic, node);
     struct sim_writer forks_write = *panic->writer;
-    panic_require(panic, panic_write(panic, "majority", others), "a majority doesn't serve");
+    panic_require(panic, SIM_FAILURE_OUTAGE, panic_write(panic, "majority", others), "a majority doesn't serve");
     struct sim_writer majoritys_write = *panic->writer;
 
     sim_writer_start(panic->writer, "in-flight", cluster->nodes, others);
@@ -140,7 +142,7 @@ static void fork_wrong_member(struct panic *panic)
         panic_restart(panic, panic->members & (uint32_t)random_below(&panic->random, 1u << SIM_NODES_MAX));
         require_obedience(panic, others);
     }
-    panic_require(panic, !sim_writer_has_reached(&majoritys_write, &cluster->nodes[node]),
+    panic_require(panic, SIM_FAILURE_DATA, !sim_writer_has_reached(&majoritys_write, &cluster->nodes[node]),
                   "a fork has a later write of the members that it has removed");
     if (random_chance(&panic->random, 500)) return;
 
@@ -149,8 +151,9 @@ static void fork_wrong_member(struct panic *panic)
     cluster->nodes[node].stay_down = true;
     panic_restart(panic, panic->members);
     FOR_EACH_NODE (i, others & panic->data_members) {
-        panic_require(panic, panic_write(panic, "undone", 1u << i), "a member doesn't serve after a fork was undone");
-        panic_require(panic,
+        panic_require(panic, SIM_FAILURE_OUTAGE, panic_write(panic, "undone", 1u << i),
+                      "a member doesn't serve after a fork was undone");
+        panic_require(panic, SIM_FAILURE_DATA,
                       sim_writer_has_reached(&majoritys_write, &cluster->nodes[i]) &&
                           !sim_writer_has_reached(&forks_write, &cluster->nodes[i]),
                       "a fork that was undone has changed the data of the others");
@@ -177,7 +180,7 @@ static void renumber_members(struct panic *panic, struct sim_relocation *relocat
     struct sim_cluster *cluster = panic->cluster;
     uint32_t behind = 1u << panic_pick(panic, panic->members);
     panic_isolate(panic, behind, true);
-    panic_require(panic, panic_write(panic, "newest", ~behind), "a majority doesn't serve");
+    panic_require(panic, SIM_FAILURE_OUTAGE, panic_write(panic, "newest", ~behind), "a majority doesn't serve");
     struct sim_writer newest = *panic->writer;
     sim_relocation_renumber(relocation);
     panic_isolate(panic, behind, false);
@@ -191,14 +194,15 @@ static void renumber_members(struct panic *panic, struct sim_relocation *relocat
 
         /* A partial list may not show that a majority has moved, and a peer that responds may have a leader. */
         bool seems_alone = member->settings.list == SIM_LIST_PARTIAL && reaches_a_peer(panic, i);
-        panic_require(panic, seems_alone && reason == OBSTACLE_WRONG_ADDRESS,
+        panic_require(panic, SIM_FAILURE_LESSER, seems_alone && reason == OBSTACLE_WRONG_ADDRESS,
                       "a member doesn't report that the addresses have changed");
         sim_cluster_exempt(cluster, SIM_EXEMPT_MISJUDGED_MOVE);
     }
     sim_cluster_exempt(cluster, SIM_EXEMPT_UNNOTICED_FORK);
     const struct sim_node *node = sim_nodes_newest(cluster->nodes, cluster->node_count);
     panic_fork(panic, node->number);
-    panic_require(panic, sim_writer_has_reached(&newest, node), "a fork of the newest member has lost a write");
+    panic_require(panic, SIM_FAILURE_DATA, sim_writer_has_reached(&newest, node),
+                  "a fork of the newest member has lost a write");
 }
 
 static void interrupt_command(struct panic *panic, unsigned node, uint32_t gone)
@@ -208,7 +212,8 @@ static void interrupt_command(struct panic *panic, unsigned node, uint32_t gone)
     sim_recover_kill(&panic->op->commands[node]);
     if (random_chance(&panic->random, 500)) sim_cluster_crash(panic->cluster, node, false, 0);
     panic_wait(panic, SETTLING_TIME);
-    panic_require(panic, sim_cluster_leader(panic->cluster) >= SIM_NODES_MAX, "a killed `coracle recover` has acted");
+    panic_require(panic, SIM_FAILURE_DATA, sim_cluster_leader(panic->cluster) >= SIM_NODES_MAX,
+                  "a killed `coracle recover` has acted");
 }
 
 static void recover_lost_majority(struct panic *panic)
@@ -224,7 +229,7 @@ static void recover_lost_majority(struct panic *panic)
     uint32_t gone = panic->members & ~survivors, ahead = survivors & ~(1u << behind);
 
     panic_isolate(panic, 1u << behind, ahead != 0);
-    panic_require(panic, panic_write(panic, "newest", ~(1u << behind)), "a majority doesn't serve");
+    panic_require(panic, SIM_FAILURE_OUTAGE, panic_write(panic, "newest", ~(1u << behind)), "a majority doesn't serve");
     struct sim_writer newest = *panic->writer;
     panic_wait(panic, SETTLING_TIME);
     FOR_EACH_NODE (i, gone) {
@@ -244,22 +249,23 @@ static void recover_lost_majority(struct panic *panic)
         panic_wait(panic, sim_up_to(&panic->random, 3 * TIME_NS_PER_S));
     }
     unsigned count = panic_await_commands(panic, tried);
-    panic_require(panic, count <= 1, "two survivors were recovered");
-    panic_require(panic, count == 1 || ahead != 0, "the only survivor can't be recovered");
+    panic_require(panic, SIM_FAILURE_DATA, count <= 1, "two survivors were recovered");
+    panic_require(panic, SIM_FAILURE_OUTAGE, count == 1 || ahead != 0, "the only survivor can't be recovered");
     if (count == 0) {
-        panic_require(panic, sim_operator_recover(panic->op) == SIM_WAY_OUT_RECOVERY, "no survivor can continue");
+        panic_require(panic, SIM_FAILURE_OUTAGE, sim_operator_recover(panic->op) == SIM_WAY_OUT_RECOVERY,
+                      "no survivor can continue");
         panic_await_commands(panic, survivors);
     }
     panic_wait(panic, SETTLING_TIME);
     cluster->nodes[behind].disk.capacity_bytes = 0;
-    panic_require(panic, cluster->forked != NULL, "`coracle recover` has made no fork");
+    panic_require(panic, SIM_FAILURE_OUTAGE, cluster->forked != NULL, "`coracle recover` has made no fork");
     if (cluster->forked == NULL) return;
 
-    panic_require(panic, panic_write(panic, "afterward", 1u << cluster->forked->number),
+    panic_require(panic, SIM_FAILURE_OUTAGE, panic_write(panic, "afterward", 1u << cluster->forked->number),
                   "no write succeeds after `coracle recover`");
     /* A witness can't fork. Its newer entries are lost, but only after a rejection, and if --gone names it. */
     bool was_told = count == 0 && (ahead & panic->data_members) == 0;
-    panic_require(panic, was_told || sim_writer_has_reached(&newest, cluster->forked),
+    panic_require(panic, SIM_FAILURE_DATA, was_told || sim_writer_has_reached(&newest, cluster->forked),
                   "a recovery has lost a write that a survivor had");
 }
 

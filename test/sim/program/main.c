@@ -287,6 +287,7 @@ static int report(struct simulation *simulation)
     }
     if (!options->quiet) sim_report_text(&simulation->totals, options->probes, &text);
     for (size_t i = 0; i < reported; i++) sim_report_failure(&simulation->failures[i], options->mutant, &text);
+    if (reported > 0 && simulation->count > 1) sim_report_classes(simulation->failures, reported, &text);
     if (unreached) {
         sim_totals_missed(&simulation->totals, PROBE_COUNT, &missed);
         buffer_append_format(&text, "no seed reached %.*s\n", (int)missed.size, (const char *)missed.data);

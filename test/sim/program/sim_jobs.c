@@ -78,6 +78,7 @@ static void run_job(const struct sim_job *job, struct sim_trace *trace, struct s
     if (again.outcome == report->outcome && again.trace_hash == report->trace_hash && again.events == report->events)
         return;
     report->outcome = SIM_RUN_VIOLATED;
+    report->failure_class = SIM_FAILURE_LESSER;
     snprintf(report->text, sizeof report->text,
              SIM_RUNS_DIFFER ": trace hash %016llx after %llu events, then %016llx after %llu",
              (unsigned long long)report->trace_hash, (unsigned long long)report->events,
@@ -144,6 +145,18 @@ static void start_worker(struct pool *pool, struct worker *worker)
     close(results[1]);
 }
 
+/* A real node would crash or hang too, unless the assertion that failed is the simulator's. */
+static enum sim_failure_class class_of_death(const char *stderr_text)
+{
+    const char *place = strstr(stderr_text, "check failed at ");
+    if (place == NULL) return SIM_FAILURE_OUTAGE;
+
+    char path[256];
+    snprintf(path, sizeof path, "%.*s", (int)strcspn(place, ":"), place);
+    if (strstr(path, "test/sim/checks/") != NULL) return SIM_FAILURE_DATA;
+    return strstr(path, "test/sim/") != NULL ? SIM_FAILURE_LESSER : SIM_FAILURE_OUTAGE;
+}
+
 static void describe_death(int status, FILE *stderr_file, unsigned seed_timeout_s, struct sim_run_report *report)
 {
     char stderr_text[2048] = "";
@@ -152,6 +165,7 @@ static void describe_death(int status, FILE *stderr_file, unsigned seed_timeout_
     size = fread(stderr_text, 1, sizeof stderr_text - 1, stderr_file);
     stderr_text[size] = '\0';
     while (size > 0 && stderr_text[size - 1] == '\n') stderr_text[--size] = '\0';
+    report->failure_class = class_of_death(stderr_text);
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM) {
         report->outcome = SIM_RUN_STUCK;
         snprintf(report->text, sizeof report->text, "the run didn't finish within %u s of real time", seed_timeout_s);

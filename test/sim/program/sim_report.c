@@ -216,10 +216,22 @@ void sim_report_failure(const struct sim_failure *failure, enum mutant mutant, s
     }
     buffer_append_format(out, "\nseed %" PRIu64 " %s: %s\n", failure->job.run.seed, sim_outcome_word(report->outcome),
                          report->text);
+    buffer_append_format(out, "class: %s\n", sim_failure_class_name(report->failure_class));
     buffer_append_format(out, "commit: %s\n", sim_report_commit());
     if (report->drawn[0] != '\0') buffer_append_format(out, "configuration: %s\n", report->drawn);
     buffer_append_string(out, "replay: ");
     append_replay(failure, mutant, out);
+    buffer_append_byte(out, '\n');
+}
+
+void sim_report_classes(const struct sim_failure *failures, size_t failure_count, struct buffer *out)
+{
+    size_t counts[SIM_FAILURE_CLASS_COUNT] = {0};
+    for (size_t i = 0; i < failure_count; i++) counts[failures[i].report.failure_class]++;
+
+    buffer_append_string(out, "\nfailures by class:");
+    for (enum sim_failure_class i = 0; i < SIM_FAILURE_CLASS_COUNT; i++)
+        buffer_append_format(out, "%s %zu %s", i > 0 ? "," : "", counts[i], sim_failure_class_name(i));
     buffer_append_byte(out, '\n');
 }
 
@@ -229,9 +241,10 @@ static void append_failure(const struct sim_failure *failure, enum mutant mutant
 {
     struct buffer replay = {0};
     append_replay(failure, mutant, &replay);
-    json_append_format(out,
-                       "{'seed': %" PRIu64 ", 'outcome': %s, 'text': %s, 'drew': %s, 'replay': ", failure->job.run.seed,
-                       sim_outcome_word(failure->report.outcome), failure->report.text, failure->report.drawn);
+    json_append_format(out, "{'seed': %" PRIu64 ", 'outcome': %s, 'class': %s, 'text': %s, 'drew': %s, 'replay': ",
+                       failure->job.run.seed, sim_outcome_word(failure->report.outcome),
+                       sim_failure_class_name(failure->report.failure_class), failure->report.text,
+                       failure->report.drawn);
     json_append_format(out, "%.*s", JSON_BYTES(buffer_bytes(&replay)));
     buffer_append_string(out, ", \"trace\": ");
     json_append_lines(out, buffer_bytes(&failure->trace));

@@ -43,6 +43,8 @@ struct sim_failure {
 
 /* Appends what was violated, by which seed of which commit, how to run it again, and the end of its trace. */
 void sim_report_failure(const struct sim_failure *failure, enum mutant mutant, struct buffer *out);
+/* Appends a line with the number of failures in each class. */
+void sim_report_classes(const struct sim_failure *failures, size_t failure_count, struct buffer *out);
 /* Appends the whole report as one JSON object. */
 void sim_report_json(const struct sim_totals *totals, const struct sim_failure *failures, size_t failure_count,
                      enum mutant mutant, struct buffer *out);

@@ -317,7 +317,7 @@ static bool witness_has_dropped(struct run *run)
         bool is_away = node == cluster->node_count || cluster->nodes[node].stay_down;
         if (is_away && !members->items[i].witness) return true;
         if (!is_away && members->items[i].witness)
-            is_short &= sim_budget_segment_count(&run->nemesis.budget, node) == 1;
+            is_short &= sim_budget_segment_count(&run->nemesis.budget, node) <= 1; /* a fault may have deleted it */
     }
     return is_short;
 }

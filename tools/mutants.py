@@ -4,6 +4,8 @@
 For each mutant, runs the recorded seed that catches it, and then new seeds until one catches it. A seed catches a mutant if it is
 clean without the mutant, but ends with a violation, gets stuck or crashes with it. Exit code: 0 if all mutants are caught, 1 if
 one isn't or if a seed isn't clean.
+
+With --compare-draws, it instead measures which way of drawing seeds catches more mutants in the same CPU time.
 """
 
 import argparse
@@ -16,6 +18,7 @@ import re
 import subprocess
 import sys
 import time
+import zlib
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 SEEDS_FILE = ROOT / "test" / "sim" / "seeds" / "mutants.seeds"
@@ -24,6 +27,9 @@ HEAD = """coracle-seeds 1
 # invalidates most of these seeds, and they must then be searched for again.
 """
 CAUGHT = {3: "violated", 4: "stuck", 5: "crashed"}
+DRAWS = ("wide", "either")  # the values of `./dev sim --draw` that --compare-draws compares
+COMPARE_CPU_S = 30  # for each mutant and draw
+COMPARE_FIRST = 5_000_000  # far from the recorded seeds
 
 
 @dataclasses.dataclass
@@ -38,6 +44,10 @@ class Run:
     @property
     def seed(self):
         return self.report["failures"][0]["seed"]
+
+    @property
+    def draw(self):
+        return re.search(r"--draw=(\w+)", self.report["failures"][0]["replay"])[1]
 
     @property
     def check(self):
@@ -65,7 +75,8 @@ def simulate(simulator, mutant, *options):
 
 def settings_of(line):
     """Returns the fields of a recorded line that steer seeds toward its mutant, such as "faults=stale-disk"."""
-    return [field for field in line.split("#")[0].split() if field.split("=")[0] not in ("mutant", "seed", "commit")]
+    fields = [field for field in line.split("#")[0].split() if field.split("=")[0] not in ("mutant", "seed", "commit")]
+    return fields if any(field.startswith("draw=") for field in fields) else ["draw=wide", *fields]  # the default in a file
 
 
 def catch(simulator, mutant, first, count, broken, settings):
@@ -82,6 +93,45 @@ def catch(simulator, mutant, first, count, broken, settings):
             broken.add(run.seed)
         first = run.seed + 1
     return None
+
+
+def time_to_catch(simulator, mutant, draw, first):
+    """Runs default seeds one by one, until one catches the mutant or COMPARE_CPU_S are used up. Returns the result."""
+    result = {"mutant": mutant, "draw": draw, "caught": False, "seeds": 0, "cpu_s": 0, "broken": []}
+    while not result["caught"] and result["cpu_s"] < COMPARE_CPU_S:
+        flags = [f"--seed={first + result['seeds']}", f"--draw={draw}", "--once"]
+        run = simulate(simulator, mutant, *flags)
+        result["seeds"] += 1
+        result["cpu_s"] = round(result["cpu_s"] + run.report["cpu_seconds"], 2)
+        if run.caught and simulate(simulator, None, *flags).caught:
+            result["broken"].append(run.seed)
+        elif run.caught:
+            result["caught"] = result["cpu_s"] <= COMPARE_CPU_S
+    return result
+
+
+def compare_draws(simulator, names, first, log):
+    """Tries each mutant with each draw, and appends the results to the log. Skips what the log already has."""
+    lines = log.read_text().splitlines() if log.exists() else []
+    results = {(result["mutant"], result["draw"]): result for result in map(json.loads, lines)}
+    print(f"{'CPU seconds to catch':<34}" + "".join(f"{draw:>8}" for draw in DRAWS))
+    for name in names:
+        # With the same seeds for all mutants, one lucky seed would count many times.
+        own_first = first + zlib.crc32(name.encode()) % 1_000_000 * 1000
+        for draw in DRAWS:
+            if (name, draw) not in results:
+                results[name, draw] = time_to_catch(simulator, name, draw, own_first)
+                with log.open("a") as file:
+                    file.write(json.dumps(results[name, draw]) + "\n")
+        cells = [f"{results[name, draw]['cpu_s']:.1f}" if results[name, draw]["caught"] else "-" for draw in DRAWS]
+        print(f"{name:<34}" + "".join(f"{cell:>8}" for cell in cells), flush=True)
+
+    counts = [sum(results[name, draw]["caught"] for name in names) for draw in DRAWS]
+    print(f"{f'caught, of {len(names)}':<34}" + "".join(f"{count:>8}" for count in counts))
+    broken = [f"--seed={seed} --draw={result['draw']}" for result in results.values() for seed in result["broken"]]
+    if broken:
+        print("seeds that fail without a mutant, too: " + ", ".join(broken))
+    return 1 if broken else 0
 
 
 def mutants_of(simulator):
@@ -109,6 +159,13 @@ def main():
         "--bounded", type=int, metavar="N", help="only N new seeds for a mutant that its recorded seed still catches"
     )
     parser.add_argument("--record", action="store_true", help="write the seeds that caught a mutant to test/sim/seeds/mutants.seeds")
+    parser.add_argument(
+        "--compare-draws",
+        type=pathlib.Path,
+        metavar="LOG",
+        help=f"give each mutant whose recorded seed has a mix of faults {COMPARE_CPU_S} CPU seconds without it, with each draw; "
+        "resumes from LOG",
+    )
     options = parser.parse_args()
     simulator = str((ROOT / options.simulator).resolve())
 
@@ -117,6 +174,10 @@ def main():
     if not names:
         parser.error("no mutant has such a name")
     kept = recorded()
+    if options.compare_draws:
+        names = [name for name in names if " faults=" in kept.get(name, "")]
+        return compare_draws(simulator, names, options.first or COMPARE_FIRST, options.compare_draws)
+
     first = options.first if options.first is not None else random.randrange(1_000_000, 2**32)
     print(f"fresh seeds from {first} on\n")
     print(f"{'mutant':<34} {'recorded':>9} {'seeds':>6} {'seconds':>8}  caught by")
@@ -135,6 +196,7 @@ def main():
         if found is None:
             missed.append(name)
         if fresh and (old is None or not old.caught):
+            settings = settings or [f"draw={fresh.draw}"]
             kept[name] = " ".join([f"mutant={name}", f"seed={fresh.seed}", *settings, f"commit={fresh.report['commit']}"])
         print(
             f"{name:<34} {'-' if old is None else 'yes' if old.caught else 'no':>9} "

@@ -6,20 +6,22 @@ void sim_describe_drawn(const struct sim_run_options *options, const struct sim_
                         char *out, size_t size)
 {
     const struct server_config *config = &cluster->config;
-    snprintf(
-        out, size,
-        "%u node%s%s, %s, %s, %u operations/s for %lld s, election timeout %lld ms, heartbeat %lld ms, segments of "
-        "%llu KiB, "
-        "snapshots from %llu KiB of log, cache of %llu KiB, tail of %llu KiB",
-        options->node_count, options->node_count == 1 ? "" : "s",
-        options->witness == SIM_WITNESS_YES ? " with a witness" : "",
-        cluster->has_etcd_flags ? "coracle etcd" : "coracle serve", admission, options->load,
-        (long long)(options->duration / TIME_NS_PER_S), (long long)(config->member.election_timeout / TIME_NS_PER_MS),
-        (long long)(config->member.heartbeat_interval / TIME_NS_PER_MS),
-        (unsigned long long)config->member.segment_bytes / 1024,
-        (unsigned long long)config->member.snapshot_log_bytes_min / 1024,
-        (unsigned long long)config->member.cache_bytes_max / 1024,
-        (unsigned long long)config->member.log_tail_bytes / 1024);
+    snprintf(out, size,
+             "%u node%s%s, %s, %s, a %s draw, %u operations/s for %lld s, election timeout %lld ms, heartbeat %lld ms, "
+             "segments of "
+             "%llu KiB, "
+             "snapshots from %llu KiB of log, cache of %llu KiB, tail of %llu KiB",
+             options->node_count, options->node_count == 1 ? "" : "s",
+             options->witness == SIM_WITNESS_YES ? " with a witness" : "",
+             cluster->has_etcd_flags ? "coracle etcd" : "coracle serve", admission,
+             options->draw == SIM_DRAW_NARROW ? "narrow" : "wide", options->load,
+             (long long)(options->duration / TIME_NS_PER_S),
+             (long long)(config->member.election_timeout / TIME_NS_PER_MS),
+             (long long)(config->member.heartbeat_interval / TIME_NS_PER_MS),
+             (unsigned long long)config->member.segment_bytes / 1024,
+             (unsigned long long)config->member.snapshot_log_bytes_min / 1024,
+             (unsigned long long)config->member.cache_bytes_max / 1024,
+             (unsigned long long)config->member.log_tail_bytes / 1024);
 }
 
 /* Appends, for example, " members 1 2 (3) 4". Learners are in parentheses. 0 is a member that hasn't started yet, or

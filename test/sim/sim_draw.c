@@ -2,6 +2,18 @@
 
 #include "test/sim/clients/sim_users.h"
 
+/* Share of the seeds that are wide, unless the options decide. */
+#define WIDE_PER_MILLE 100u
+
+enum sim_draw sim_draw_resolve(const struct sim_run_options *options)
+{
+    if (options->draw != SIM_DRAW_EITHER) return options->draw;
+
+    struct random random;
+    sim_world_random(&(struct sim_world){.seed = options->seed}, "width", 0, &random);
+    return random_chance(&random, WIDE_PER_MILLE) ? SIM_DRAW_WIDE : SIM_DRAW_NARROW;
+}
+
 /* Draws the options that the caller left open. Uses a separate generator, so that fixing an option doesn't change other
    draws. */
 void sim_draw_options(const struct sim_world *world, struct sim_run_options *options)
@@ -14,6 +26,8 @@ void sim_draw_options(const struct sim_world *world, struct sim_run_options *opt
     if (random_chance(&random, 100)) load /= 20;
     uint64_t tenths = random_between(&random, 0, 20);
     bool has_witness = random_below(&random, 3) == 0;
+    options->draw = sim_draw_resolve(options);
+    if (options->draw == SIM_DRAW_NARROW) load = (uint32_t)sim_log_uniform(&random, 1, SIM_LOAD_DRAWN_MAX);
     if (options->witness == SIM_WITNESS_YES && node_count == 1) node_count = 3;
     if (options->node_count == 0) options->node_count = node_count;
     if (options->witness == SIM_WITNESS_DRAWN && has_witness && options->node_count >= 3)
@@ -21,6 +35,22 @@ void sim_draw_options(const struct sim_world *world, struct sim_run_options *opt
     if (options->node_count == 1) options->witness = SIM_WITNESS_NO;
     if (options->load == SIM_LOAD_DRAWN) options->load = load;
     if (options->duration_is_mean) options->duration = options->duration / 10 * (time_ns)tenths;
+}
+
+/* The shortest fault phase of a narrow seed is this many times shorter than the longest. */
+#define LENGTH_RATIO 16u
+
+void sim_draw_length(const struct sim_world *world, struct sim_run_options *options)
+{
+    if (options->draw != SIM_DRAW_NARROW || options->duration_is_mean || options->writes_max != 0) return;
+
+    uint64_t longest_s = (uint64_t)(options->duration / TIME_NS_PER_S);
+    if (longest_s == 0) return;
+
+    struct random random;
+    sim_world_random(world, "length", 0, &random);
+    uint64_t shortest_s = (longest_s + LENGTH_RATIO - 1) / LENGTH_RATIO;
+    options->duration = (time_ns)sim_log_uniform(&random, shortest_s, longest_s) * TIME_NS_PER_S;
 }
 
 /* Share of the seeds that run sim_slow_check.h, among those that are long enough and have no given load. */

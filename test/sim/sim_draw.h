@@ -15,8 +15,19 @@
 /* Whether one of the initial members is a witness. If drawn, a third of the clusters of three or more have one. */
 enum sim_witness { SIM_WITNESS_DRAWN, SIM_WITNESS_YES, SIM_WITNESS_NO };
 
+/*
+ * How a seed chooses its faults, its load and its length. A narrow seed is much cheaper than a wide one, and its few
+ * kinds of faults meet each other more often.
+ */
+enum sim_draw {
+    SIM_DRAW_EITHER, /* sim_draw_resolve makes most seeds narrow */
+    SIM_DRAW_NARROW, /* the number of kinds, the load and the length are log-uniform */
+    SIM_DRAW_WIDE,   /* about two thirds of the kinds, a uniform load, and the full length */
+};
+
 struct sim_run_options {
     uint64_t seed;
+    enum sim_draw draw;
     unsigned node_count; /* 0: draws 1, 3 or 5 */
     enum sim_witness witness;
     time_ns duration;        /* time limit of the fault phase */
@@ -33,10 +44,14 @@ struct sim_run_options {
     ((uint64_t[]){__VA_ARGS__})[random_below((random), sizeof((uint64_t[]){__VA_ARGS__}) / sizeof(uint64_t))]
 
 /* ---- the kind of run ---- */
+/* Returns SIM_DRAW_NARROW or SIM_DRAW_WIDE. */
+enum sim_draw sim_draw_resolve(const struct sim_run_options *options);
 void sim_draw_options(const struct sim_world *world, struct sim_run_options *options);
 /* Returns true, and turns all other faults off, if the seed runs sim_slow_check.h. */
 bool sim_draw_slow_only(const struct sim_world *world, const struct sim_run_options *given,
                         struct sim_run_options *options);
+/* Shortens the fault phase of a narrow seed. */
+void sim_draw_length(const struct sim_world *world, struct sim_run_options *options);
 /* Returns true if the seed ends with sim_crowd.h. */
 bool sim_draw_crowd(const struct sim_world *world, const struct sim_run_options *options);
 

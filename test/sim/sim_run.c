@@ -870,6 +870,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     sim_draw_options(&run->world, &options);
     bool has_crowd = sim_draw_crowd(&run->world, &options);
     run->is_slow_only = sim_draw_slow_only(&run->world, given, &options);
+    if (!run->is_slow_only) sim_draw_length(&run->world, &options);
     sim_world_random(&run->world, "run", 0, &random);
     sim_draw_config(&random, options.load, &config);
     sim_draw_apply_budget(&run->world, &config);
@@ -908,6 +909,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
                       run->is_slow_only ? data_count : node_count);
     begin_holders_and_watchers(run, endpoints, node_count);
     sim_nemesis_init(&run->nemesis, &run->cluster, &run->network, &run->workload, options.faults);
+    if (options.draw == SIM_DRAW_NARROW) sim_nemesis_narrow(&run->nemesis, options.duration);
     sim_liveness_init(&run->liveness, &run->nemesis);
     sim_operator_init(&run->op, &run->cluster, endpoints, node_count);
     unsigned last = SIM_CLIENTS_END - 1;

@@ -22,6 +22,16 @@ void sim_world_random(const struct sim_world *world, const char *part, uint64_t 
     random_seed(out, random_mix(world->seed) ^ random_mix(crc32c(0, part, strlen(part)) + (number << 32)));
 }
 
+/* Uses only integers, so that a seed draws the same with every C library. */
+uint64_t sim_log_uniform(struct random *random, uint64_t low, uint64_t high)
+{
+    CHECK(low >= 1 && low <= high);
+    for (;;) {
+        uint64_t number = random_between(random, low, high);
+        if (random_below(random, number) < low) return number;
+    }
+}
+
 /* ---- the queue ---- */
 
 static bool runs_before(const struct sim_queue_slot *a, const struct sim_queue_slot *b)

@@ -108,6 +108,10 @@ static inline time_ns sim_up_to(struct random *random, time_ns limit)
     return (time_ns)random_below(random, (uint64_t)scale + 1);
 }
 
+/* Returns a number from `low`, which is at least 1, to `high`. Each doubling of the number has the same chance, so 1 is
+   as common as 2 and 3 together, or as 64 to 127. */
+uint64_t sim_log_uniform(struct random *random, uint64_t low, uint64_t high);
+
 /* Pauses the process until this time. */
 void sim_world_pause(struct sim_world *world, unsigned process, time_ns until);
 

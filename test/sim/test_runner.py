@@ -51,6 +51,7 @@ class ExitCodes(unittest.TestCase):
             (["--seeds=0"], "--seeds: 0 is out of range"),
             (["--nodes=8"], '--nodes: is neither a number from 1 to 7 nor "drawn"'),
             (["--nodes=0"], "--nodes: is neither"),
+            (["--draw=thin"], "--draw: is neither narrow, wide nor either"),
             (["--load=fast"], "--load: is neither a number"),
             (["--faults=crashes,gremlins"], '--faults: "gremlins" is neither a fault'),
             (["--mutant=KIND"], "--mutant: unknown mutant"),
@@ -108,7 +109,7 @@ class ExitCodes(unittest.TestCase):
         self.assertEqual(sim("--seeds=2", "--mutant=RUNS_DIFFER", "--seconds=5", "--once").code, CLEAN)
 
     def test_stuck(self):
-        self.assert_failure(sim("--seeds=60", "--mutant=NOBODY_CAMPAIGNS"), STUCK, "stuck")
+        self.assert_failure(sim("--seeds=60", "--draw=wide", "--mutant=NOBODY_CAMPAIGNS"), STUCK, "stuck")
 
     def test_crashed(self):
         outcome = sim("--seeds=20", "--mutant=ABORT", "--seconds=5")
@@ -136,7 +137,7 @@ class ExitCodes(unittest.TestCase):
         self.assertTrue(outcome.out.endswith("failures by class: 0 data, 0 security, 0 outage, 3 lesser\n"), outcome)
 
     def test_a_seed_that_has_no_end_is_stuck(self):
-        outcome = sim("--seed=1", "--seconds=100000000", "--load=1000", "--seed-timeout=1", "--quiet", "--json")
+        outcome = sim("--seed=1", "--draw=wide", "--seconds=100000000", "--load=1000", "--seed-timeout=1", "--quiet", "--json")
         self.assertEqual(outcome.code, STUCK, outcome)
         self.assertIn("didn't finish within 1 s", outcome.out)
 
@@ -223,6 +224,19 @@ class SameSeedSameRun(unittest.TestCase):
         self.assertGreater(len({re.search(r"(\d+) operations/s", line)[1] for line in drawn}), 15)
         self.assertGreater(len({re.search(r"election timeout (\d+)", line)[1] for line in drawn}), 3)
 
+    def test_a_narrow_seed_has_few_kinds_of_faults(self):
+        def kinds(draw, seed):
+            mix = "--faults=crashes,network,disk,-majority,-disks-slow,-attacker,-corrupt-all,-lost-disks"
+            report = sim(f"--seed={seed}", f"--draw={draw}", "--seconds=20", "--nodes=3", "--load=0", mix, "--once", "--json").json()
+            return sum(count > 0 for count in report["faults"].values())
+
+        self.assertLessEqual(max(kinds("narrow", seed) for seed in range(1, 9)), 16)
+        self.assertGreater(max(kinds("wide", seed) for seed in range(1, 9)), 16)
+
+    def test_a_rare_ending_is_common_if_the_mix_names_it(self):
+        report = sim("--seeds=20", "--seconds=1", "--nodes=1", "--load=0", "--faults=corrupt-all", "--once", "--json").json()
+        self.assertGreaterEqual(report["faults"]["corrupt-all"], 4)
+
 
 class Traces(unittest.TestCase):
     def test_a_trace_is_ordered_and_complete(self):
@@ -252,13 +266,13 @@ class SeedFiles(unittest.TestCase):
         text = (
             "coracle-seeds 1\n# a comment\n\n"
             "seed=3 nodes=1 seconds=2 load=10 faults=none commit=0123abc  # why\n"
-            "seed=4 nodes=3 seconds=3 load=0 faults=none\n"
+            "seed=4 draw=narrow nodes=3 seconds=3 load=0 faults=none\n"
         )
         outcome = self.run_file(text, "--json", "--once")
         self.assertEqual(outcome.code, CLEAN, outcome)
         single = [
-            sim("--seed=3", "--nodes=1", "--seconds=2", "--load=10", "--faults=none", "--json", "--once").json(),
-            sim("--seed=4", "--nodes=3", "--seconds=3", "--load=0", "--faults=none", "--json", "--once").json(),
+            sim("--seed=3", "--draw=wide", "--nodes=1", "--seconds=2", "--load=10", "--faults=none", "--json", "--once").json(),
+            sim("--seed=4", "--draw=narrow", "--nodes=3", "--seconds=3", "--load=0", "--faults=none", "--json", "--once").json(),
         ]
         self.assertEqual(outcome.json()["seeds"], 2)
         self.assertEqual(outcome.json()["events"], sum(report["events"] for report in single))

@@ -8,7 +8,7 @@ import simulator
 class Sanitizers(unittest.TestCase):
     def test_seeds_are_clean(self):
         seeds = 2 if simulator.QUICK else 12
-        outcome = simulator.sim(f"--seeds={seeds}", "--first=700001", "--seconds=15", binary=simulator.CHECKED)
+        outcome = simulator.sim(f"--seeds={seeds}", "--first=700001", "--draw=wide", "--seconds=15", binary=simulator.CHECKED)
         self.assertEqual(outcome.code, simulator.CLEAN, outcome)
         print(outcome.out)
 

@@ -1,5 +1,7 @@
 #include "test/sim/faults/sim_nemesis.h"
 
+#include <sys/param.h>
+
 #include "base/check.h"
 
 #define DOWN_NS_MAX (3 * TIME_NS_PER_S)
@@ -17,6 +19,12 @@
 #define CORRUPT_ALL_PER_MILLE 30
 /* Share of the other seeds whose last fault destroys the disks of a majority. */
 #define LOST_MAJORITY_PER_MILLE 80
+/* Both shares for narrow seeds, if the mix of faults is a short list that has the ending. */
+#define NAMED_ENDING_PER_MILLE 400
+/* The range of the number of kinds in a narrow seed, and the fewest faults that it injects on average. */
+#define NARROW_KINDS_MIN 2u
+#define NARROW_KINDS_MAX 16u
+#define NARROW_FAULTS_MIN 10
 /* Share of seeds that focus on one kind of scenario. */
 #define FOCUS_PER_MILLE 250
 /* Share of seeds in which all members may be corrupted at the same time. */
@@ -684,6 +692,7 @@ void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_cluster *cluster, 
     if (nemesis->weights[SIM_FAULT_DNS] > 0) network->named_port = SIM_RPC_PORT;
     nemesis->will_corrupt_all =
         random_chance(random, CORRUPT_ALL_PER_MILLE) && sim_faults_have(allowed, SIM_FAULT_CORRUPT_ALL);
+    nemesis->lost_majority_per_mille = LOST_MAJORITY_PER_MILLE;
     if (random_chance(random, UNLIMITED_BUDGET_PER_MILLE)) nemesis->budget.rule = SIM_BUDGET_UNLIMITED;
     static const time_ns intervals[] = {0, 200, 500, 1000, 2000, 4000};
     nemesis->interval = random_chance(random, 50)
@@ -692,6 +701,39 @@ void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_cluster *cluster, 
     static const time_ns latencies[] = {100, 300, 1000, 2000, 5000};
     nemesis->disk_latency_max = latencies[random_below(random, ARRAY_COUNT(latencies))] * 1000;
     heal_disks(nemesis);
+}
+
+static void draw_few_kinds(struct sim_nemesis *nemesis)
+{
+    struct random *random = &nemesis->random;
+    enum sim_fault candidates[SIM_FAULT_COUNT];
+    unsigned candidate_count = 0;
+    for (enum sim_fault fault = 0; fault < SIM_FAULT_COUNT; fault++) {
+        nemesis->weights[fault] = 0;
+        if (has_weight(nemesis, fault) && sim_faults_have(nemesis->allowed, fault) &&
+            is_possible(fault, nemesis->cluster->node_count))
+            candidates[candidate_count++] = fault;
+    }
+
+    uint64_t kind_count = sim_log_uniform(random, NARROW_KINDS_MIN, NARROW_KINDS_MAX);
+    for (; kind_count > 0 && candidate_count > 0; kind_count--) {
+        enum sim_fault *chosen = &candidates[random_below(random, candidate_count)];
+        nemesis->weights[*chosen] = 1u << random_below(random, 3);
+        *chosen = candidates[--candidate_count];
+    }
+}
+
+void sim_nemesis_narrow(struct sim_nemesis *nemesis, time_ns duration)
+{
+    draw_few_kinds(nemesis);
+    nemesis->network->named_port = nemesis->weights[SIM_FAULT_DNS] > 0 ? SIM_RPC_PORT : 0;
+    nemesis->interval = MIN(nemesis->interval, duration / NARROW_FAULTS_MIN);
+
+    bool is_short_list = __builtin_popcountll(nemesis->allowed) <= SIM_FAULT_COUNT / 2;
+    if (!is_short_list) return;
+    nemesis->will_corrupt_all = sim_faults_have(nemesis->allowed, SIM_FAULT_CORRUPT_ALL) &&
+                                random_chance(&nemesis->random, NAMED_ENDING_PER_MILLE);
+    nemesis->lost_majority_per_mille = NAMED_ENDING_PER_MILLE;
 }
 
 void sim_nemesis_free(struct sim_nemesis *nemesis)
@@ -757,7 +799,7 @@ void sim_nemesis_end(struct sim_nemesis *nemesis, bool minority_down)
         sim_budget_corrupt_all(&nemesis->budget);
     }
     bool may_lose_majority = sim_faults_have(nemesis->allowed, SIM_FAULT_LOST_MAJORITY) && !nemesis->budget.all_corrupt;
-    if (may_lose_majority && random_chance(&nemesis->random, LOST_MAJORITY_PER_MILLE)) {
+    if (may_lose_majority && random_chance(&nemesis->random, nemesis->lost_majority_per_mille)) {
         sim_budget_lose_majority(&nemesis->budget);
         nemesis->counts[SIM_FAULT_LOST_MAJORITY] += nemesis->budget.all_corrupt;
     }

@@ -34,13 +34,17 @@ struct sim_nemesis {
     unsigned weights[SIM_FAULT_COUNT];
     time_ns interval; /* mean time between faults; 0: no faults */
     time_ns disk_latency_max;
-    bool will_corrupt_all; /* the last fault of the run corrupts all replicas */
+    bool will_corrupt_all;            /* the last fault of the run corrupts all replicas */
+    unsigned lost_majority_per_mille; /* otherwise, the chance that it destroys the disks of a majority */
     uint64_t counts[SIM_FAULT_COUNT];
 };
 
 /* Draws weights and intervals from the world's seed. Only kinds in `allowed` are injected. */
 void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_cluster *cluster, struct sim_net *network,
                       struct sim_workload *workload, sim_fault_set allowed);
+/* Draws again, for a narrow seed (sim_draw.h) whose faults last for `duration`: first the number of kinds, then the
+   kinds. Also makes the rare endings of a run common, if `allowed` is a short list that has them. */
+void sim_nemesis_narrow(struct sim_nemesis *nemesis, time_ns duration);
 void sim_nemesis_free(struct sim_nemesis *nemesis);
 /* Starts to inject faults, or continues after a pause. */
 void sim_nemesis_start(struct sim_nemesis *nemesis);

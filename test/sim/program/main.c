@@ -115,6 +115,7 @@ static struct sim_job job_of(const struct simulation *simulation, uint64_t numbe
     } else {
         job.run.seed = options->first + number;
     }
+    job.run.draw = sim_draw_resolve(&job.run); /* so that the replay names it, as a seed file must */
     job.twice = options->twice_every > 0 && (options->twice_every == 1 || number % options->twice_every == 0);
     return job;
 }

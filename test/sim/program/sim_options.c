@@ -25,7 +25,7 @@ static const char examples[] =
     "  ./dev sim                                      100 seeds on all cores\n"
     "  ./dev sim --seed=17 --trace | less             all that happens in one\n"
     "  ./dev sim --seeds=1000 --faults=crashes,disk   only these kinds; -NAME leaves one out\n"
-    "  ./dev sim --nodes=3 --load=0 --faults=none --defaults --seconds=3600\n"
+    "  ./dev sim --nodes=3 --load=0 --faults=none --defaults --draw=wide --seconds=3600\n"
     "                                                   an idle cluster, for speed\n"
     "  ./dev sim --mutant=list                        the bugs that can be put in on purpose\n";
 
@@ -82,6 +82,19 @@ bool sim_options_parse_witness(const char *text, enum sim_witness *out)
     return false;
 }
 
+static const char *const draw_words[] = {
+    [SIM_DRAW_EITHER] = "either", [SIM_DRAW_NARROW] = "narrow", [SIM_DRAW_WIDE] = "wide"};
+
+bool sim_options_parse_draw(const char *text, enum sim_draw *out)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(draw_words); i++) {
+        if (strcmp(text, draw_words[i]) != 0) continue;
+        *out = (enum sim_draw)i;
+        return true;
+    }
+    return false;
+}
+
 static void read_mutant(const char *name, struct sim_options *out, struct buffer *problems)
 {
     if (!mutant_is_built()) {
@@ -118,7 +131,7 @@ enum options_outcome sim_options_read(int argument_count, char **arguments, stru
 {
     long cores = sysconf(_SC_NPROCESSORS_ONLN);
     uint64_t seconds = SECONDS_DEFAULT, seconds_mean = 0, number = 0;
-    const char *seed = NULL, *nodes = "drawn", *witness = "drawn", *load = "drawn", *mutant = NULL;
+    const char *seed = NULL, *draw = "either", *nodes = "drawn", *witness = "drawn", *load = "drawn", *mutant = NULL;
     bool once = false, twice = false, fresh = false, drawn;
     *out = (struct sim_options){
         .first = 1,
@@ -137,6 +150,7 @@ enum options_outcome sim_options_read(int argument_count, char **arguments, stru
         OPT_NUMBER("seconds", &seconds, "N", "Maximum simulated seconds with load and faults.", .high = 100000000),
         OPT_NUMBER("seconds-mean", &seconds_mean, "N", "Draw the length of each run from its seed, with this mean.",
                    .low = 1, .high = 10000000),
+        OPT_TEXT("draw", &draw, "WORD", "narrow: short runs with few kinds of faults; wide; either: 1 in 10 is wide."),
         OPT_TEXT("nodes", &nodes, "N", "Members of the cluster, 1 to 7; drawn: 1, 3 or 5."),
         OPT_TEXT("witness", &witness, "WORD", "Whether an initial member is a witness: yes, no, or drawn (1 in 3)."),
         OPT_TEXT("load", &load, "N", "Client operations per simulated second; drawn: 0 to 200."),
@@ -198,6 +212,9 @@ enum options_outcome sim_options_read(int argument_count, char **arguments, stru
     }
     if (once || out->trace) out->twice_every = 0;
     if (twice) out->twice_every = 1;
+    if (!sim_options_parse_draw(draw, &out->run.draw)) {
+        buffer_append_format(problems, "--draw: is neither narrow, wide nor either (\"%s\")\n", draw);
+    }
     if (read_drawn("nodes", nodes, 1, VOTERS_MAX, &drawn, &number, problems)) {
         out->run.node_count = drawn ? 0 : (unsigned)number;
     }
@@ -252,6 +269,7 @@ static void append_faults(sim_fault_set set, struct buffer *out)
 void sim_options_replay(const struct sim_run_options *run, enum mutant mutant, struct buffer *out)
 {
     buffer_append_format(out, "--seed=%llu", (unsigned long long)run->seed);
+    if (run->draw != SIM_DRAW_EITHER) buffer_append_format(out, " --draw=%s", draw_words[run->draw]);
     unsigned long long seconds = (unsigned long long)(run->duration / TIME_NS_PER_S);
     if (run->duration_is_mean) {
         buffer_append_format(out, " --seconds-mean=%llu", seconds);

@@ -34,5 +34,7 @@ void sim_options_replay(const struct sim_run_options *run, enum mutant mutant, s
 
 /* Reads "yes", "no" or "drawn". Returns false for any other text. */
 bool sim_options_parse_witness(const char *text, enum sim_witness *out);
+/* Reads "narrow", "wide" or "either". Returns false for any other text. */
+bool sim_options_parse_draw(const char *text, enum sim_draw *out);
 
 #endif

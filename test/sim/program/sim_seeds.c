@@ -43,6 +43,8 @@ static void read_field(struct reading *reading, const char *name, const char *va
     char unknown[64];
     if (strcmp(name, "seed") == 0) {
         *has_seed = read_number(reading, name, value, 0, UINT64_MAX, &run->seed);
+    } else if (strcmp(name, "draw") == 0) {
+        if (!sim_options_parse_draw(value, &run->draw)) problem(reading, "draw is neither narrow, wide nor either");
     } else if (strcmp(name, "nodes") == 0) {
         if (strcmp(value, "drawn") == 0) return;
         if (read_number(reading, name, value, 1, VOTERS_MAX, &number)) run->node_count = (unsigned)number;
@@ -75,8 +77,10 @@ static void read_field(struct reading *reading, const char *name, const char *va
 /* `line` belongs to the caller, and is changed. */
 static void read_seed(struct reading *reading, char *line, struct sim_seeds *out)
 {
-    struct sim_seed seed = {
-        .run = {.duration = SECONDS_DEFAULT * TIME_NS_PER_S, .load = SIM_LOAD_DRAWN, .faults = SIM_FAULTS_ALL}};
+    struct sim_seed seed = {.run = {.draw = SIM_DRAW_WIDE,
+                                    .duration = SECONDS_DEFAULT * TIME_NS_PER_S,
+                                    .load = SIM_LOAD_DRAWN,
+                                    .faults = SIM_FAULTS_ALL}};
     bool has_seed = false, empty = true;
     char *save = NULL;
     for (char *word = strtok_r(line, " \t\r", &save); word != NULL; word = strtok_r(NULL, " \t\r", &save)) {

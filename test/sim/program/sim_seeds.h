@@ -9,6 +9,8 @@
  * defaults=yes are the same as the flags of `./dev sim`, and have the same defaults. `commit` is the commit at which
  * the seed was found. When the binary changes, the same seed draws other events; it is kept as an additional seed.
  * `mutant` is the bug that the seed catches.
+ *
+ * `draw` is like the flag too, but its default is "wide", because the older seeds were found with that draw.
  */
 #ifndef CORACLE_SIM_PROGRAM_SIM_SEEDS_H
 #define CORACLE_SIM_PROGRAM_SIM_SEEDS_H

@@ -141,6 +141,7 @@ TEST(a_replay_reads_back)
     for (unsigned i = 0; i < 500; i++) {
         struct sim_run_options run = {
             .seed = random_u64(&random) >> random_below(&random, 64),
+            .draw = (enum sim_draw)random_below(&random, SIM_DRAW_WIDE + 1),
             .node_count = (unsigned)random_below(&random, VOTERS_MAX + 1),
             .duration = (time_ns)random_between(&random, 1, 100) * TIME_NS_PER_S,
             .duration_is_mean = random_chance(&random, 500),
@@ -161,6 +162,7 @@ TEST(a_replay_reads_back)
         assert_string_equal((char *)reading.problems.data, "");
         const struct sim_run_options *back = &reading.options.run;
         assert_true(reading.options.first == run.seed && reading.options.seeds == 1);
+        assert_int_equal(back->draw, run.draw);
         assert_int_equal(back->node_count, run.node_count);
         assert_true(back->duration == run.duration && back->duration_is_mean == run.duration_is_mean);
         assert_int_equal(back->load, run.load);

@@ -84,6 +84,11 @@
     X(REUSES_INCARNATION, "two processes of a member may have the same incarnation")                                   \
     X(STALE_DISK_PARTICIPATES, "a member with a stale disk votes and acknowledges appends")                            \
     X(FORGOTTEN_FLAG_FORKS, "a forgotten --force-new-cluster forks again")                                             \
+    X(FORK_JUMPS_TOO_LITTLE, "a fork's revision jumps by 2, however many writes it has lost")                          \
+    X(WATCH_CROSSES_FORK, "a watch from before a fork silently continues after it")                                    \
+    X(FORK_KEEPS_LEASES, "after a fork, the leases that a new leader finds don't expire")                              \
+    X(FORK_DROPS_LEASES, "after a fork, a new leader doesn't extend leases")                                           \
+    X(CREATE_REVISION_HAS_32_BITS, "responses truncate a create revision to 32 bits, which only shows after a fork")   \
     X(LAST_SEEN_WITH_OLD_TERM, "a member's handshake names its first term, not its current one")                       \
     X(WIPED_PARTICIPATES, "a wiped member participates as if it had always been empty")                                \
     X(MAJORITY_BOOTSTRAPS, "a majority of the initial members bootstraps the cluster without the others")              \

@@ -391,11 +391,12 @@ static bool is_foreign_key(struct bytes key)
            begins_with(key, SIM_TENANT_PREFIX) || begins_with(key, SIM_WRITER_PREFIX);
 }
 
+static const struct sim_contents_reader reader = {
+    .key = sim_workload_read_key, .value = sim_workload_read_value, .foreign = is_foreign_key};
+
 /* Compares all stores with one another and with the history. This completes the history. */
 static bool check_contents(struct run *run, struct sim_run_report *report)
 {
-    static const struct sim_contents_reader reader = {
-        .key = sim_workload_read_key, .value = sim_workload_read_value, .foreign = is_foreign_key};
     struct sim_contents_verdict verdict = {0};
     const struct store *first = NULL;
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
@@ -409,7 +410,7 @@ static bool check_contents(struct run *run, struct sim_run_report *report)
             sim_contents_compare(first, store, &verdict);
         }
     }
-    report->contents_compared = verdict.keys + verdict.changes;
+    report->contents_compared += verdict.keys + verdict.changes;
     if (verdict.violated) report_violation(run, report, SIM_FAILURE_DATA, verdict.text);
     return !verdict.violated;
 }
@@ -435,7 +436,7 @@ static void check_history(struct run *run, struct sim_run_report *report)
 {
     struct sim_verdict verdict;
     sim_history_check(&run->workload.history, &verdict);
-    report->keys_undecided = verdict.keys_undecided;
+    report->keys_undecided += verdict.keys_undecided;
     if (verdict.violated) report_violation(run, report, SIM_FAILURE_DATA, verdict.text);
 }
 
@@ -465,12 +466,13 @@ static bool has_written(struct run *run)
     return run->liveness.writer.is_acknowledged;
 }
 
-/* Stops the checks and the clients that can't follow a fork. */
+/* Stops the checks and the clients while an operator forks the cluster. resume_clients continues with the fork. */
 static void end_history(struct run *run)
 {
     sim_watchers_end(&run->watchers);
     sim_members_free(&run->members); /* it would switch off the nodes that a fork removes */
     run->members.cluster = NULL;
+    run->members.in_flight = false;
     run->cluster.checker.only_observes = run->cluster.operators_wait = true;
     run->cluster.changes = NULL;
 }
@@ -601,11 +603,6 @@ static bool fork_has_grown(struct run *run)
     return true;
 }
 
-static bool fork_has_converged(struct run *run)
-{
-    return has_written(run) && has_converged(run);
-}
-
 static bool joins_by_itself(const struct sim_node *node)
 {
     if (node->state != SIM_NODE_UP || !node->joins || node->has_token || node->was_corrupted) return false;
@@ -661,27 +658,6 @@ static bool grow_fork(struct run *run, struct sim_run_report *report)
             return false;
     }
     return await(run, report, SIM_FAILURE_OUTAGE, AGREE_WITHIN, fork_has_grown, "a waiting node doesn't join the fork");
-}
-
-/* Checks that a fork is a cluster like any other: it grows, and survives the faults of this seed. */
-static void check_fork(struct run *run, struct sim_run_report *report)
-{
-    struct sim_cluster *cluster = &run->cluster;
-    sim_world_note(&run->world, cluster->forked->number, "the other nodes join this fork");
-    sim_cluster_follow_fork(cluster);
-    sim_budget_reset(&run->nemesis.budget);
-    cluster->removes_member = false;
-    sim_writer_start(&run->liveness.writer, "growing", cluster->nodes, UINT32_MAX);
-    if (!grow_fork(run, report)) return;
-
-    PROBE(FORK_GREW);
-    cluster->voters = configuration_count_voters(sim_cluster_members(cluster), MEMBERS_ALL);
-    sim_nemesis_start(&run->nemesis);
-    run_until(run, FORK_FAULTS_TIME, never);
-    sim_nemesis_pause(&run->nemesis);
-    sim_budget_end(&run->nemesis.budget);
-    sim_writer_start(&run->liveness.writer, "grown", cluster->nodes, UINT32_MAX);
-    await(run, report, SIM_FAILURE_OUTAGE, AGREE_WITHIN, fork_has_converged, "the fork doesn't converge after faults");
 }
 
 static bool liveness_is_satisfied(struct run *run)
@@ -777,6 +753,65 @@ static bool await_convergence(struct run *run, struct sim_run_report *report)
                  "the applied indexes still differ after the last write") &&
            await(run, report, SIM_FAILURE_LESSER, DROPPED_WITHIN, has_settled,
                  "the witness still retains entries that all data members have");
+}
+
+/* Begins a new history with the contents of the fork, and lets the clients continue. Returns false if a check fails. */
+static bool resume_clients(struct run *run, struct sim_run_report *report)
+{
+    const struct store *store = sim_node_store(&run->cluster.nodes[sim_cluster_leader(&run->cluster)]);
+    struct sim_history history = {0};
+    struct sim_contents_verdict verdict = {0};
+    sim_contents_inherit(store, &reader, &run->workload.history, &history, &verdict);
+    sim_workload_follow_fork(&run->workload, &history);
+    if (verdict.violated) {
+        report_violation(run, report, SIM_FAILURE_DATA, verdict.text);
+        return false;
+    }
+
+    sim_holders_restart(&run->holders);
+    if (run->holders.count + run->watchers.count > 0) {
+        sim_changes_follow_fork(&run->changes, store);
+        run->cluster.changes = &run->changes;
+    }
+    sim_workload_run(&run->workload);
+    sim_holders_run(&run->holders);
+    sim_watchers_run(&run->watchers);
+    return true;
+}
+
+static bool fork_serves(struct run *run)
+{
+    return has_written(run) && has_leader(run) && sim_workload_is_quiet(&run->workload);
+}
+
+/* Checks that a fork is a cluster like any other: it grows, and serves correctly under the faults of this seed. */
+static void check_fork(struct run *run, struct sim_run_report *report)
+{
+    struct sim_cluster *cluster = &run->cluster;
+    sim_world_note(&run->world, cluster->forked->number, "the other nodes join this fork");
+    sim_cluster_follow_fork(cluster);
+    sim_budget_reset(&run->nemesis.budget);
+    cluster->removes_member = false;
+    sim_writer_start(&run->liveness.writer, "growing", cluster->nodes, UINT32_MAX);
+    if (!grow_fork(run, report) || !await(run, report, SIM_FAILURE_OUTAGE, WRITE_WITHIN, fork_serves,
+                                          "the fork accepts no write after it has grown"))
+        return;
+
+    PROBE(FORK_GREW);
+    sim_writer_stop(&run->liveness.writer);
+    if (!resume_clients(run, report)) return;
+
+    cluster->voters = configuration_count_voters(sim_cluster_members(cluster), MEMBERS_ALL);
+    sim_nemesis_start(&run->nemesis);
+    run_until(run, FORK_FAULTS_TIME, never);
+
+    sim_world_note(&run->world, SIM_NO_PROCESS, "faults end in the fork");
+    sim_nemesis_pause(&run->nemesis);
+    sim_clones_quiet(&run->nemesis.clones);
+    sim_budget_end(&run->nemesis.budget);
+    sim_holders_quiet(&run->holders);
+    sim_watchers_quiet(&run->watchers);
+    if (await_convergence(run, report) && check_contents(run, report)) check_history(run, report);
 }
 
 /* Starts the nodes and the clients, and injects faults. Returns false if a check has failed. */

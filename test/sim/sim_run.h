@@ -11,7 +11,8 @@
  * 4. The history is checked for linearizability.
  *
  * If the faults have left no intact majority, the cluster may halt instead. It must then serve again once the operator
- * has followed the guide.
+ * has followed the guide. If an operator has forked the cluster, the other nodes join the fork, and all four phases are
+ * repeated there, with a new history that begins with the fork's contents.
  */
 #ifndef CORACLE_SIM_RUN_H
 #define CORACLE_SIM_RUN_H

@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "test/sim/checks/sim_contents.h"
 
 #define BATCH_RECORDS 64
 
@@ -74,6 +75,21 @@ void sim_changes_collect(struct sim_changes *changes, const struct store *store)
         for (size_t i = 0; i < count; i++) append_change(changes, records[i]);
     }
     changes->revision = store_current_revision(store);
+}
+
+void sim_changes_follow_fork(struct sim_changes *changes, const struct store *store)
+{
+    changes->count = 0;
+    changes->complete_from = 0;
+    changes->fork_revision = changes->revision = changes->compacted = store_compacted_revision(store);
+    changes->state_from = store_current_revision(store);
+
+    size_t count;
+    const struct store_record **records = sim_contents_by_revision(store, &count);
+    for (size_t i = 0; i < count && records[i]->mod_revision <= changes->fork_revision; i++)
+        append_change(changes, records[i]);
+    mem_free(records);
+    sim_changes_collect(changes, store);
 }
 
 uint32_t sim_changes_from(const struct sim_changes *changes, store_revision revision)

@@ -35,7 +35,9 @@ struct sim_changes {
     uint32_t count, capacity;
     store_revision revision; /* all changes up to this revision were seen */
     store_revision complete_from;
-    store_revision compacted; /* the highest compacted revision that a node knows */
+    store_revision state_from;    /* the list shows which keys existed at this revision and later ones */
+    store_revision compacted;     /* the highest compacted revision that a node knows */
+    store_revision fork_revision; /* the revision to which a fork has jumped; 0 before a fork */
     /* Called once for each change, when the first node applies it. May be NULL. */
     void (*made)(void *user, const struct sim_change *change);
     void *user;
@@ -44,6 +46,10 @@ struct sim_changes {
 /* An empty list is all zeros. */
 void sim_changes_free(struct sim_changes *changes);
 void sim_changes_collect(struct sim_changes *changes, const struct store *store);
+/* Begins the list again, with the store of a fork that hasn't been compacted since. The keys that it has inherited come
+   first, each as one change. A key that was changed after the fork lacks its inherited version, so the list only shows
+   the right state from the store's current revision on. */
+void sim_changes_follow_fork(struct sim_changes *changes, const struct store *store);
 
 /* Returns the first change of this revision or a later one, or `count` if there is none. */
 uint32_t sim_changes_from(const struct sim_changes *changes, store_revision revision);

@@ -388,6 +388,50 @@ void sim_contents_explain(const struct store *store, const struct sim_contents_r
     explain_end(&explain);
 }
 
+/* ---- the contents of a fork ---- */
+
+static int compare_mod_revisions(const void *a, const void *b)
+{
+    const struct store_record *left = *(const struct store_record *const *)a;
+    const struct store_record *right = *(const struct store_record *const *)b;
+    if (left->mod_revision != right->mod_revision) return left->mod_revision < right->mod_revision ? -1 : 1;
+    return bytes_compare(store_record_key(left), store_record_key(right));
+}
+
+const struct store_record **sim_contents_by_revision(const struct store *store, size_t *count)
+{
+    const struct store_record **records = NULL, *record;
+    size_t capacity = 0;
+    *count = 0;
+    struct iterator iterator = iterate_keys(store);
+    while ((record = iterator_next(&iterator)) != NULL) {
+        MEM_GROW(records, *count, capacity);
+        records[(*count)++] = record;
+    }
+    iterator_close(&iterator);
+
+    if (*count > 1) qsort(records, *count, sizeof *records, compare_mod_revisions);
+    return records;
+}
+
+void sim_contents_inherit(const struct store *store, const struct sim_contents_reader *reader,
+                          struct sim_history *before, struct sim_history *after, struct sim_contents_verdict *verdict)
+{
+    struct explain explain = {.store = store, .reader = reader, .history = before, .verdict = verdict};
+    explain_begin(&explain);
+    size_t count;
+    const struct store_record **records = sim_contents_by_revision(store, &count);
+    for (size_t i = 0; i < count; i++) {
+        uint32_t key;
+        uint64_t value;
+        if (is_foreign(&explain, records[i]) || !read_record(&explain, records[i], &key, &value)) continue;
+        sim_history_inherit(after, key, value, records[i]->mod_revision, store_record_create_revision(records[i]),
+                            store_record_version(records[i]));
+    }
+    mem_free(records);
+    explain_end(&explain);
+}
+
 uint64_t sim_contents_leases(const struct store *store)
 {
     return store_lease_count(store);

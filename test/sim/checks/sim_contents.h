@@ -42,6 +42,14 @@ struct sim_contents_reader {
 void sim_contents_explain(const struct store *store, const struct sim_contents_reader *reader,
                           struct sim_history *history, struct sim_contents_verdict *verdict);
 
+/* Begins the history of a fork with the keys in its store. A client must have sent each value in `before`, the history
+   up to the fork. Their outcomes there don't matter, since the fork's log may have entries that were never committed. */
+void sim_contents_inherit(const struct store *store, const struct sim_contents_reader *reader,
+                          struct sim_history *before, struct sim_history *after, struct sim_contents_verdict *verdict);
+
+/* Returns the store's keys in the order of their mod revisions, and sets *count. The caller frees the array. */
+const struct store_record **sim_contents_by_revision(const struct store *store, size_t *count);
+
 /* Returns the number of leases in the store. */
 uint64_t sim_contents_leases(const struct store *store);
 

@@ -33,6 +33,16 @@ struct sim_operation *sim_history_respond(struct sim_history *history, uint32_t 
     return operation;
 }
 
+void sim_history_inherit(struct sim_history *history, uint32_t key, uint64_t value, store_revision mod_revision,
+                         store_revision create_revision, int64_t version)
+{
+    uint32_t number = sim_history_send(history, SIM_PUT, 0, key, value, 0);
+    struct sim_operation *put = sim_history_respond(history, number, SIM_DONE, 0);
+    put->revision = mod_revision;
+    put->create_revision = create_revision;
+    put->version = version;
+}
+
 /* ---- describing a violation ---- */
 
 __attribute__((format(printf, 2, 3))) static void append_text(struct sim_verdict *verdict, const char *format, ...)
@@ -290,7 +300,11 @@ static bool apply_operation(const struct sim_operation *operation, struct regist
     }
     state->value = operation->value;
     state->version = before.version + 1;
-    if (before.version == 1) {
+    if (operation->version != 0) { /* the key is inherited */
+        state->version = operation->version;
+        state->create = operation->create_revision;
+        state->create_known = true;
+    } else if (before.version == 1) {
         state->create = before.revision;
         state->create_known = before.revision_known;
     } else if (before.version > 1) {

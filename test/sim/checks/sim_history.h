@@ -41,7 +41,7 @@ struct sim_operation {
        get, the revision of the state that it saw, or 0 if the response didn't say. */
     store_revision revision;
     store_revision mod_revision, create_revision; /* get: as in the response; 0 if absent */
-    int64_t version;                              /* get: as in the response; 0 if absent */
+    int64_t version;                              /* get: likewise. A put has both only from sim_history_inherit */
     uint64_t sent, responded;                     /* event numbers, from 1; `responded` is 0 if there is no response */
     time_ns sent_time, responded_time;
 };
@@ -60,6 +60,11 @@ uint32_t sim_history_send(struct sim_history *history, enum sim_operation_kind k
 /* Records the response of an operation. The caller fills in its other fields. */
 struct sim_operation *sim_history_respond(struct sim_history *history, uint32_t operation,
                                           enum sim_operation_outcome outcome, time_ns now);
+
+/* Records a key that exists when the history begins, as a put that has completed. Call it before any operation is sent,
+   in the order of the keys' mod revisions. */
+void sim_history_inherit(struct sim_history *history, uint32_t key, uint64_t value, store_revision mod_revision,
+                         store_revision create_revision, int64_t version);
 
 struct sim_verdict {
     bool violated;

@@ -324,3 +324,11 @@ void sim_holders_quiet(struct sim_holders *holders)
     holders->active = false;
     for (unsigned i = 0; i < holders->count; i++) stop_renewing(&holders->holders[i]);
 }
+
+void sim_holders_restart(struct sim_holders *holders)
+{
+    for (unsigned i = 0; i < holders->count; i++) {
+        holders->holders[i].lease = 0;
+        holders->holders[i].has_lock = false;
+    }
+}

@@ -64,6 +64,8 @@ void sim_holders_free(struct sim_holders *holders);
 void sim_holders_run(struct sim_holders *holders);
 /* Makes the holders send no more requests. */
 void sim_holders_quiet(struct sim_holders *holders);
+/* Makes quiet holders forget their leases and locks, as a restart would. The guide demands that after a fork. */
+void sim_holders_restart(struct sim_holders *holders);
 /* Must be called for each change of the key space when the first node applies it. */
 void sim_holders_check_change(struct sim_holders *holders, const struct sim_change *change);
 

@@ -42,7 +42,7 @@ static void find_expected(struct sim_listing *listing)
         if (is_last && !sim_change_deletes(found[i])) listing->expected[listing->expected_count++] = *found[i];
     }
     mem_free(found);
-    listing->known = changes->complete_from == 0;
+    listing->known = changes->complete_from == 0 && listing->revision >= changes->state_from;
 }
 
 /* ---- checking the responses ---- */

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/response_error.h"
 #include "test/sim/clients/sim_kv_client.h"
@@ -72,6 +73,7 @@ static void check_event(struct sim_watcher *watcher, const Mvccpb__Event *event)
     sim_world_fold(watcher->all->world, (uint64_t)revision);
     watcher->all->events++;
     if (revision < watcher->all->changes->complete_from) return;
+    if (revision == watcher->all->changes->fork_revision) return; /* the jump deletes a key that nobody uses */
     const struct sim_change *change = next_wanted(watcher);
     int key_bytes = (int)(event->kv->key.len < 40 ? event->kv->key.len : 40);
     const char *key = (const char *)event->kv->key.data;
@@ -149,6 +151,26 @@ static void check_cancellation(struct sim_watcher *watcher, const Etcdserverpb__
     resume_from(watcher, compacted);
 }
 
+/* Checks events, or a notification of progress. */
+static void check_delivery(struct sim_watcher *watcher, const Etcdserverpb__WatchResponse *response)
+{
+    store_revision fork_revision = watcher->all->changes->fork_revision;
+    size_t count = response->n_events;
+    store_revision last = count > 0 ? response->events[count - 1]->kv->mod_revision : response->header->revision;
+    if (watcher->next < fork_revision && last >= fork_revision) {
+        sim_checker_violated(watcher->all->checker,
+                             "client-%u's watch went from revision %lld across a fork to %lld, and wasn't canceled",
+                             number_of(watcher), (long long)watcher->next, (long long)last);
+    } else if (last < fork_revision) {
+        /* A member that replays the fork's log hasn't reached the jump yet. The list lacks those changes. */
+        if (!response->fragment && last >= watcher->next) resume_from(watcher, last + 1);
+    } else if (count > 0) {
+        check_events(watcher, response);
+    } else {
+        check_progress(watcher, last);
+    }
+}
+
 static void sim_watchers_stream_message(void *user, struct bytes message)
 {
     struct sim_watcher *watcher = user;
@@ -173,10 +195,8 @@ static void sim_watchers_stream_message(void *user, struct bytes message)
     }
     if (response->canceled) {
         check_cancellation(watcher, response);
-    } else if (response->n_events > 0) {
-        check_events(watcher, response);
-    } else if (!response->created) {
-        check_progress(watcher, revision);
+    } else if (response->n_events > 0 || !response->created) {
+        check_delivery(watcher, response);
     }
 }
 
@@ -277,7 +297,9 @@ static void draw_new_watch(struct sim_watcher *watcher)
     watcher->no_delete = !watcher->no_put && random_chance(random, 100);
     store_revision now = watcher->all->changes->revision;
     watcher->next = 0;
-    if (random_chance(random, 500)) watcher->next = (store_revision)random_between(random, 1, (uint64_t)now + 1);
+    store_revision oldest = MAX(1, watcher->all->changes->fork_revision - 1);
+    if (random_chance(random, 500))
+        watcher->next = (store_revision)random_between(random, (uint64_t)oldest, (uint64_t)now + 1);
     if (random_chance(random, 100)) watcher->next = now + (store_revision)random_below(random, 50);
     watcher->lists = random_chance(random, 300);
     stop_watching(watcher);

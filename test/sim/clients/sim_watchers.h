@@ -10,7 +10,8 @@
  *     contain the values, and the previous values if these were requested and aren't compacted;
  *   - a revision is split over messages only as fragments, and only if the watcher asked for them;
  *   - a progress notification comes after all events up to its revision;
- *   - a watcher is canceled only if the next revision that it needs is compacted.
+ *   - a watcher is canceled only if the next revision that it needs is compacted;
+ *   - a watcher that resumes from before a fork gets past the fork only by being canceled.
  *
  * Some watchers also request compactions at times.
  */
@@ -66,7 +67,7 @@ void sim_watchers_free(struct sim_watchers *watchers);
 void sim_watchers_run(struct sim_watchers *watchers);
 /* Stops the random actions. Watchers keep their watches, and reopen them only if they break. */
 void sim_watchers_quiet(struct sim_watchers *watchers);
-/* Ends all watches. */
+/* Ends all watches. After another sim_watchers_run, each resumes with its next revision. */
 void sim_watchers_end(struct sim_watchers *watchers);
 /* Returns true if each watcher has received everything. */
 bool sim_watchers_are_current(const struct sim_watchers *watchers);

@@ -1,5 +1,7 @@
 #include "test/sim/clients/sim_workload.h"
 
+#include <sys/param.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 
@@ -157,6 +159,10 @@ static void record_get(struct sim_workload *workload, struct sim_operation *oper
 static void record_success(struct sim_workload *workload, struct sim_operation *operation,
                            const struct sim_response *response)
 {
+    if (response->revision != 0 && response->revision <= workload->revision_before_fork) {
+        violated(workload, "client-%u got revision %lld after a fork, and clients had seen revision %lld before it",
+                 operation->client + 1, (long long)response->revision, (long long)workload->revision_before_fork);
+    }
     if (response->condition_failed) {
         if (response->mod_revision == operation->expected) {
             violated(workload, "a conditional put of key %u failed although its mod revision was the expected %lld",
@@ -414,6 +420,24 @@ bool sim_workload_is_quiet(const struct sim_workload *workload)
         if (workload->clients[i].busy) return false;
     }
     return true;
+}
+
+void sim_workload_follow_fork(struct sim_workload *workload, struct sim_history *history)
+{
+    CHECK(sim_workload_is_quiet(workload));
+    for (uint32_t i = 0; i < workload->history.count; i++) {
+        const struct sim_operation *operation = &workload->history.operations[i];
+        if (operation->outcome != SIM_DONE) continue;
+        store_revision seen = MAX(operation->revision, operation->mod_revision);
+        workload->revision_before_fork = MAX(workload->revision_before_fork, seen);
+    }
+    sim_history_free(&workload->history);
+    workload->history = *history;
+    *history = (struct sim_history){0};
+
+    /* The writing phase has left clients with only one endpoint. */
+    for (unsigned i = 0; i < workload->options.client_count && workload->write_through != 0; i++)
+        switch_node(&workload->clients[i]);
 }
 
 void sim_workload_read_all(struct sim_workload *workload)

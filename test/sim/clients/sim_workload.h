@@ -62,6 +62,7 @@ struct sim_workload {
     uint32_t endpoint_count;
     struct sim_client clients[SIM_CLIENTS_MAX];
     struct sim_history history;
+    store_revision revision_before_fork; /* the highest that a client saw in the previous history, or 0 */
     enum sim_workload_phase phase;
     uint64_t operations;
     uint32_t key_count; /* the keys 0 to key_count - 1 were used */
@@ -86,6 +87,9 @@ void sim_workload_cancel(struct sim_workload *workload, unsigned client);
 /* Starts no new operations. Operations that are in flight can finish. */
 void sim_workload_quiet(struct sim_workload *workload);
 bool sim_workload_is_quiet(const struct sim_workload *workload);
+/* Replaces the history by that of a fork, which is moved. The clients must be quiet. From now on, it is a violation if
+   a response has a revision that isn't above all that the clients have seen so far. */
+void sim_workload_follow_fork(struct sim_workload *workload, struct sim_history *history);
 /* Reads every key that was used. Repeats failed reads until each key was read. */
 void sim_workload_read_all(struct sim_workload *workload);
 bool sim_workload_has_read_all(const struct sim_workload *workload);

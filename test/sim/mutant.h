@@ -70,6 +70,7 @@
     X(NAME_IS_IDENTITY, "a member that was renamed is rejected")                                                       \
     X(RECOVERY_IGNORES_WITNESS, "a recovery ignores the newer log of a witness")                                       \
     X(RECOVERY_IGNORES_NEWER_PEER, "a recovery ignores the newer log of a peer that could fork")                       \
+    X(RECOVERY_ADVISES_RESTORE, "`coracle recover` advises a restore although a member could fork")                    \
     X(FORKS_EXCHANGE_ENTRIES, "a fork keeps the old members as learners, and nobody compares fork IDs")                \
     X(OBEYS_ONLY_IN_WORDS, "a member reports that a fork has removed it, but keeps replicating")                       \
     X(REMOVED_LEADER_AWAITED, "a removed leader leaves no successor until the election timeout")                       \

@@ -492,6 +492,17 @@ static bool excuse_corrupt_fork(struct sim_cluster *cluster, uint32_t *excused)
     return false;
 }
 
+/* A restore loses every write since the last backup, so it must not be the only way out if a member has them all. */
+static void check_restore_is_needed(struct run *run, struct sim_run_report *report)
+{
+    for (unsigned i = 0; i < run->cluster.node_count; i++) {
+        if (!sim_budget_has_all_data(&run->nemesis.budget, i)) continue;
+        report_stuck(report, SIM_FAILURE_DATA, "the guide leads to a restore, although node-%u has all data", i + 1);
+        describe_nodes(run, report);
+        return;
+    }
+}
+
 /* Checks that a cluster without an intact majority serves by itself, or once the operator has followed the guide. */
 static void check_way_out(struct run *run, struct sim_run_report *report)
 {
@@ -511,7 +522,12 @@ static void check_way_out(struct run *run, struct sim_run_report *report)
     if (violated(run, report)) return;
 
     report->recoveries = has_written(run);
-    if (has_written(run) || way_out == SIM_WAY_OUT_RESTORE) return;
+    if (has_written(run)) return;
+    if (way_out == SIM_WAY_OUT_RESTORE) {
+        check_restore_is_needed(run, report);
+        return;
+    }
+
     report_stuck(report, SIM_FAILURE_OUTAGE,
                  way_out == SIM_WAY_OUT_NONE ? "the cluster accepts no write, and the guide leads to no recovery"
                                              : "no write succeeds after `coracle recover`");

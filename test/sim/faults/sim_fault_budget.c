@@ -175,7 +175,7 @@ static void schedule_poll(struct sim_fault_budget *budget)
     if (!sim_event_scheduled(&budget->poll)) sim_world_schedule(world, &budget->poll, world->now + POLL_INTERVAL);
 }
 
-static void set_suspect(struct sim_fault_budget *budget, unsigned number)
+static void set_suspect_unharmed(struct sim_fault_budget *budget, unsigned number)
 {
     struct sim_cluster *cluster = budget->cluster;
     budget->nodes[number].suspect = true;
@@ -184,6 +184,22 @@ static void set_suspect(struct sim_fault_budget *budget, unsigned number)
     cluster->nodes[number].corrupt = true;
     sim_checker_corrupt(&cluster->checker, number, 1, true);
     schedule_poll(budget);
+}
+
+static void set_suspect(struct sim_fault_budget *budget, unsigned number)
+{
+    set_suspect_unharmed(budget, number);
+    budget->nodes[number].is_harmed = true;
+}
+
+bool sim_budget_has_all_data(const struct sim_fault_budget *budget, unsigned number)
+{
+    const struct sim_node *node = &budget->cluster->nodes[number];
+    const struct sim_checker *checker = &budget->cluster->checker;
+    const struct sim_checked_node *checked = &checker->nodes[number];
+    if (node->stay_down || node->witness || budget->nodes[number].is_harmed) return false;
+    return configuration_is_voter(&checker->newest_members, checked->self) &&
+           checked->last.durable_index >= checker->commit;
 }
 
 /* ---- choosing a location ---- */
@@ -650,6 +666,7 @@ static void set_healthy(struct sim_fault_budget *budget, unsigned number)
 {
     struct sim_budget_node *tracked = &budget->nodes[number];
     if (!tracked->suspect && !tracked->was_copied) return;
+    tracked->is_harmed = false;
     tracked->incarnation_lost = tracked->suspect = tracked->votes_lost = tracked->was_copied = false;
     budget->cluster->nodes[number].corrupt = budget->cluster->nodes[number].beyond_repair = false;
     budget->repaired++;
@@ -816,10 +833,12 @@ static void corrupt_file(void *user, const char *path)
     struct sim_disk *disk = disk_of(plan->budget, plan->node);
     enum sim_file_kind kind = sim_files_kind(path);
     if (kind == SIM_FILE_OTHER || (kind == SIM_FILE_SLOTS && !plan->slots_too)) return;
+    bool is_needed = kind != SIM_FILE_LOG || sim_files_segment_is_in_use(disk, path);
     uint64_t used = sim_corruption_used_sectors(disk, path);
     for (uint64_t sector = 0; sector < used; sector++) {
         uint8_t content[SIM_SECTOR_BYTES];
         if (!random_chance(random, plan->per_mille) || !sim_corruption_read(disk, path, sector, content)) continue;
+        plan->budget->nodes[plan->node].is_harmed |= is_needed;
         flip_bit(random, content);
         sim_corruption_write(disk, path, sector, content, random_chance(random, 500));
     }
@@ -836,7 +855,7 @@ void sim_budget_corrupt_all(struct sim_fault_budget *budget)
     for (unsigned i = 0; i < budget->cluster->node_count; i++) {
         if (is_absent(budget, i)) continue;
         plan.node = i;
-        set_suspect(budget, i);
+        set_suspect_unharmed(budget, i);
         budget->cluster->nodes[i].corruption_log[0] = 0; /* earlier messages don't explain the new corruption */
         sim_disk_each_file(disk_of(budget, i), "/data/", corrupt_file, &plan);
         sim_world_note(budget->cluster->world, i, "disk: corruption in %u of 1000 sectors", plan.per_mille);

@@ -82,6 +82,7 @@ enum sim_member_condition {
 
 struct sim_budget_node {
     bool suspect;
+    bool is_harmed;  /* it is suspect, and not just because sim_budget_corrupt_all might have hit it */
     bool votes_lost; /* it may have lost its term and vote */
     bool was_copied; /* after a crash, and it hasn't left recovery since */
     bool has_moved;
@@ -156,6 +157,9 @@ void sim_budget_corrupt_all(struct sim_fault_budget *budget);
 void sim_budget_lose_majority(struct sim_fault_budget *budget);
 
 enum sim_member_condition sim_budget_condition(struct sim_fault_budget *budget, unsigned node);
+/* Returns true if the node is a data member that isn't gone, has every committed entry, and needs nothing that a fault
+   has hit. */
+bool sim_budget_has_all_data(const struct sim_fault_budget *budget, unsigned node);
 /* Returns true if a majority is left if `count` more members fail. */
 bool sim_budget_can_lose(const struct sim_fault_budget *budget, unsigned count);
 /* Returns how many members may stay down so that all others can recover. */

@@ -12,6 +12,12 @@ void slot_encode(uint32_t magic, uint32_t version, uint64_t generation, struct b
     put_u32(slot + 12, (uint32_t)payload.size);
     put_u64(slot + 16, generation);
     if (payload.size > 0) memcpy(slot + SLOT_HEADER_BYTES, payload.data, payload.size);
+    slot_set_flags(slot, 0);
+}
+
+void slot_set_flags(uint8_t *slot, uint8_t flags)
+{
+    slot[SLOT_BYTES - 1] = flags;
     put_u32(slot, crc32c(0, slot + 4, SLOT_BYTES - 4));
 }
 
@@ -62,6 +68,7 @@ enum error slot_choose(uint32_t magic, uint32_t version, struct bytes file, stru
                     "the file has format version %u, but this binary reads version %u", out->version, version);
         return ERR_BAD_VERSION;
     }
+    out->flags = chosen[SLOT_BYTES - 1];
     out->payload = bytes_of(chosen + SLOT_HEADER_BYTES, get_u32(chosen + 12));
     return ERR_OK;
 }

@@ -10,6 +10,8 @@
  *          12     4  payload bytes
  *          16     8  generation: increases with each save
  *          24     …  payload, then zeros
+ *        8191     1  flags, which depend on the kind of file. A reader ignores those that it doesn't know, so a new
+ *                    flag needs no new format version.
  *
  * A save writes and syncs one slot, then writes and syncs the same bytes to the other, and is complete only then. Any
  * state that a sent message depends on is therefore in both slots, and losing one slot loses nothing.
@@ -26,15 +28,18 @@
 #define SLOT_BYTES 8192u
 #define SLOT_COUNT 2u
 #define SLOT_HEADER_BYTES 24u
-#define SLOT_PAYLOAD_BYTES_MAX (SLOT_BYTES - SLOT_HEADER_BYTES)
+#define SLOT_PAYLOAD_BYTES_MAX (SLOT_BYTES - SLOT_HEADER_BYTES - 1)
 #define SLOT_CORRUPTION_BYTES 256
 
 /* Encodes a slot into the SLOT_BYTES at `slot`. The payload must not exceed SLOT_PAYLOAD_BYTES_MAX. */
 void slot_encode(uint32_t magic, uint32_t version, uint64_t generation, struct bytes payload, uint8_t *slot);
+/* Sets the flags of an encoded slot. */
+void slot_set_flags(uint8_t *slot, uint8_t flags);
 
 struct slot_content {
     uint32_t version;
     uint64_t generation;
+    uint8_t flags;
     struct bytes payload; /* a view into the file's bytes */
     bool slot_good[SLOT_COUNT];
 };

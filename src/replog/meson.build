@@ -50,6 +50,7 @@ replog_sources = files(
     'log/wal_salvage.c',
     'log/wal_scan.c',
     'log/wal_segments.c',
+    'log/wal_survey.c',
     'peers/address_cache.c',
     'peers/handshake.c',
     'peers/handshake_codec.c',

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Somebody deletes files of a running node, whose memory then has the only copy of the data."""
+"""Somebody deletes files of a running node, whose memory then has the only copy of the data. Or only the spare of its log, which has none."""
 
+import os
 import re
 import shlex
 import shutil
@@ -13,7 +14,7 @@ SEGMENT_BYTES = 4 << 20
 
 
 def wait_until_idle(node):
-    """Waits until the node has prepared its next segment. A node exits when it has to write to a missing file."""
+    """Waits until the node has prepared its next segment. A node exits when it has to write to a missing directory."""
 
     def has_spare():
         content = max(node.data.glob("log/*.seg")).read_bytes()
@@ -54,6 +55,9 @@ class DeletedFilesTest(e2e.TestCase):
 
     def assert_recovers(self, node):
         node.start()
+        self.assert_has_keys(node)
+
+    def assert_has_keys(self, node):
         e2e.wait_until_writable(node)
         e2e.wait_until(lambda: node.metrics()["coracle_raft_recovering"] == 0, f"{node.name} has caught up")
         for number in range(self.count):
@@ -79,6 +83,47 @@ class DeletedFilesTest(e2e.TestCase):
         current.write_bytes(b"")
         self.assertEqual(node.stop(), 1)
         self.assertIn(f"{current.name} was deleted or replaced", node.log())
+
+    def test_whatever_happens_to_all_spares_costs_nothing(self):
+        cluster = self.start(3)
+        harms = (os.remove, lambda path: os.truncate(path, 0), lambda path: path.write_bytes(os.urandom(SEGMENT_BYTES)))
+        for is_running in False, True:
+            for node in cluster.nodes:
+                wait_until_idle(node)
+            if not is_running:
+                self.assertEqual([node.stop() for node in cluster.nodes], [0, 0, 0])
+            for node, harm in zip(cluster.nodes, harms):
+                harm(max(node.data.glob("log/*.seg")))
+            if not is_running:
+                cluster.start().wait_until_writable()
+            self.put_keys(cluster.nodes[0])  # they need another segment
+            cluster.wait_until_equal()
+
+        self.assertEqual([node.stop() for node in cluster.nodes], [0, 0, 0])
+        cluster.start()
+        for node in cluster.nodes:
+            self.assert_has_keys(node)
+            self.assertNotRegex(node.log(), "is corrupt|were deleted")
+
+    def test_a_single_node_needs_its_last_segment_but_not_its_spare(self):
+        node, backup = self.start().nodes[0], self.directory() / "last.snap"
+        self.assertEqual(node.stop(), 0)
+        *_, current, spare = sorted(node.data.glob("log/*.seg"))
+        content = current.read_bytes()
+
+        current.write_bytes(bytes(len(content)))
+        spare.unlink()
+        node.start()
+        self.assertEqual(node.wait(), 1)
+        self.assertIn(f"{current.name} at offset 0: the segment was emptied or erased", node.log())
+        done = e2e.coracle("backup", backup, "--damaged", f"--data-dir={node.data_dir}")
+        self.assertIn("if there were any", done.stdout + done.stderr)
+
+        current.write_bytes(content)
+        spare.write_bytes(os.urandom(SEGMENT_BYTES))
+        done = e2e.coracle("backup", backup, f"--data-dir={node.data_dir}")
+        self.assertEqual(done.returncode, 0, done)
+        self.assert_recovers(node)
 
     def test_a_restart_repairs_one_member_of_three(self):
         cluster = self.start(3)

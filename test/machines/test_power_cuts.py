@@ -244,12 +244,12 @@ class PowerCutTest(e2e.TestCase):
             self.write(NEIGHBORING_CUTS)
             recording = self.disk.recording()
 
-        # A segment first gets its name, as the spare. It gets its header when the log continues in it.
+        # A segment first gets its name, as the spare. When the log continues in it, it gets its header, is listed, and gets a batch.
         headers = recording.writes_of(SEGMENT_HEADER)
         for operation, name, number in ("a new segment", THIRD_SEGMENT_NAME, 3), ("a reused segment", REUSED_SEGMENT_NAME, reused_number):
             named, begun = recording.writes_of(name)[0], headers[number - 1]
             self.assertLess(named, begun)
-            cuts = cuts_around(recording, named, named) + cuts_around(recording, begun, begun)
+            cuts = cuts_around(recording, named, named) + cuts_around(recording, begun, self.next_acknowledgment(begun))
             self.try_cuts(operation, recording, cuts, self.check_node, decisive=[self.next_acknowledgment(begun)])
 
         begun = recording.writes_of(SNAPSHOT_HEADER)[1]  # the first one replaces none

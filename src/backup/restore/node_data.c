@@ -16,7 +16,9 @@
 #include "replog/core/replog.h"
 #include "replog/files/disk_tools.h"
 #include "replog/log/wal_format.h"
+#include "replog/log/wal_release_0_8.h"
 #include "replog/log/wal_salvage.h"
+#include "replog/log/wal_survey.h"
 #include "store/store_snapshot.h"
 
 /* ---- salvaging snapshots ---- */
@@ -447,8 +449,8 @@ struct node_data_reader {
     uint64_t log_id; /* 0 if unknown */
     struct segment_file *segments;
     size_t segment_count, segment_capacity;
-    uint64_t last_segment; /* the last one that the metadata lists; 0 if unknown */
-    bool lacks_tail;       /* the last segment in use was deleted, truncated or erased */
+    uint64_t last_listed; /* this segment must exist, with its header; 0 if unknown */
+    bool lacks_tail;      /* the last segment in use was deleted, truncated or erased */
     struct wal_salvage *salvage;
     struct offline_log log; /* replays the salvaged entries, renumbered to skip the lost ones */
     uint64_t placeholder_count;
@@ -516,36 +518,6 @@ static void report_missing_segments(uint64_t first, uint64_t end, struct buffer 
     }
 }
 
-/* Lists the WAL segments, and reports gaps in their numbers as losses. Segments before the oldest existing one aren't
-   reported, since they may have been removed on purpose after a snapshot. */
-static void find_segments(struct node_data_reader *reading)
-{
-    struct buffer file = {0}, *missing = &reading->report->missing;
-    struct wal_metadata metadata;
-    uint64_t generation;
-    char corruption[SLOT_CORRUPTION_BYTES];
-    disk_list(reading->disk, reading->config->log_directory, visit_segment, reading);
-    slots_file_read(reading->disk, reading->config->log_metadata_file, &file);
-    if (wal_metadata_decode(buffer_bytes(&file), &metadata, &generation, corruption) != ERR_OK) {
-        buffer_append_string(missing, "log: the metadata can't be read, so newer segments may be missing, too\n");
-        metadata = (struct wal_metadata){.last_segment = 0};
-    } else if (reading->log_id == 0) {
-        reading->identity = metadata.identity;
-        reading->log_id = metadata.log_id;
-    }
-    buffer_free(&file);
-    reading->last_segment = metadata.last_segment;
-    uint64_t next = reading->segment_count > 0 ? reading->segments[0].name.number : metadata.last_segment;
-    /* If the first listed segment is gone, the others may be only a spare. check_segment_tail finds that out. */
-    reading->lacks_tail = next > metadata.first_segment && next <= metadata.last_segment;
-    for (size_t i = 0; i < reading->segment_count; i++) {
-        report_missing_segments(next, reading->segments[i].name.number, missing);
-        next = reading->segments[i].name.number + 1;
-    }
-    /* last_segment is 0 if the node was just restored from a backup, and has no WAL segment yet. */
-    if (metadata.last_segment > 0) report_missing_segments(next, metadata.last_segment + 1, missing);
-}
-
 static enum error read_segment(struct disk *disk, const char *path, struct buffer *out)
 {
     struct disk_file *file;
@@ -563,25 +535,76 @@ static enum error read_segment(struct disk *disk, const char *path, struct buffe
     return error;
 }
 
-static bool has_only_zero_blocks(struct bytes file)
+/* Takes the spares off the list of segments, as startup recovery does (SEGMENTS IN USE in wal.h). */
+static void drop_spares(struct node_data_reader *reading, const struct wal_metadata *metadata)
 {
-    for (size_t at = 0; at + WAL_BLOCK_BYTES <= file.size; at += WAL_BLOCK_BYTES) {
-        if (!wal_block_is_zero(file.data + at)) return false;
+    reading->last_listed = metadata->last_segment;
+    for (size_t i = reading->segment_count; i-- > 0;) {
+        struct segment_file *segment = &reading->segments[i];
+        uint64_t number = segment->name.number;
+        if (number < reading->last_listed) return;
+
+        struct buffer file = {0};
+        struct wal_survey survey = {0};
+        enum error error = read_segment(reading->disk, segment->path, &file);
+        wal_survey_feed(&survey, reading->log_id, segment->name, file.data, file.size);
+        mem_free(file.data);
+        if (error != ERR_OK) return;
+
+        if (number == reading->last_listed && wal_release_0_8_listed_early(metadata, number, &survey))
+            reading->last_listed = number > metadata->first_segment ? number - 1 : 0;
+        if (number == reading->last_listed) return;
+        bool is_newest = i + 1 == reading->segment_count;
+        if (!is_newest || survey.content == WAL_CONTENT_WRITTEN) continue;
+        mem_free(segment->path);
+        reading->segment_count--;
     }
-    return true;
+}
+
+/* Lists the WAL segments, and reports gaps in their numbers as losses. Segments before the oldest existing one aren't
+   reported, since they may have been removed on purpose after a snapshot. */
+static void find_segments(struct node_data_reader *reading)
+{
+    struct buffer file = {0}, *missing = &reading->report->missing;
+    struct wal_metadata metadata;
+    uint64_t generation;
+    char corruption[SLOT_CORRUPTION_BYTES];
+    disk_list(reading->disk, reading->config->log_directory, visit_segment, reading);
+    slots_file_read(reading->disk, reading->config->log_metadata_file, &file);
+    if (wal_metadata_decode(buffer_bytes(&file), &metadata, &generation, corruption) != ERR_OK) {
+        buffer_append_string(missing, "log: the metadata can't be read, so newer segments may be missing, too\n");
+        metadata = (struct wal_metadata){.last_segment = 0};
+    } else {
+        if (reading->log_id == 0) {
+            reading->identity = metadata.identity;
+            reading->log_id = metadata.log_id;
+        }
+        drop_spares(reading, &metadata);
+    }
+    buffer_free(&file);
+
+    uint64_t last = reading->last_listed;
+    uint64_t next = reading->segment_count > 0 ? reading->segments[0].name.number : last;
+    /* If the first listed segments are gone, the others may have no entries. check_segment_tail finds that out. */
+    reading->lacks_tail = reading->segment_count == 0 ? last > 0 : next > metadata.first_segment && next <= last;
+    for (size_t i = 0; i < reading->segment_count; i++) {
+        report_missing_segments(next, reading->segments[i].name.number, missing);
+        next = reading->segments[i].name.number + 1;
+    }
+    /* `last` is 0 if the node was just restored from a backup, and has no WAL segment yet. */
+    if (last > 0) report_missing_segments(next, last + 1, missing);
 }
 
 /* Updates `lacks_tail` for the next segment. What an earlier segment has lost shows as a gap in the entries instead. */
 static void check_segment_tail(struct node_data_reader *reading, struct wal_file name, struct bytes file)
 {
-    if (name.number > reading->last_segment) return;
+    if (name.number > reading->last_listed) return;
     struct wal_segment_header header;
-    if (file.size < WAL_BLOCK_BYTES) {
+    struct wal_survey survey = {0};
+    wal_survey_feed(&survey, reading->log_id, name, file.data, file.size);
+    if (survey.content != WAL_CONTENT_WRITTEN) {
         reading->lacks_tail = true;
-    } else if (wal_segment_header_decode(file.data, &header) != ERR_OK) {
-        bool may_be_spare = name.number == reading->last_segment;
-        reading->lacks_tail |= !may_be_spare && has_only_zero_blocks(file);
-    } else if (!wal_segment_header_is_stale(&header, reading->log_id, name)) {
+    } else if (wal_segment_header_decode(file.data, &header) == ERR_OK) {
         bool continues_log = !header.uncertain && header.first_index <= wal_salvage_last_index(reading->salvage) + 1;
         reading->lacks_tail = file.size < header.size_bytes || (reading->lacks_tail && !continues_log);
     }

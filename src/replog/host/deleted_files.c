@@ -39,8 +39,6 @@ static struct needed_files needed_files_list(const struct member *member)
         segment->identity = view.identity;
         segment->size_bytes = view.size_bytes;
     }
-    struct wal_file spare = wal_ready_spare(member->wal);
-    if (spare.number != 0) needed_files_add(&files, wal_segment_path(member->wal, spare));
 
     if (snapshot_store_current(member->snapshots)->epoch != 0 && !snapshot_store_needs_replacement(member->snapshots)) {
         needed_files_add(&files, snapshot_store_current_path(member->snapshots));

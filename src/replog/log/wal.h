@@ -8,11 +8,18 @@
  * one is four times the size of its predecessor and fits a batch of WAL_BATCH_RECORD_BYTES_TARGET, capped at
  * config.segment_bytes. A segment exceeds the cap if a single batch requires it.
  *
- * PREALLOCATION. One spare segment is always prepared in the background, in steps that don't delay appends. Once it is
- * ready, the metadata lists it as the last segment. Switching segments therefore needs no metadata write, and recovery
- * can detect a missing segment. The spare is a recycled file if possible, and otherwise a new, zero-filled one. Up to
- * WAL_RECYCLED_FILES_MAX obsolete files are kept for recycling from one removal to the next while there is free space.
- * Corrupt files and files from an earlier process are never recycled.
+ * SEGMENTS IN USE. The WAL switches to a new segment in three steps, each durable before the next: it writes the
+ * header, lists the segment in the metadata, and only then appends to it. So if the last listed segment is missing or
+ * has no header, entries may be lost, while a later file is a spare that nothing depends on.
+ *
+ * The loss of an earlier segment shows in the header of its successor. An unlisted file counts as in use if a checksum
+ * proves that this WAL wrote to it (wal_survey.h), so outdated metadata hides no entries. A switch needs no free space:
+ * it overwrites the spare and the metadata in place.
+ *
+ * PREALLOCATION. One spare is always prepared in the background, in steps that don't delay appends. It is a recycled
+ * file if possible, and otherwise a new, zero-filled one. A spare that turns out to be missing or not blank is
+ * replaced. Up to WAL_RECYCLED_FILES_MAX obsolete files are kept for recycling from one removal to the next while there
+ * is free space. Corrupt files and files from an earlier process are never recycled.
  *
  * Writing the zeros spares each later sync an update of the file system's journal, but writes the segment twice. That
  * pays only for small batches. While they average WAL_LARGE_BATCH_BYTES or more, a new spare is only allocated.
@@ -27,7 +34,7 @@
  * wal_tick retries, and `full` fires with false once a spare of the usual size exists.
  *
  * ERRORS. A failed write or fsync is fatal: `failed` fires once, and nothing more is written (durability rule 7 in
- * raft.h). Corrupt files are never deleted. They are quarantined (disk_quarantine) once a snapshot covers them.
+ * raft.h). Corrupt segments are never deleted. They are quarantined (disk_quarantine) once a snapshot covers them.
  *
  * LIVE COPIES. A member can start from a copy of its files that was made while it ran, as `cp -r` and `kubeadm upgrade`
  * do. While another process may be copying (disk_is_being_copied), no segment or snapshot is deleted, renamed or recycled.
@@ -50,7 +57,8 @@
  *   one spare. All earlier segments were complete.
  * - No segment file is missing between the snapshot and the copy's newest segment.
  *
- * The data after the gap is moved to files named *.incomplete-<n>.
+ * If the copy's newest file has no header, it was the spare when it was copied, whatever the copied metadata says. The
+ * data after the gap is moved to files named *.incomplete-<n>.
  *
  * Files are deleted despite a copy if it takes too long or the disk is nearly full, because the member must keep
  * serving. The copy is still usable if each file was copied before its deletion, even if the copied metadata no longer
@@ -138,7 +146,7 @@ enum error wal_load_identity(struct wal *wal, struct raft_state *out, char text[
  *
  * Corruption isn't an error: *result reports whether it made the WAL uncertain. That state persists across crashes
  * until wal_clear_uncertainty is called. If the metadata is lost, the last segment could be missing unnoticed. The WAL
- * is then uncertain with an unknown extent, unless it is fresh or a spare directly follows the last segment.
+ * is then uncertain with an unknown extent, unless it is fresh.
  */
 enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index base_index, raft_term base_term,
                        uint32_t base_chain, const struct wal_replay_sink *sink, void *sink_user,
@@ -207,8 +215,6 @@ uint32_t wal_corrupt_segments(const struct wal *wal, raft_index *until);
 /* Marks segment `number` corrupt because the scrub found a bad block at `offset`. Does nothing if the segment has been
    removed. */
 void wal_mark_corrupt(struct wal *wal, uint64_t number, uint64_t offset, const char *why);
-/* Returns the spare's file, whose number is 0 if none is ready. */
-struct wal_file wal_ready_spare(const struct wal *wal);
 /* Repairs the WAL metadata file by rewriting both of its slots (slots.h), starting with `bad_slot`. */
 void wal_resave_metadata(struct wal *wal, unsigned bad_slot);
 /* Rewrites the WAL metadata to refresh its copy of the raft state (config.identity). Call it when the member's identity

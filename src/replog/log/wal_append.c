@@ -1,6 +1,4 @@
 /* wal_append.c - appends batches to the WAL, with one write and one fsync each. */
-#include <inttypes.h>
-
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
@@ -36,7 +34,7 @@ void wal_write_free(struct wal *wal)
    arenas: memory allocated by the writer thread wouldn't be reused for other threads after it is freed. */
 static void reserve_buffer(struct wal_write *write)
 {
-    size_t needed = WAL_SEGMENT_HEADER_BYTES + write->batch_bytes * (write->compresses ? 2 : 1);
+    size_t needed = write->batch_bytes * (write->compresses ? 2 : 1);
     if (write->buffer_bytes < needed) {
         mem_free(write->buffer);
         write->buffer_bytes = needed > 2 * write->buffer_bytes ? needed : 2 * write->buffer_bytes;
@@ -48,7 +46,7 @@ static void reserve_buffer(struct wal_write *write)
 
 static void encode_batch(struct wal_write *write)
 {
-    uint8_t *batch = write->buffer + WAL_SEGMENT_HEADER_BYTES;
+    uint8_t *batch = write->buffer;
     struct entry *const *entries = write->entries + write->batch_begin;
     uint32_t count = write->batch_end - write->batch_begin;
     if (write->compresses) {
@@ -62,12 +60,6 @@ static void encode_batch(struct wal_write *write)
     write->target.offset = write->location.offset;
     write->target.data = batch;
     write->target.size = write->stored_bytes;
-    if (!write->begins_segment) return;
-    memset(write->buffer, 0, WAL_SEGMENT_HEADER_BYTES);
-    wal_segment_header_encode(&write->header, write->buffer);
-    write->target.offset = 0;
-    write->target.data = write->buffer;
-    write->target.size = WAL_SEGMENT_HEADER_BYTES + write->stored_bytes;
 }
 
 static enum error open_segment(struct wal_write *write, struct disk *disk)
@@ -118,17 +110,6 @@ static void wal_append_done(struct disk_job *job)
 
     raft_index first_index = entry_index(write->entries[write->batch_begin]);
     const struct entry *last = write->entries[write->batch_end - 1];
-    if (write->begins_segment) {
-        struct wal_segment *segment = wal_add_segment(wal, write->header.file);
-        segment->tags = write->tags;
-        segment->size_bytes = write->header.size_bytes;
-        wal->roll = wal->roll_again;
-        wal->roll_again = false;
-        write->uncompressed_bytes += WAL_SEGMENT_HEADER_BYTES;
-        logger_info(wal->config.logger, "started a new WAL segment",
-                    "number=%" PRIu64 " first_index=%" PRIu64 " bytes=%" PRIu64, segment->file.number, first_index,
-                    segment->size_bytes);
-    }
     struct wal_segment *segment = &wal->segments[wal->segment_count - 1];
     if (first_index <= wal->last_index) wal_index_truncate(wal, first_index);
     wal_index_add(segment, first_index, write->location.offset, write->stored_bytes);
@@ -141,7 +122,6 @@ static void wal_append_done(struct disk_job *job)
     wal->last_term = entry_term(last);
     wal->last_chain = entry_chain(last);
     write->uncompressed_bytes += write->batch_bytes;
-    write->begins_segment = false;
 
     if (write->batch_end < write->entry_count) {
         write->previous_term = entry_term(last);
@@ -162,33 +142,16 @@ void wal_submit_batch(struct wal *wal)
     struct wal_write *write = &wal->write;
     CHECK(!write->submitted); /* the previous batch is synced (WAL rule 1 in wal_scan.h) */
     struct wal_segment *segment = current_segment(wal);
-    struct wal_file file;
-    uint64_t offset;
-    write->waiting = false;
-    if (segment != NULL && segment->used_bytes + write->batch_bytes <= segment->size_bytes) {
-        write->begins_segment = false;
-        file = segment->file;
-        offset = segment->used_bytes;
-    } else {
-        write->waiting = true;
-        bool being_filled = wal->task.active && wal->task.kind == WAL_PREALLOCATE;
-        if (!wal_spare_suffices(wal) || being_filled) {
-            wal_schedule_maintenance(wal); /* prepares a spare segment, and then calls wal_submit_batch again */
-            return;
-        }
-        write->waiting = false;
-        write->begins_segment = true; /* the spare is ready, so the metadata lists it (WAL rule 5) */
-        write->header = wal_next_header(wal, wal->spare.file, wal->spare.filled_bytes);
-        write->header.first_index = entry_index(write->entries[write->batch_begin]);
-        write->header.previous_term = write->previous_term;
-        write->header.previous_chain = write->previous_chain;
-        write->tags = wal->spare.tags;
-        wal->spare = (struct wal_spare){0};
-        file = write->header.file;
-        offset = WAL_SEGMENT_HEADER_BYTES;
+    write->waiting = segment == NULL || segment->used_bytes + write->batch_bytes > segment->size_bytes;
+    if (write->waiting) {
+        wal_schedule_maintenance(wal); /* switches segments, and then calls wal_submit_batch again */
+        return;
     }
+
+    struct wal_file file = segment->file;
+    CHECK(file.number == wal->metadata.last_segment); /* WAL rule 5 */
     write->location = (struct wal_batch_location){
-        .log_id = wal->log_id, .file = file, .offset = offset, .batch_number = wal->next_batch_number};
+        .log_id = wal->log_id, .file = file, .offset = segment->used_bytes, .batch_number = wal->next_batch_number};
     if (write->file_number != file.number) write->path = wal_segment_path(wal, file);
     write->file_number = file.number;
     write->submitted = true;
@@ -242,9 +205,4 @@ void wal_clear_uncertainty(struct wal *wal)
     if (!wal->uncertain) return;
     wal->uncertain = false;
     wal->roll = true; /* WAL rule 3 */
-    /* A segment header that is being written right now still has the `uncertain` flag. In that case, set roll_again, so
-       that one more segment is started afterward, without the flag. */
-    enum wal_maintenance_kind kind = wal->task.kind;
-    bool begins = wal->task.active && (kind == WAL_RESET || kind == WAL_SWITCH_SEGMENT);
-    wal->roll_again = begins || (wal->write.submitted && wal->write.begins_segment);
 }

@@ -16,6 +16,8 @@
 #define HEADER_UNCERTAIN 1u
 #define HEADER_EXTENT_UNKNOWN 2u
 
+#define METADATA_LISTS_NO_SPARE 1u
+
 _Static_assert(WAL_BLOCK_CONTENT_OFFSET + WAL_BLOCK_CONTENT_BYTES == END_MARKER_OFFSET, "the content fills a block");
 
 #define NAME_PREFIX "log-"
@@ -669,6 +671,7 @@ void wal_metadata_encode(const struct wal_metadata *metadata, uint64_t generatio
     buffer_append_u64(&payload, metadata->last_segment);
     if (metadata->identity.member != 0) raft_state_append_payload(&metadata->identity, &payload);
     slot_encode(WAL_METADATA_MAGIC, WAL_METADATA_VERSION, generation, buffer_bytes(&payload), slot);
+    if (!metadata->may_list_spare) slot_set_flags(slot, METADATA_LISTS_NO_SPARE);
     buffer_free(&payload);
 }
 
@@ -678,7 +681,7 @@ enum error wal_metadata_decode(struct bytes file, struct wal_metadata *out, uint
     enum error error = slot_choose(WAL_METADATA_MAGIC, WAL_METADATA_VERSION, file, &content, corruption);
     if (error != ERR_OK) return error;
     struct reader reader = reader_of(content.payload);
-    *out = (struct wal_metadata){0};
+    *out = (struct wal_metadata){.may_list_spare = (content.flags & METADATA_LISTS_NO_SPARE) == 0};
     out->log_id = reader_u64(&reader);
     out->first_segment = reader_u64(&reader);
     out->last_segment = reader_u64(&reader);

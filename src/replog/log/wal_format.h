@@ -51,9 +51,9 @@
  *         104     …  zero
  *         510     2  end marker
  *
- * A segment whose header is zero, or left over from an earlier use of the file, is a spare. The header is normally
- * written and synced together with the first batch. It is written alone if there is no batch to write, for example when
- * the WAL is reset after a snapshot is installed.
+ * The header of a spare is zero, or left over from an earlier use of the file. A segment's header is written and synced
+ * before its first batch. Release 0.8 wrote both at once, so after a crash, a segment of that release may lack its
+ * header.
  *
  * The uncertainty fields survive a crash during a repair. Without them, a member that had fetched only half of its
  * missing entries would restart with a clean WAL, and vote as if it had never had the other half.
@@ -123,6 +123,8 @@
 #define WAL_BLOCK_CONTENT_BYTES 478u
 #define WAL_BATCH_ALIGNMENT 4096u
 #define WAL_SEGMENT_HEADER_BYTES 4096u
+/* The smallest segment: its header and one aligned batch. */
+#define WAL_SEGMENT_BYTES_MIN (WAL_SEGMENT_HEADER_BYTES + WAL_BATCH_ALIGNMENT)
 /* The writer splits an append into batches of at most this many record bytes. A single larger record gets a batch of
    its own. */
 #define WAL_BATCH_RECORD_BYTES_TARGET (4u * 1024 * 1024)
@@ -281,14 +283,17 @@ enum error wal_batch_decode(const struct wal_batch_location *location, const uin
 /*
  * ---- WAL metadata ----
  *
- * The metadata records the range of segments that must exist, and is saved whenever that range changes. It is a
+ * The metadata records the range of segments that are in use, and is saved whenever that range changes. It is a
  * two-slot file (slots.h) with magic "CLMD" and version 5, which was introduced with WAL version 3. The payload:
  *
  *           0     8  log ID
  *           8     8  first segment: the oldest one that is still needed
- *          16     8  last segment: the newest one, which may be a ready spare
+ *          16     8  last segment: the newest one in use, or 0 if there is none yet
  *          24     …  a copy of the raft state's payload (raft_state.h). If the raft state file is lost, this preserves
  *                    the member's identity. Its term and vote are stale, so it never simply replaces the raft state.
+ *
+ * Flag 1 of the slot says that the last segment is in use and has a header. Release 0.8 ignores the flag and never sets
+ * it, because it also lists its spare (wal_release_0_8.h).
  */
 
 #define WAL_METADATA_MAGIC 0x444d4c43u /* "CLMD" */
@@ -298,6 +303,7 @@ struct wal_metadata {
     uint64_t log_id;
     uint64_t first_segment;
     uint64_t last_segment;
+    bool may_list_spare;        /* flag 1 isn't set */
     struct raft_state identity; /* a copy of the raft state; identity.member is 0 if there is no copy */
 };
 

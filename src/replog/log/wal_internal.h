@@ -15,9 +15,6 @@
 #include "replog/log/wal.h"
 #include "replog/log/wal_format.h"
 
-/* The smallest segment: its header and one aligned batch. */
-#define WAL_SEGMENT_BYTES_MIN (WAL_SEGMENT_HEADER_BYTES + WAL_BATCH_ALIGNMENT)
-
 /* Locates a batch in its segment file. These structs form the in-memory batch index. The batch number isn't stored,
    since it can be read from the batch's first block. */
 struct wal_batch_ref {
@@ -51,7 +48,7 @@ struct wal_spare {
     uint32_t tags;
     uint64_t filled_bytes; /* bytes preallocated so far; durable once `ready` is set */
     uint64_t target_bytes; /* 0 if preallocation hasn't started */
-    bool ready;            /* the file durably exists, and the metadata durably lists it */
+    bool ready;            /* the file durably exists, with `filled_bytes` */
 };
 
 /* An obsolete segment whose file is waiting to be recycled or deleted. */
@@ -69,8 +66,8 @@ enum wal_maintenance_kind {
     WAL_VERIFY_RETIRED, /* verifies part of a file before it is recycled */
     WAL_RECYCLE,
     WAL_CLEAN_UP,
-    WAL_RESET,
-    WAL_SWITCH_SEGMENT, /* starts an empty segment, so that the corrupt current one can be removed */
+    WAL_SWITCH_SEGMENT, /* turns the spare into the current segment */
+    WAL_RESET,          /* does the same, and drops all earlier segments */
 };
 
 /* A background job: any disk work of the WAL other than reading and writing batches. Only one runs at a time, so an
@@ -83,7 +80,7 @@ struct wal_maintenance {
     const char *directory;
     char *path;     /* the spare segment's file, or the file to verify, rename or delete */
     char *new_path; /* the new name of a recycled file */
-    bool gone;      /* the file is missing, or can't be opened for verification */
+    bool gone;      /* the file is missing or unusable */
     struct wal_file checked_file;
     uint64_t log_id;
     bool bad;        /* the file failed verification */
@@ -98,8 +95,8 @@ struct wal_maintenance {
        disk fills up, the file is truncated back to this size. */
     uint64_t ready_bytes;
     bool out_of_space;
-    uint8_t header[WAL_BLOCK_BYTES];
-    bool removes, corrupt; /* delete the file at `path`, or quarantine it if it is corrupt */
+    struct wal_segment_header header; /* of the segment that the job starts */
+    bool removes, corrupt;            /* delete the file at `path`, or quarantine it if it is corrupt */
     bool saves;
     struct slot_save save;
     struct wal_metadata metadata; /* the content of `save` */
@@ -108,7 +105,7 @@ struct wal_maintenance {
 
 struct wal_write {
     bool active;  /* an append is in progress */
-    bool waiting; /* the append is blocked until a large enough spare segment is ready */
+    bool waiting; /* the append is blocked until a large enough segment has been started */
     uint64_t number;
     raft_index commit;
     struct entry **entries; /* the entries and the array are owned */
@@ -124,14 +121,11 @@ struct wal_write {
     bool compresses;     /* try to compress the batch */
     size_t stored_bytes; /* the batch's actual on-disk size, set when it is encoded */
     struct wal_batch_location location;
-    bool begins_segment;
-    struct wal_segment_header header;
-    uint32_t tags;            /* if this batch starts a segment: the value for its wal_segment.tags */
     uint64_t file_number;     /* the segment whose file is open or will be opened */
     uint64_t file_identity;   /* disk_identity of the open file */
     char *path;               /* set if the job must open the segment's file first, else NULL */
     struct disk_write target; /* target.file stays open from one batch to the next */
-    uint8_t *buffer;          /* aligned; a segment header, a batch, and scratch space if `compresses` is set */
+    uint8_t *buffer;          /* aligned; a batch, and scratch space if `compresses` is set */
     size_t buffer_bytes;
 };
 
@@ -149,10 +143,7 @@ struct wal {
 
     struct wal_segment *segments;
     uint32_t segment_count, segment_capacity;
-    bool roll; /* the next batch must start a new segment */
-    /* The segment header that is being written still has the `uncertain` flag, which has since been cleared. After that
-       write, `roll` is set again, so that one more segment is started without the flag. */
-    bool roll_again;
+    bool roll;             /* the next batch must start a new segment */
     raft_index last_index; /* the last durable entry */
     raft_term last_term;
     uint32_t last_chain;
@@ -188,10 +179,10 @@ static inline uint32_t wal_tag_bit(uint64_t number)
 {
     return UINT32_C(1) << number % WAL_TAGS;
 }
-/* Returns the header for a new segment. The caller fills in first_index, previous_term and previous_chain. */
-struct wal_segment_header wal_next_header(const struct wal *wal, struct wal_file file, uint64_t size_bytes);
-/* Writes and syncs an encoded header block at the start of an existing file. Blocks the calling thread. */
-enum error wal_write_segment_header(struct disk *disk, const char *path, const uint8_t *block);
+/* Writes and syncs the header at the start of an existing file. Blocks the calling thread. */
+enum error wal_write_segment_header(struct disk *disk, const char *path, const struct wal_segment_header *header);
+/* Turns the spare, whose header is durable, into the current segment. */
+void wal_activate_spare(struct wal *wal);
 /* Adds a batch to the segment's in-memory batch index. */
 void wal_index_add(struct wal_segment *segment, raft_index first_index, uint64_t offset, uint64_t file_bytes);
 /* Removes all batches that start at or after `first_index` from the in-memory batch index. */
@@ -202,9 +193,6 @@ void wal_schedule_maintenance(struct wal *wal);
 void wal_maintenance_free(struct wal *wal);
 /* Returns the size in bytes to preallocate for the next spare segment. */
 uint64_t wal_spare_size(const struct wal *wal);
-/* Returns true if the spare segment is ready and, if an append is waiting for it, large enough for that append's next
-   batch. */
-bool wal_spare_suffices(const struct wal *wal);
 /* Copies the member's current raft state (config.identity), if there is one, into `metadata`. */
 void wal_copy_identity(const struct wal *wal, struct wal_metadata *metadata);
 /* Permanently stops all writes to the WAL. Calls callbacks.failed, unless the WAL has already failed. */
@@ -219,8 +207,8 @@ void wal_reads_free(struct wal *wal);
 
 /* ---- wal_append.c ---- */
 
-/* Chooses where the next batch of the current append goes, and submits the disk write. If the batch needs a new segment
-   and no spare segment is ready, sets write.waiting instead. */
+/* Chooses where the next batch of the current append goes, and submits the disk write. If the batch needs a new
+   segment, sets write.waiting instead. */
 void wal_submit_batch(struct wal *wal);
 void wal_write_free(struct wal *wal);
 

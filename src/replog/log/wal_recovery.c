@@ -1,11 +1,14 @@
 /* wal_recovery.c - opens the WAL at startup: finds its files, runs the scan (wal_scan.h), and prepares for appends. */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
 #include "replog/files/disk_tools.h"
 #include "replog/log/wal_internal.h"
+#include "replog/log/wal_release_0_8.h"
+#include "replog/log/wal_survey.h"
 
 /* Bytes per read. Reads can be large because nothing else uses the disk during startup. */
 #define RECOVERY_READ_BYTES (1024u * 1024)
@@ -14,8 +17,7 @@
 struct found_file {
     struct wal_file file;
     uint64_t size_bytes;
-    bool unwritten; /* entirely unwritten, so it is a spare */
-    bool headless;  /* the scan found no complete header */
+    struct wal_survey survey; /* see survey_file */
     bool corrupt;
     uint64_t corrupt_offset; /* offset of the first bad block */
 };
@@ -25,8 +27,10 @@ struct wal_recovery {
     struct disk *disk;
     struct found_file *files; /* sorted by segment number */
     uint32_t file_count, file_capacity;
-    uint32_t first_needed;     /* index into `files`; the snapshot covers the earlier files, so they aren't read */
-    struct wal_file duplicate; /* a second file with the same segment number; number 0 if there is none */
+    uint32_t used_count;   /* the first files are obsolete or in use, and the others are spares */
+    uint32_t first_needed; /* index into `files`; the snapshot covers the earlier files, so they aren't read */
+    uint64_t next_segment; /* the number that follows the segments in use, and belongs to the spare */
+    uint64_t last_listed;  /* this segment must exist, with its header; 0 if there is none */
     bool fresh;
     bool metadata_lost; /* missing or corrupt */
     char metadata_text[ERROR_TEXT_BYTES];
@@ -45,10 +49,6 @@ static void collect_segment_file(void *user, const char *name)
     struct wal_recovery *recovery = user;
     struct wal_file file;
     if (!wal_segment_name_parse(name, &file)) return;
-    if (recovery->file_count > 0 && recovery->files[recovery->file_count - 1].file.number == file.number) {
-        recovery->duplicate = file;
-        return;
-    }
     MEM_GROW(recovery->files, recovery->file_count, recovery->file_capacity);
     recovery->files[recovery->file_count++] = (struct found_file){.file = file};
 }
@@ -107,10 +107,6 @@ static enum error load_wal_metadata(struct wal_recovery *recovery, uint64_t log_
     }
     if (error != ERR_OK) disk_text_copy(recovery->text, text);
     if (error == ERR_OK) slot_file_report(&wal->metadata_file, wal->config.logger);
-    /* If the files were copied from a running member, the metadata may list newer segments than the copy contains.
-       Lower last_segment so that those segments aren't reported as missing. */
-    uint64_t last = last_file_number(recovery);
-    if (wal->expects_gap && wal->metadata.last_segment > last) wal->metadata.last_segment = last;
     return error;
 }
 
@@ -247,22 +243,21 @@ static bool can_start_scan_at(struct wal_recovery *recovery, const struct found_
 static uint32_t first_needed(struct wal_recovery *recovery)
 {
     if (recovery->base.index == 0) return 0;
-    for (uint32_t i = recovery->file_count; i-- > 1;) {
+    for (uint32_t i = recovery->used_count; i-- > 1;) {
         if (can_start_scan_at(recovery, &recovery->files[i])) return i;
     }
     return 0;
 }
 
-/* Returns true if a file without data may really be a spare. The metadata lists a spare only once it is preallocated,
-   and the next one is created only once this one is written. A live copy may have caught its spare earlier. */
-static bool may_be_spare(const struct wal_recovery *recovery, const struct found_file *found)
+/* Returns true if the segment that was just scanned has lost its header or all its data. */
+static bool segment_was_erased(const struct wal_recovery *recovery, const struct found_file *found)
 {
-    const struct wal *wal = recovery->wal;
-    uint64_t last = wal->metadata.last_segment;
-    if (recovery->metadata_lost && !recovery->fresh) last = last_file_number(recovery);
+    if (wal_scan_segment_unwritten(recovery->scan) || found->size_bytes < WAL_SEGMENT_BYTES_MIN) return true;
+    if (!wal_scan_segment_headless(recovery->scan)) return false;
 
-    if (found->file.number != last) return found->file.number > last;
-    return found->size_bytes >= WAL_SEGMENT_BYTES_MIN || wal->expects_gap;
+    /* An earlier segment may be one that release 0.8 left without a header. Its successor's header shows any loss. */
+    bool is_last = found == &recovery->files[recovery->used_count - 1];
+    return found->file.number == recovery->last_listed || (is_last && !recovery->wal->metadata.may_list_spare);
 }
 
 static enum error scan_files(struct wal_recovery *recovery)
@@ -273,12 +268,12 @@ static enum error scan_files(struct wal_recovery *recovery)
        first_segment may then exclude segments that must be replayed after that snapshot, so lower first_segment to
        include them. */
     struct wal_metadata *metadata = &recovery->wal->metadata;
-    if (recovery->wal->expects_gap && recovery->file_count > 0) {
+    if (recovery->wal->expects_gap && recovery->used_count > 0) {
         uint64_t needed = recovery->files[recovery->first_needed].file.number;
         if (needed < metadata->first_segment) metadata->first_segment = needed;
     }
     if (recovery->wal->expects_gap) wal_scan_expect_gap(recovery->scan, last_file_number(recovery));
-    for (uint32_t i = 0; i < recovery->file_count; i++) {
+    for (uint32_t i = 0; i < recovery->used_count; i++) {
         struct found_file *found = &recovery->files[i];
         /* obsolete; remove_obsolete_segments deletes it later */
         if (found->file.number < metadata->first_segment) continue;
@@ -291,12 +286,10 @@ static enum error scan_files(struct wal_recovery *recovery)
         wal_scan_segment(recovery->scan, found->file, found->size_bytes);
         error = read_segment_file(recovery, found, scan_buffer);
         if (error != ERR_OK) return error;
-        bool has_no_data = wal_scan_segment_unwritten(recovery->scan) || found->size_bytes < WAL_SEGMENT_BYTES_MIN;
-        if (has_no_data && !may_be_spare(recovery, found)) wal_scan_segment_erased(recovery->scan);
-        found->unwritten = wal_scan_segment_unwritten(recovery->scan);
+        if (segment_was_erased(recovery, found)) wal_scan_segment_erased(recovery->scan);
         segment->headless = wal_scan_segment_headless(recovery->scan);
-        found->headless = found->unwritten || segment->headless;
     }
+    if (recovery->metadata_lost && !recovery->fresh) wal_scan_end_unknown(recovery->scan);
     return ERR_OK;
 }
 
@@ -326,7 +319,7 @@ static void find_corrupt_blocks(struct wal_recovery *recovery, struct found_file
 /* Finds the files with corrupt blocks and marks them, so that they are later quarantined instead of deleted. */
 static enum error mark_corrupt_segments(struct wal_recovery *recovery)
 {
-    for (uint32_t i = 0, segment = 0; i < recovery->file_count; i++) {
+    for (uint32_t i = 0, segment = 0; i < recovery->used_count; i++) {
         struct found_file *found = &recovery->files[i];
         if (found->file.number < recovery->wal->metadata.first_segment) continue;
         struct wal_segment *in_use = &recovery->wal->segments[segment++];
@@ -344,8 +337,8 @@ static enum error mark_corrupt_segments(struct wal_recovery *recovery)
     return ERR_OK;
 }
 
-/* Syncs all scanned files, because what was read from them isn't necessarily durable. It may exist only in the device's
-   write cache, or the previous process's fsync may have failed. */
+/* Syncs all scanned files and the spare, because what was read from them isn't necessarily durable. It may exist only
+   in the device's write cache, or the previous process's fsync may have failed. */
 static enum error sync_scanned_segments(struct wal_recovery *recovery)
 {
     struct disk *disk = recovery->disk;
@@ -359,78 +352,79 @@ static enum error sync_scanned_segments(struct wal_recovery *recovery)
     return record_disk_error(recovery, error);
 }
 
-/* ---- Missing segments ---- */
+/* ---- Segments in use (see wal.h) ---- */
 
-static const struct found_file *find_segment_file(const struct wal_recovery *recovery, uint64_t number)
+static void survey_buffer(struct wal_recovery *recovery, struct found_file *found, uint64_t offset, const uint8_t *data,
+                          size_t size)
 {
-    for (uint32_t i = 0; i < recovery->file_count; i++) {
-        if (recovery->files[i].file.number == number) return &recovery->files[i];
-    }
-    return NULL;
+    CHECK(offset == found->survey.size_bytes);
+    wal_survey_feed(&found->survey, recovery->wal->log_id, found->file, data, size);
 }
 
-static bool segment_file_exists(const struct wal_recovery *recovery, uint64_t number)
+/* Fills in found->survey, unless that has been done. */
+static enum error survey_file(struct wal_recovery *recovery, struct found_file *found)
 {
-    return find_segment_file(recovery, number) != NULL;
+    return found->survey.size_bytes > 0 ? ERR_OK : read_segment_file(recovery, found, survey_buffer);
 }
 
-static bool any_file_has_header(const struct wal_recovery *recovery)
+/* A live copy's metadata may be newer than its segments. It can then list files that didn't exist yet when copying
+   began, and one that was still the spare when it was copied. */
+static enum error unlist_segments_newer_than_copy(struct wal_recovery *recovery)
 {
-    for (uint32_t i = 0; i < recovery->file_count; i++) {
-        if (!recovery->files[i].headless) return true;
-    }
-    return false;
+    struct found_file *newest = &recovery->files[recovery->file_count - 1];
+    enum error error = survey_file(recovery, newest);
+    bool was_spare = !newest->survey.has_header;
+    if (was_spare) recovery->used_count--;
+    recovery->last_listed = MIN(recovery->last_listed, newest->file.number - was_spare);
+    return error;
 }
 
-static const struct found_file *last_written_file(const struct wal_recovery *recovery)
-{
-    const struct found_file *last = NULL;
-    for (uint32_t i = 0; i < recovery->file_count; i++) {
-        if (!recovery->files[i].unwritten) last = &recovery->files[i];
-    }
-    return last;
-}
-
-/*
- * Returns the number of the last segment that must be assumed to have existed.
- *
- * A spare (a preallocated, unwritten segment) is created only once the preceding segment is in use. So even without the
- * metadata, a spare directly after the last used segment proves that no later segment was used, and a spare with number
- * 1 proves that the WAL was never written.
- */
-static uint64_t last_expected_segment(const struct wal_recovery *recovery)
+static enum error unlist_spares_of_release_0_8(struct wal_recovery *recovery)
 {
     const struct wal_metadata *metadata = &recovery->wal->metadata;
-    const struct found_file *last = last_written_file(recovery);
-    uint64_t in_use = last != NULL ? last->file.number : 0;
-    if (recovery->metadata_lost) {
-        return recovery->fresh || segment_file_exists(recovery, in_use + 1) ? in_use : last_file_number(recovery) + 1;
+    for (uint32_t i = recovery->used_count; i-- > 0;) {
+        struct found_file *found = &recovery->files[i];
+        if (found->file.number != recovery->last_listed) continue;
+        enum error error = survey_file(recovery, found);
+        if (error != ERR_OK || !wal_release_0_8_listed_early(metadata, found->file.number, &found->survey))
+            return error;
+        recovery->last_listed = found->file.number > metadata->first_segment ? found->file.number - 1 : 0;
     }
-    /* The files were copied from a running member, but the copy contains no segment with a header. A running
-       member always has such a segment, unless it hasn't started segment 1 yet. So the copy missed a segment. Return
-       a number that has no file, so that the scan reports the loss. */
-    if (recovery->wal->expects_gap && !any_file_has_header(recovery) && !segment_file_exists(recovery, 1)) {
-        return metadata->first_segment - segment_file_exists(recovery, metadata->first_segment);
-    }
-    return metadata->last_segment;
+    return ERR_OK;
 }
 
-/*
- * Returns the segment number that wal_scan_finish should expect. That is the last segment, unless one is missing whose
- * loss the scan can't have noticed.
- *
- * The scan notices a loss from the next segment's header, which says where the log ended. A file without a header says
- * nothing about its predecessor, even if a torn write or corruption makes it look used.
- */
-static uint64_t expected_segment(const struct wal_recovery *recovery)
+/* Sets last_listed and used_count. */
+static enum error find_segments_in_use(struct wal_recovery *recovery)
 {
-    uint64_t last = last_expected_segment(recovery);
-    for (uint64_t number = last; number > 0 && number >= recovery->wal->metadata.first_segment; number--) {
-        const struct found_file *found = find_segment_file(recovery, number);
-        if (found == NULL) return number;
-        if (!found->headless) break;
+    const struct wal *wal = recovery->wal;
+    recovery->last_listed = wal->metadata.last_segment;
+    recovery->used_count = recovery->file_count;
+    enum error error = ERR_OK;
+    if (wal->expects_gap && recovery->file_count > 0) error = unlist_segments_newer_than_copy(recovery);
+    if (error == ERR_OK && wal->metadata.may_list_spare) error = unlist_spares_of_release_0_8(recovery);
+
+    for (; error == ERR_OK && recovery->used_count > 0; recovery->used_count--) {
+        struct found_file *found = &recovery->files[recovery->used_count - 1];
+        if (found->file.number <= recovery->last_listed) break;
+        error = survey_file(recovery, found);
+        if (found->survey.content == WAL_CONTENT_WRITTEN) break;
+        /* Without the metadata, any file with data may be a segment that is corrupt, or of another format version. */
+        if (recovery->metadata_lost && found->survey.content != WAL_CONTENT_BLANK) break;
     }
-    return last;
+    return error;
+}
+
+static enum error reject_duplicate_segments(struct wal_recovery *recovery)
+{
+    for (uint32_t i = 1; i < recovery->used_count; i++) {
+        if (recovery->files[i].file.number != recovery->files[i - 1].file.number) continue;
+        char name[WAL_SEGMENT_NAME_BYTES];
+        wal_segment_name(recovery->files[i].file, name);
+        return error_format(recovery->text, ERR_IO,
+                            "%s/%s: another file has the same segment number; move the duplicate out of this directory",
+                            recovery->wal->config.directory, name);
+    }
+    return ERR_OK;
 }
 
 /* ---- Live copies (see wal.h) ---- */
@@ -484,26 +478,56 @@ static enum error wal_truncate_copied_segment(struct disk *disk, const char *pat
     return error;
 }
 
+/* Removes the unused files from the directory, except for the one that is the WAL's spare. Data is quarantined instead
+   of deleted if it might be more than a corrupt spare. For example, somebody may have swapped two files. */
+static enum error discard_spares(struct wal_recovery *recovery, bool lacks_entries)
+{
+    struct wal *wal = recovery->wal;
+    enum error error = ERR_OK;
+    for (; error == ERR_OK && recovery->file_count > recovery->used_count; recovery->file_count--) {
+        const struct found_file *found = &recovery->files[recovery->file_count - 1];
+        if (found->file.number == wal->spare.file.number && found->file.created_as == wal->spare.file.created_as)
+            continue;
+
+        enum wal_content content = found->survey.content;
+        bool is_misplaced = lacks_entries || found->file.number != recovery->next_segment;
+        bool is_kept = content == WAL_CONTENT_WRITTEN || (content == WAL_CONTENT_FOREIGN && is_misplaced);
+        char *path = wal_segment_path(wal, found->file), *quarantined = NULL;
+        error = is_kept ? disk_quarantine(recovery->disk, path, "incomplete", &quarantined)
+                        : disk_remove(recovery->disk, path);
+        if (error == ERR_OK) error = disk_sync_parent(recovery->disk, path);
+        if (error == ERR_OK) {
+            logger_line(wal->config.logger, content == WAL_CONTENT_FOREIGN ? LOGGER_LEVEL_WARN : LOGGER_LEVEL_INFO,
+                        is_kept ? "quarantined a file that the WAL doesn't use" : "removed an unusable spare WAL file",
+                        "file=%s", is_kept ? quarantined : path);
+        }
+        mem_free(quarantined);
+        mem_free(path);
+    }
+    return error;
+}
+
 /* Truncates the WAL at the gap, and quarantines everything after it. Files are handled from newest to oldest, so that a
    crash partway through creates no new gap. */
 static enum error truncate_at_gap(struct wal_recovery *recovery, const struct wal_gap *gap)
 {
     struct wal *wal = recovery->wal;
-    enum error error = ERR_OK;
+    enum error error = discard_spares(recovery, true);
     bool done = false;
     PROBE(COPY_WITH_GAP);
     while (!done && error == ERR_OK) {
-        struct wal_file file = recovery->files[recovery->file_count - 1].file;
+        struct wal_file file = recovery->files[recovery->used_count - 1].file;
         bool stays = file.number == gap->segment_number && gap->offset != 0;
         char *path = wal_segment_path(wal, file);
         error = wal_truncate_copied_segment(recovery->disk, path, stays ? gap->offset : 0, wal->config.logger);
         mem_free(path);
         done = file.number == gap->segment_number;
         if (stays) break;
+        recovery->used_count--;
         recovery->file_count--;
         wal->segment_count--;
     }
-    wal->metadata.last_segment = last_file_number(recovery);
+    recovery->last_listed = 0; /* the remaining segments are listed again */
     return record_disk_error(recovery, error);
 }
 
@@ -515,10 +539,8 @@ static enum error create_first_spare(struct wal_recovery *recovery)
     struct wal *wal = recovery->wal;
     struct disk *disk = recovery->disk;
     struct wal_spare *spare = &wal->spare;
-    if (spare->file.number == 0) {
-        spare->file = (struct wal_file){wal->next_number, wal->next_number};
-        wal->next_number++;
-    }
+    spare->file = (struct wal_file){wal->next_number, wal->next_number};
+    wal->next_number++;
     uint64_t size = WAL_FIRST_SEGMENT_BYTES;
     if (size > wal_spare_size(wal)) size = wal_spare_size(wal);
     char *path = wal_segment_path(wal, spare->file);
@@ -538,6 +560,7 @@ static enum error create_first_spare(struct wal_recovery *recovery)
     spare->tags = wal_tag_bit(spare->file.number);
     spare->filled_bytes = size;
     spare->target_bytes = size;
+    spare->ready = true;
     return record_disk_error(recovery, error);
 }
 
@@ -555,43 +578,28 @@ static enum error save_wal_metadata(struct wal_recovery *recovery, const struct 
     return ERR_OK;
 }
 
-/* Removes the unused files at the end of the WAL from the segment list. One of them becomes the spare (the preallocated
-   next segment), and any files after the spare are deleted. */
-static enum error select_spare(struct wal_recovery *recovery, const struct wal_scan_result *result)
+/* Keeps the previous process's spare if it is blank (WAL rule 6). On a full disk, a new one might not get the space. */
+static void adopt_spare(struct wal_recovery *recovery)
 {
     struct wal *wal = recovery->wal;
-    struct disk *disk = recovery->disk;
-    uint64_t named = wal->metadata.last_segment;
-    enum error error = ERR_OK;
-    while (wal->segment_count > 0 && error == ERR_OK) {
-        struct wal_segment *last = &wal->segments[wal->segment_count - 1];
-        if (last->file.number <= result->last_segment_number) break; /* WAL rule 6 in wal_scan.h */
-        if (wal->spare.file.number != 0 && wal->spare.ready)
-            break; /* the spare is chosen; any unused files before it stay on the list as empty segments */
-        if (wal->spare.file.number != 0) {
-            char *path = wal_segment_path(wal, wal->spare.file);
-            error = disk_remove(disk, path);
-            if (error == ERR_OK) error = disk_sync_parent(disk, path);
-            mem_free(path);
-            /* Reuse its number. A later recovery would report a hole in the numbers as a missing segment. */
-            wal->next_number = (last->file.number > named ? last->file.number : named) + 1;
-        }
-        wal->spare = (struct wal_spare){.file = last->file};
-        if (last->file.number <= named) {
-            wal->spare.ready = true;
-            wal->spare.filled_bytes = last->size_bytes / WAL_BATCH_ALIGNMENT * WAL_BATCH_ALIGNMENT;
-            wal->spare.target_bytes = wal->spare.filled_bytes;
-        }
-        wal->segment_count--;
+    for (uint32_t i = recovery->used_count; i < recovery->file_count; i++) {
+        const struct found_file *found = &recovery->files[i];
+        uint64_t bytes = found->size_bytes;
+        if (found->file.number != recovery->next_segment || found->survey.content != WAL_CONTENT_BLANK) continue;
+        if (bytes < WAL_SEGMENT_BYTES_MIN || bytes % WAL_BATCH_ALIGNMENT != 0) continue;
+
+        wal->spare =
+            (struct wal_spare){.file = found->file, .filled_bytes = bytes, .target_bytes = bytes, .ready = true};
+        wal->next_number++;
+        return;
     }
-    return record_disk_error(recovery, error);
 }
 
 static enum error remove_obsolete_segments(struct wal_recovery *recovery, uint64_t first_segment)
 {
     enum error error = ERR_OK;
     bool changed = false;
-    for (uint32_t i = 0; i < recovery->file_count && error == ERR_OK; i++) {
+    for (uint32_t i = 0; i < recovery->used_count && error == ERR_OK; i++) {
         if (recovery->files[i].file.number >= first_segment) continue;
         char *path = wal_segment_path(recovery->wal, recovery->files[i].file);
         error = disk_remove(recovery->disk, path);
@@ -608,26 +616,30 @@ static enum error remove_obsolete_segments(struct wal_recovery *recovery, uint64
 static enum error start_segment_with_header(struct wal_recovery *recovery, const struct wal_scan_result *result)
 {
     struct wal *wal = recovery->wal;
-    struct disk *disk = recovery->disk;
-    uint8_t block[WAL_BLOCK_BYTES];
+    enum error error = record_disk_error(recovery, discard_spares(recovery, true));
+    if (error == ERR_OK && !wal->spare.ready) error = create_first_spare(recovery);
+    if (error != ERR_OK) return error;
+
     struct wal_segment_header header;
     wal_scan_next_header(result, &header);
     header.log_id = wal->log_id;
     header.file = wal->spare.file;
     header.size_bytes = wal->spare.filled_bytes;
-    wal_segment_header_encode(&header, block);
 
     char *path = wal_segment_path(wal, header.file);
-    enum error error = wal_write_segment_header(disk, path, block);
+    error = wal_write_segment_header(recovery->disk, path, &header);
     mem_free(path);
     if (error != ERR_OK) return record_disk_error(recovery, error);
-    struct wal_segment *segment = wal_add_segment(wal, header.file);
-    segment->tags = wal->spare.tags;
-    segment->size_bytes = header.size_bytes;
-    segment->used_bytes = WAL_SEGMENT_HEADER_BYTES;
-    wal->spare = (struct wal_spare){0};
+    wal_activate_spare(wal);
     wal->roll = false;
     return ERR_OK;
+}
+
+/* Returns 0 if there is none. The segment's file may be missing. */
+static uint64_t last_segment_in_use(const struct wal_recovery *recovery)
+{
+    const struct wal *wal = recovery->wal;
+    return MAX(recovery->last_listed, wal->segment_count > 0 ? wal->segments[wal->segment_count - 1].file.number : 0);
 }
 
 static void adopt_scan_result(struct wal_recovery *recovery, const struct wal_scan_result *result)
@@ -642,65 +654,58 @@ static void adopt_scan_result(struct wal_recovery *recovery, const struct wal_sc
     wal->known_last_index = result->known_last_index;
     wal->known_last_term = result->known_last_term;
 
-    wal->next_number = result->next_segment_number;
-    uint64_t highest = last_file_number(recovery);
-    if (wal->next_number <= highest) wal->next_number = highest + 1;
-    if (wal->next_number <= wal->metadata.last_segment) wal->next_number = wal->metadata.last_segment + 1;
+    recovery->next_segment = MAX(last_segment_in_use(recovery) + 1, wal->metadata.first_segment);
+    wal->next_number = recovery->next_segment;
+}
+
+/* Makes the metadata durable, with the segments that are now in use. */
+static enum error list_segments_in_use(struct wal_recovery *recovery)
+{
+    struct wal *wal = recovery->wal;
+    const struct wal_metadata *old = &wal->metadata;
+    bool is_empty = wal->segment_count == 0;
+    struct wal_metadata metadata = {
+        .log_id = wal->log_id,
+        .first_segment = is_empty ? recovery->next_segment : wal->segments[0].file.number,
+        .last_segment = last_segment_in_use(recovery),
+        /* If release 0.8 left the last segment without a header, its rules apply until the next switch. */
+        .may_list_spare =
+            old->may_list_spare && !wal->uncertain && !is_empty && wal->segments[wal->segment_count - 1].headless,
+    };
+    wal_copy_identity(wal, &metadata);
+
+    bool same = metadata.first_segment == old->first_segment && metadata.last_segment == old->last_segment &&
+                metadata.may_list_spare == old->may_list_spare && metadata.log_id == old->log_id &&
+                raft_state_same_identity(&metadata.identity, &old->identity);
+    if (!same || wal->metadata_file.slots_differ || !wal->metadata_file.exists || wal->expects_gap)
+        return save_wal_metadata(recovery, &metadata);
+    return record_disk_error(recovery, slot_file_make_durable(&wal->metadata_file, recovery->disk));
 }
 
 static enum error prepare_for_appends(struct wal_recovery *recovery, const struct wal_scan_result *result)
 {
     struct wal *wal = recovery->wal;
     adopt_scan_result(recovery, result);
-    enum error error = select_spare(recovery, result);
-    if (error != ERR_OK) return error;
+    adopt_spare(recovery);
 
     struct wal_segment *last = wal->segment_count > 0 ? &wal->segments[wal->segment_count - 1] : NULL;
     /* Only a clean WAL continues in its last segment (WAL rule 2). */
     bool continues = result->outcome == WAL_CLEAN && last != NULL && !last->corrupt &&
-                     last->file.number == result->last_segment_number;
+                     last->file.number == last_segment_in_use(recovery);
     wal->roll = !continues;
     if (continues && last->used_bytes < result->end_offset) last->used_bytes = result->end_offset;
 
     /* If the metadata or its first segment was lost, rewriting it below may erase the only evidence that entries are
        missing. So first start a new segment, whose header records the uncertainty. */
     bool keeps_first = wal->segment_count > 0 && wal->segments[0].file.number == wal->metadata.first_segment;
-    bool begin_now = !keeps_first && result->outcome == WAL_UNCERTAIN;
-    if (wal->spare.filled_bytes < WAL_SEGMENT_BYTES_MIN && (begin_now || wal->segment_count == 0)) {
-        error = create_first_spare(recovery);
-        if (error != ERR_OK) return error;
-    } else if (recovery->metadata_lost && wal->spare.file.number != 0) {
-        wal->spare.filled_bytes = 0; /* the spare's preallocation may not have finished */
-        wal->spare.ready = false;
-    }
-    if (begin_now) {
-        error = start_segment_with_header(recovery, result);
-        if (error != ERR_OK) return error;
-    }
-    struct wal_metadata metadata = {.log_id = wal->log_id, .last_segment = wal->metadata.last_segment};
-    metadata.first_segment = wal->segment_count > 0 ? wal->segments[0].file.number : wal->spare.file.number;
-    if (wal->segment_count > 0 && metadata.last_segment < wal->segments[wal->segment_count - 1].file.number) {
-        metadata.last_segment = wal->segments[wal->segment_count - 1].file.number;
-    }
-    if (wal->spare.filled_bytes >= WAL_SEGMENT_BYTES_MIN) {
-        if (metadata.last_segment < wal->spare.file.number) metadata.last_segment = wal->spare.file.number;
-        wal->spare.ready = true;
-    } else if (wal->spare.filled_bytes == 0 && wal->spare.ready) {
-        /* A live copy has caught the spare while it was empty. It is listed again once it is complete. */
-        wal->spare.ready = false;
-        if (metadata.last_segment == wal->spare.file.number) metadata.last_segment--;
-    }
-    wal_copy_identity(wal, &metadata);
-    bool same = metadata.first_segment == wal->metadata.first_segment &&
-                metadata.last_segment == wal->metadata.last_segment && metadata.log_id == wal->metadata.log_id &&
-                raft_state_same_identity(&metadata.identity, &wal->metadata.identity);
-    if (!same || wal->metadata_file.slots_differ || !wal->metadata_file.exists || wal->expects_gap) {
-        error = save_wal_metadata(recovery, &metadata);
-    } else {
-        error = record_disk_error(recovery, slot_file_make_durable(&wal->metadata_file, recovery->disk));
-    }
-    if (error != ERR_OK) return error;
-    return remove_obsolete_segments(recovery, metadata.first_segment);
+    enum error error = !keeps_first && wal->uncertain ? start_segment_with_header(recovery, result) : ERR_OK;
+
+    /* Files are removed only once the metadata no longer lists them. */
+    if (error == ERR_OK) error = list_segments_in_use(recovery);
+    if (error == ERR_OK) error = record_disk_error(recovery, discard_spares(recovery, wal->uncertain));
+    if (error == ERR_OK) error = remove_obsolete_segments(recovery, wal->metadata.first_segment);
+    if (error == ERR_OK && wal->segment_count == 0 && !wal->spare.ready) error = create_first_spare(recovery);
+    return error;
 }
 
 /* Prepends `prefix` and `separator` to the scan's diagnostic. */
@@ -719,28 +724,24 @@ static enum error recover_segments(struct wal_recovery *recovery, struct wal_sca
     if (error == ERR_OK) error = disk_make_directory(disk, wal->metadata_file.directory);
     if (error == ERR_OK) error = disk_list(disk, wal->config.directory, collect_segment_file, recovery);
     if (error != ERR_OK) return record_disk_error(recovery, error);
-    if (recovery->duplicate.number != 0) {
-        char name[WAL_SEGMENT_NAME_BYTES];
-        wal_segment_name(recovery->duplicate, name);
-        return error_format(recovery->text, ERR_IO,
-                            "%s/%s: another file has the same segment number; move the duplicate out of this directory",
-                            wal->config.directory, name);
-    }
     error = load_wal_metadata(recovery, wal->log_id);
+    if (error == ERR_OK) error = find_segments_in_use(recovery);
+    if (error == ERR_OK) error = reject_duplicate_segments(recovery);
     if (error == ERR_OK) error = scan_files(recovery);
     if (error != ERR_OK) return error;
 
     if (recovery->metadata_lost && !recovery->fresh) {
         logger_error(wal->config.logger, "WAL metadata is missing or corrupt", "cause=\"%s\"", recovery->metadata_text);
     }
-    wal_scan_finish(recovery->scan, expected_segment(recovery), result);
+    wal_scan_finish(recovery->scan, recovery->last_listed, result);
     if (result->corruption[0] != 0) prefix_diagnostic(result, wal->config.directory, "/");
     if (result->other_version) {
         disk_text_copy(recovery->text, result->corruption);
         return ERR_BAD_VERSION;
     }
     if (recovery->metadata_lost && result->outcome == WAL_UNCERTAIN) {
-        prefix_diagnostic(result, recovery->metadata_text, "; ");
+        const char *separator = result->corruption[0] != 0 ? "; " : ", so it is unknown which segment is the last";
+        prefix_diagnostic(result, recovery->metadata_text, separator);
     }
 
     /* If entries may be missing and this member is the only voter, no peer can supply them, and startup will fail.
@@ -751,11 +752,7 @@ static enum error recover_segments(struct wal_recovery *recovery, struct wal_sca
         is_sole_copy || (identity != NULL && configuration_is_sole_voter(&identity->members, identity->member));
     bool will_fail = alone && result->outcome == WAL_UNCERTAIN;
 
-    if (result->gap.segment_number != 0 && !will_fail) {
-        error = truncate_at_gap(recovery, &result->gap);
-        /* Reuse the numbers of the quarantined files, for the same reason as in select_spare. */
-        result->next_segment_number = result->gap.segment_number + (result->gap.offset != 0);
-    }
+    if (result->gap.segment_number != 0 && !will_fail) error = truncate_at_gap(recovery, &result->gap);
     if (error == ERR_OK && result->corrupt_blocks > 0) error = mark_corrupt_segments(recovery);
     if (error != ERR_OK || will_fail) return error;
     error = sync_scanned_segments(recovery);

@@ -612,13 +612,18 @@ bool wal_scan_segment_unwritten(const struct wal_scan *scan)
     return scan->segment_unwritten;
 }
 
-void wal_scan_segment_erased(struct wal_scan *scan)
+void wal_scan_end_unknown(struct wal_scan *scan)
 {
-    DIAGNOSE(scan, 0, "the segment was emptied or erased");
-    scan->segment_unwritten = false;
-    scan->touched = true;
     scan->number_slack += MISSING_SEGMENT_BATCHES;
     lose_extent(scan);
+}
+
+void wal_scan_segment_erased(struct wal_scan *scan)
+{
+    if (scan->gap.segment_number != 0) return; /* nothing after a gap is examined */
+    DIAGNOSE(scan, 0, "the segment was emptied or erased");
+    scan->touched = true;
+    wal_scan_end_unknown(scan);
 }
 
 bool wal_scan_segment_headless(const struct wal_scan *scan)
@@ -833,10 +838,8 @@ static bool scan_block(struct wal_scan *scan, uint32_t block, const uint8_t *dat
     }
     if ((scan->header_state == HEADER_UNWRITTEN || scan->header_state == HEADER_PARTIAL) &&
         scan->accepted_batches > 0) {
-        /* The segment has a second batch but no header. The header is synced together with the first batch, before the
-           second batch is written. So the header was lost after its sync, not torn by a crash. */
+        /* Even release 0.8 synced the header before a second batch. So the header was lost, not torn by a crash. */
         DIAGNOSE(scan, 0, "the segment header is missing");
-        if (end_at_gap(scan)) return false;
         scan->header_state = HEADER_BAD;
         lose_extent(scan);
     }
@@ -911,8 +914,7 @@ void wal_scan_finish(struct wal_scan *scan, uint64_t expected_last_segment, stru
             buffer_append_string(&scan->text, "the segment is missing");
             end_diagnostic(scan);
         }
-        scan->number_slack += MISSING_SEGMENT_BATCHES;
-        lose_extent(scan);
+        wal_scan_end_unknown(scan);
     }
 
     const struct log_position *last = &scan->log_chain.last;

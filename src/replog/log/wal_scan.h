@@ -31,7 +31,8 @@
  *
  * These cases are also reported as torn, since they lose nothing:
  *
- * - A segment's first batch is present, but the header from the same write isn't. The batch is kept if it is complete.
+ * - A segment's first batch is present, but its header isn't. Release 0.8 wrote both at once. The batch is kept if it
+ *   is complete.
  * - Several crashes left several torn tails, each in its own segment.
  * - The WAL ends before the snapshot or conflicts with it, because a crash interrupted an install before the reset.
  *
@@ -62,15 +63,15 @@
  *    again, unless the extent was known and the log has reached it.
  * 4. Remove a segment only if a snapshot covers all its entries. The next segment's header doesn't prove that: if its
  *    first batch was torn, it replaced nothing.
- * 5. Save a segment's number in the metadata before acknowledging anything in the segment.
- * 6. Use an unwritten segment (wal_scan_segment_unwritten) as a spare only if its number is above last_segment_number.
+ * 5. Sync a segment's header, then save its number in the metadata, and only then write a batch to it.
+ * 6. Use a file as a spare only if all its blocks are unwritten, and its number is above every segment in use.
  * 7. Recycle a file only if it has no corrupt or partial block and never had the new segment's tag. First raise the
  *    metadata's first segment above the file's old number, then rename the file durably, and only then write to it.
  *
  * USAGE
  *
- * The scan makes no system calls, and buffers at most one batch. Feed the segments in ascending order, each from offset
- * 0. Segments that the snapshot covers may be skipped (wal_header_allows_scan_start).
+ * The scan makes no system calls, and buffers at most one batch. Feed the segments in use in ascending order, each
+ * from offset 0. Segments that the snapshot covers may be skipped (wal_header_allows_scan_start).
  *
  *      wal_scan_new
  *      for each segment: wal_scan_segment
@@ -107,7 +108,7 @@ struct wal_scan_result {
     bool other_version; /* a segment has another format version; fail with ERR_BAD_VERSION and change no file */
     uint64_t next_batch_number;
     uint64_t last_segment_number; /* the last segment in use; 0 if there is none */
-    uint64_t next_segment_number; /* higher than the number of every scanned segment, including spares */
+    uint64_t next_segment_number; /* higher than the number of every scanned segment */
     /* The aligned offset after the last written block of the last segment. If the WAL is clean, the next batch may go
        there. */
     uint64_t end_offset;
@@ -139,16 +140,18 @@ void wal_scan_segment(struct wal_scan *scan, struct wal_file file, uint64_t size
    bytes are borrowed until wal_scan_next_batch returns false, which must happen before the next feed. */
 void wal_scan_feed(struct wal_scan *scan, const uint8_t *data, size_t size);
 
-/* Returns true if every block fed so far from the current segment was unwritten. Once the whole file has been fed, true
-   means that the segment is a spare (preallocated, but never used), or that somebody has erased it. */
+/* Returns true if every block fed so far from the current segment was unwritten. */
 bool wal_scan_segment_unwritten(const struct wal_scan *scan);
 
-/* Declares that the current segment, which was fed and has no batch, can't be a spare. The scan then assumes that
-   it held entries, and that their number is unknown. */
+/* Returns true if the current segment's header is unwritten or partial. */
+bool wal_scan_segment_headless(const struct wal_scan *scan);
+
+/* Declares that the current segment, which was fed, has lost data that it is known to have had. The scan then assumes
+   that an unknown number of entries are missing. */
 void wal_scan_segment_erased(struct wal_scan *scan);
 
-/* Returns true if the current segment's header is unwritten or partial, as after a crash during its first write. */
-bool wal_scan_segment_headless(const struct wal_scan *scan);
+/* Declares that any number of segments may be missing after those that were fed. */
+void wal_scan_end_unknown(struct wal_scan *scan);
 
 /* A valid batch. */
 struct wal_scan_batch {

@@ -7,6 +7,7 @@
 #include "base/probe.h"
 #include "replog/log/wal_format.h"
 #include "replog/log/wal_internal.h"
+#include "replog/log/wal_survey.h"
 
 char *wal_segment_path(const struct wal *wal, struct wal_file file)
 {
@@ -23,18 +24,13 @@ struct wal_segment *wal_add_segment(struct wal *wal, struct wal_file file)
     return segment;
 }
 
-struct wal_segment_header wal_next_header(const struct wal *wal, struct wal_file file, uint64_t size_bytes)
+void wal_activate_spare(struct wal *wal)
 {
-    return (struct wal_segment_header){
-        .log_id = wal->log_id,
-        .file = file,
-        .size_bytes = size_bytes,
-        .first_batch_number = wal->next_batch_number,
-        .uncertain = wal->uncertain, /* WAL rule 3 in wal_scan.h */
-        .extent_known = wal->uncertain && wal->extent_known,
-        .known_last_index = wal->uncertain ? wal->known_last_index : 0,
-        .known_last_term = wal->uncertain ? wal->known_last_term : 0,
-    };
+    struct wal_segment *segment = wal_add_segment(wal, wal->spare.file);
+    segment->tags = wal->spare.tags;
+    segment->size_bytes = wal->spare.filled_bytes;
+    segment->used_bytes = WAL_SEGMENT_HEADER_BYTES;
+    wal->spare = (struct wal_spare){0};
 }
 
 void wal_index_add(struct wal_segment *segment, raft_index first_index, uint64_t offset, uint64_t file_bytes)
@@ -169,20 +165,21 @@ bool wal_is_full(const struct wal *wal)
     return wal->full;
 }
 
-bool wal_is_blocked(const struct wal *wal)
-{
-    return wal->full && (wal->write.waiting || wal->resetting);
-}
-
 /* Returns the minimum size of the next segment: enough for the waiting batch, if there is one. */
 static uint64_t spare_bytes_needed(const struct wal *wal)
 {
     return wal->write.waiting ? WAL_SEGMENT_HEADER_BYTES + wal->write.batch_bytes : WAL_SEGMENT_BYTES_MIN;
 }
 
-bool wal_spare_suffices(const struct wal *wal)
+/* Returns true if the spare is ready and, if an append is waiting for it, large enough for that append's next batch. */
+static bool spare_suffices(const struct wal *wal)
 {
     return wal->spare.ready && wal->spare.filled_bytes >= spare_bytes_needed(wal);
+}
+
+bool wal_is_blocked(const struct wal *wal)
+{
+    return wal->full && (wal->write.waiting || wal->resetting) && !spare_suffices(wal);
 }
 
 static enum error preallocate_step(struct wal_maintenance *task, struct disk *disk)
@@ -191,7 +188,8 @@ static enum error preallocate_step(struct wal_maintenance *task, struct disk *di
     if (error != ERR_OK) return error;
     struct disk_file *file;
     error = disk_open(disk, task->path, DISK_WRITE | DISK_UNCACHED | (task->begins ? DISK_CREATE : 0), &file);
-    if (error != ERR_OK) return error;
+    task->gone = error == ERR_NO_FILE && !task->begins;
+    if (error != ERR_OK) return task->gone ? ERR_OK : error;
     /* Empty the file first: an earlier process may have left a file of this name, with arbitrary content. */
     if (task->begins) error = disk_truncate(disk, file, 0);
     if (error == ERR_OK) {
@@ -204,8 +202,7 @@ static enum error preallocate_step(struct wal_maintenance *task, struct disk *di
 }
 
 /* Frees the disk space of a spare segment whose preallocation failed. Errors are ignored, because they only waste
-   space: a file that can't be deleted isn't listed in the metadata, and a file that can't be truncated is still
-   usable. */
+   space: nothing depends on a spare, and a file that can't be truncated is still usable. */
 static void undo_preallocation(struct wal_maintenance *task, struct disk *disk)
 {
     if (task->ready_bytes == 0) {
@@ -248,8 +245,11 @@ static void verify_retired_step(struct wal_maintenance *task, struct disk *disk)
     disk_close(disk, file);
 }
 
-enum error wal_write_segment_header(struct disk *disk, const char *path, const uint8_t *block)
+enum error wal_write_segment_header(struct disk *disk, const char *path, const struct wal_segment_header *header)
 {
+    uint8_t block[WAL_BLOCK_BYTES];
+    wal_segment_header_encode(header, block);
+
     struct disk_file *file;
     enum error error = disk_open(disk, path, DISK_WRITE, &file);
     if (error != ERR_OK) return error;
@@ -257,6 +257,39 @@ enum error wal_write_segment_header(struct disk *disk, const char *path, const u
     if (error == ERR_OK) error = disk_sync(disk, file);
     disk_close(disk, file);
     return error;
+}
+
+/* Sets task->gone if somebody has deleted, truncated or overwritten the spare since it was prepared. An append is
+   usually waiting, so only the start of the file is read. */
+static enum error check_spare(struct wal_maintenance *task, struct disk *disk)
+{
+    struct disk_file *file;
+    enum error error = disk_open(disk, task->path, DISK_READ | DISK_UNCACHED, &file);
+    task->gone = error == ERR_NO_FILE;
+    if (error != ERR_OK) return task->gone ? ERR_OK : error;
+
+    uint64_t size_bytes;
+    size_t got;
+    struct wal_survey survey = {0};
+    error = disk_size(disk, file, &size_bytes);
+    if (error == ERR_OK) error = disk_read(disk, file, 0, task->data, WAL_SEGMENT_BYTES_MIN, &got);
+    if (error == ERR_OK) wal_survey_feed(&survey, task->header.log_id, task->header.file, task->data, got);
+    disk_close(disk, file);
+
+    task->gone = error != ERR_OK || size_bytes != task->header.size_bytes || survey.content != WAL_CONTENT_BLANK;
+    return task->gone ? disk_remove(disk, task->path) : ERR_OK;
+}
+
+/* Takes the first two steps of a switch of segments (SEGMENTS IN USE in wal.h), unless the spare is gone. */
+static enum error start_segment(struct wal_maintenance *task, struct disk *disk)
+{
+    enum error error = check_spare(task, disk);
+    if (error != ERR_OK) return error;
+    /* The replacement may get another name. After a crash, its number must not have two files. */
+    if (task->gone) return disk_sync_directory(disk, task->directory);
+
+    error = wal_write_segment_header(disk, task->path, &task->header);
+    return error == ERR_OK ? slot_save_run(&task->save, disk) : error; /* WAL rule 5 */
 }
 
 static void maintenance_run(struct disk_job *job, struct disk *disk)
@@ -272,7 +305,6 @@ static void maintenance_run(struct disk_job *job, struct disk *disk)
         }
         if (task->outcome.error != ERR_OK) return;
         if (task->ends) error = disk_sync_directory(disk, task->directory);
-        if (error == ERR_OK && task->saves) error = slot_save_run(&task->save, disk);
         break;
     case WAL_VERIFY_RETIRED:
         verify_retired_step(task, disk);
@@ -282,16 +314,14 @@ static void maintenance_run(struct disk_job *job, struct disk *disk)
         task->gone = error == ERR_NO_FILE;
         if (task->gone) error = ERR_OK;
         if (error == ERR_OK && !task->gone) error = disk_sync_directory(disk, task->directory);
-        if (error == ERR_OK && !task->gone) error = slot_save_run(&task->save, disk);
         break;
     case WAL_CLEAN_UP:
         if (task->saves) error = slot_save_run(&task->save, disk);
         if (error == ERR_OK && task->removes) error = remove_retired(task, disk);
         break;
+    case WAL_SWITCH_SEGMENT:
     case WAL_RESET:
-    case WAL_SWITCH_SEGMENT: /* saves nothing, since the metadata already lists the spare */
-        error = wal_write_segment_header(disk, task->path, task->header);
-        if (error == ERR_OK && task->saves) error = slot_save_run(&task->save, disk);
+        error = start_segment(task, disk);
         break;
     }
     disk_outcome_set(&task->outcome, error, disk);
@@ -335,22 +365,30 @@ static void retire_segments(struct wal *wal, uint32_t count, bool keep)
     memmove(wal->segments, wal->segments + count, wal->segment_count * sizeof *wal->segments);
 }
 
-static void reset_done(struct wal *wal)
+/* Starts over with a new file for the spare, after its file turned out to be missing or unusable. */
+static void replace_spare(struct wal *wal)
 {
-    retire_segments(wal, wal->segment_count - 1, false);
-    wal->segments[0].used_bytes = WAL_SEGMENT_HEADER_BYTES;
-    wal->roll = wal->roll_again;
-    wal->roll_again = false;
-    wal->resetting = false;
-    wal->reset_done(wal->reset_user);
+    uint64_t number = wal->spare.file.number;
+    logger_info(wal->config.logger, "replacing an unused WAL file that is missing or was changed", "number=%" PRIu64,
+                number);
+    wal->spare = (struct wal_spare){.file = {.number = number, .created_as = number}};
+    wal->retry = true;
 }
 
 static void segment_switch_done(struct wal *wal)
 {
-    struct wal_segment *segment = &wal->segments[wal->segment_count - 1];
-    segment->used_bytes = WAL_SEGMENT_HEADER_BYTES;
-    wal->roll = wal->roll_again;
-    wal->roll_again = false;
+    const struct wal_segment_header *header = &wal->task.header;
+    wal_activate_spare(wal);
+    /* If the member finished recovering while the header was written, another segment must record that (WAL rule 3). */
+    wal->roll = header->uncertain && !wal->uncertain;
+    logger_info(wal->config.logger, "started a new WAL segment",
+                "number=%" PRIu64 " first_index=%" PRIu64 " bytes=%" PRIu64, header->file.number, header->first_index,
+                header->size_bytes);
+    if (wal->task.kind != WAL_RESET) return;
+
+    retire_segments(wal, wal->segment_count - 1, false);
+    wal->resetting = false;
+    wal->reset_done(wal->reset_user);
 }
 
 static void spare_done(struct wal *wal)
@@ -362,16 +400,6 @@ static void spare_done(struct wal *wal)
     }
     if (wal->full) logger_info(wal->config.logger, "disk space is available for the WAL again", "");
     wal_set_full(wal, false);
-}
-
-static void recycle_done(struct wal *wal)
-{
-    struct wal_spare *spare = &wal->spare;
-    if (wal->task.gone) {
-        *spare = (struct wal_spare){.file = {spare->file.number, spare->file.number}}; /* create a new file instead */
-    } else {
-        spare_done(wal);
-    }
 }
 
 static void verify_retired_done(struct wal *wal)
@@ -421,7 +449,7 @@ static void maintenance_done(struct disk_job *job)
         return;
     }
     free_maintenance_buffers(task);
-    if (task->saves && (task->out_of_space || task->gone)) {
+    if (task->saves && task->gone) {
         /* The job stopped before it wrote the metadata, but the metadata's generation number was already incremented in
            memory. Schedule another save. Otherwise the scrub would find an older generation on disk, and report a lost
            write. */
@@ -430,25 +458,19 @@ static void maintenance_done(struct disk_job *job)
         slot_file_saved(&wal->metadata_file);
         wal->metadata = task->metadata;
     }
-    switch (task->kind) {
-    case WAL_PREALLOCATE:
-        preallocate_done(wal);
-        break;
-    case WAL_VERIFY_RETIRED:
+
+    if (task->kind == WAL_VERIFY_RETIRED) {
         verify_retired_done(wal);
-        break;
-    case WAL_RECYCLE:
-        recycle_done(wal);
-        break;
-    case WAL_CLEAN_UP:
-        break;
-    case WAL_RESET:
-        reset_done(wal);
-        break;
-    case WAL_SWITCH_SEGMENT:
+    } else if (task->gone) {
+        replace_spare(wal);
+    } else if (task->kind == WAL_PREALLOCATE) {
+        preallocate_done(wal);
+    } else if (task->kind == WAL_RECYCLE) {
+        spare_done(wal);
+    } else if (task->kind != WAL_CLEAN_UP) {
         segment_switch_done(wal);
-        break;
     }
+
     /* Resume an append that is waiting for a segment. Check `failed` again, because the callbacks above may have
        started an append or failed the WAL. */
     if (!wal->failed && wal->write.waiting) wal->begin_batch(wal);
@@ -467,7 +489,7 @@ static void submit_maintenance(struct wal *wal, enum wal_maintenance_kind kind)
         wal_metadata_encode(&task->metadata, generation, task->save.slot);
     }
     /* Maintenance has low priority unless an append or a reset is waiting for it. */
-    bool urgent = kind == WAL_RESET || wal->write.waiting || wal->resetting;
+    bool urgent = wal->write.waiting || wal->resetting;
     task->job = (struct disk_job){.run = maintenance_run, .done = maintenance_done, .urgent = urgent};
     disk_submit(wal->config.queue, &task->job);
 }
@@ -556,9 +578,7 @@ static void submit_recycle(struct wal *wal)
     task->path = wal_segment_path(wal, retired.file);
     task->new_path = wal_segment_path(wal, wal->spare.file);
     logger_info(wal->config.logger, "recycling WAL segment file", "file=%s", task->new_path);
-    task->metadata = wal->metadata;
-    task->metadata.last_segment = number;
-    task->saves = true; /* WAL rule 5 */
+    task->saves = false;
     submit_maintenance(wal, WAL_RECYCLE);
 }
 
@@ -604,11 +624,7 @@ static void submit_preallocate(struct wal *wal)
     task->syncs = task->ends || spare->ready || task->offset / DISK_UNSYNCED_BYTES_MAX != end / DISK_UNSYNCED_BYTES_MAX;
     task->space_needed = check_space ? left : 0;
     task->ready_bytes = spare->ready ? spare->filled_bytes : 0;
-    task->metadata = wal->metadata;
-    uint64_t number = spare->file.number;
-    if (number > task->metadata.last_segment) task->metadata.last_segment = number;
-    if (wal->segment_count == 0) task->metadata.first_segment = number;
-    task->saves = task->ends && !spare->ready; /* WAL rule 5 */
+    task->saves = false;
     wal->retry = false;
     submit_maintenance(wal, WAL_PREALLOCATE);
 }
@@ -635,40 +651,48 @@ static void submit_spare(struct wal *wal)
     }
 }
 
-/* Turns the spare into an empty segment that continues after the WAL's last entry, and encodes its header for the
-   maintenance job to write. Returns the segment number. */
-static uint64_t activate_spare(struct wal *wal)
+/* Returns the header for the spare. The new segment starts with the waiting batch, which may replace entries. If there
+   is none, it starts after the WAL's last entry. */
+static struct wal_segment_header next_header(const struct wal *wal)
+{
+    const struct wal_write *write = &wal->write;
+    return (struct wal_segment_header){
+        .log_id = wal->log_id,
+        .file = wal->spare.file,
+        .size_bytes = wal->spare.filled_bytes,
+        .first_index = write->waiting ? entry_index(write->entries[write->batch_begin]) : wal->last_index + 1,
+        .previous_term = write->waiting ? write->previous_term : wal->last_term,
+        .previous_chain = write->waiting ? write->previous_chain : wal->last_chain,
+        .first_batch_number = wal->next_batch_number,
+        .uncertain = wal->uncertain, /* WAL rule 3 in wal_scan.h */
+        .extent_known = wal->uncertain && wal->extent_known,
+        .known_last_index = wal->uncertain ? wal->known_last_index : 0,
+        .known_last_term = wal->uncertain ? wal->known_last_term : 0,
+    };
+}
+
+static void submit_segment_switch(struct wal *wal)
 {
     struct wal_maintenance *task = &wal->task;
-    struct wal_spare spare = wal->spare;
-    wal->spare = (struct wal_spare){0};
-    wal->roll = true; /* until the header is written, an append would go to its offset */
-    struct wal_segment_header header = wal_next_header(wal, spare.file, spare.filled_bytes);
-    header.first_index = wal->last_index + 1;
-    header.previous_term = wal->last_term;
-    header.previous_chain = wal->last_chain;
-    wal_segment_header_encode(&header, task->header);
-    struct wal_segment *segment = wal_add_segment(wal, spare.file);
-    segment->tags = spare.tags;
-    segment->size_bytes = spare.filled_bytes;
-    task->path = wal_segment_path(wal, spare.file);
-    return spare.file.number;
+    uint64_t number = wal->spare.file.number;
+    CHECK(!wal->write.submitted && number > wal->metadata.last_segment);
+
+    task->path = wal_segment_path(wal, wal->spare.file);
+    task->data = mem_alloc_aligned(DISK_ALIGNMENT, WAL_SEGMENT_BYTES_MIN);
+    task->header = next_header(wal);
+    task->metadata = (struct wal_metadata){.log_id = wal->log_id,
+                                           .first_segment = wal->resetting ? number : wal->metadata.first_segment,
+                                           .last_segment = number};
+    task->saves = true;
+    submit_maintenance(wal, wal->resetting ? WAL_RESET : WAL_SWITCH_SEGMENT);
 }
 
-static void submit_reset(struct wal *wal)
-{
-    uint64_t number = activate_spare(wal);
-    wal->task.metadata = (struct wal_metadata){.log_id = wal->log_id, .first_segment = number, .last_segment = number};
-    wal->task.saves = true;
-    submit_maintenance(wal, WAL_RESET);
-}
-
-/* Returns true if the current segment is corrupt, a spare is ready, and no append is in flight that could switch
-   segments itself. */
-static bool must_switch_segment(const struct wal *wal)
+/* Returns true if an append or a reset is waiting for a new segment. An idle WAL needs one if its current segment is
+   corrupt, so that this segment can be removed. */
+static bool needs_new_segment(const struct wal *wal)
 {
     bool corrupt = wal->segment_count > 0 && wal->segments[wal->segment_count - 1].corrupt;
-    return corrupt && !wal->write.active && wal->spare.ready;
+    return wal->write.waiting || wal->resetting || (corrupt && !wal->write.active);
 }
 
 /* Returns true if a file is waiting to be deleted, or if the metadata still lists a retired segment. */
@@ -681,20 +705,16 @@ static bool has_outdated_files(const struct wal *wal)
 void wal_schedule_maintenance(struct wal *wal)
 {
     if (wal->failed || wal->task.active) return;
+    /* Free space for the spare that a reset needs. The last segment stays until its replacement is listed. */
+    if (wal->resetting && !wal->spare.ready && wal->segment_count > 1)
+        retire_segments(wal, wal->segment_count - 1, false);
+
     bool outdated = has_outdated_files(wal) && !must_keep_files(wal);
-    if (wal->resetting && wal_spare_suffices(wal)) {
-        submit_reset(wal);
-    } else if (must_switch_segment(wal) && !wal->resetting) {
-        activate_spare(wal);
-        wal->task.saves = false;
-        submit_maintenance(wal, WAL_SWITCH_SEGMENT);
+    if (needs_new_segment(wal) && spare_suffices(wal)) {
+        submit_segment_switch(wal);
     } else if (outdated || (wal->resave && wal->segment_count > 0)) {
         submit_clean_up(wal, outdated); /* raises the first segment before a file is recycled (WAL rule 7) */
-    } else if (!wal_spare_suffices(wal) && !(wal->write.submitted && wal->write.begins_segment) &&
-               (!wal->full || wal->retry)) {
-        /* The condition above excludes the time in which an append is turning the spare into a new segment. If another
-           spare were created then, a crash could leave two unused files, and recovery couldn't tell which one comes
-           next. */
+    } else if (!spare_suffices(wal) && (!wal->full || wal->retry)) {
         submit_spare(wal);
     }
 }
@@ -728,8 +748,6 @@ void wal_reset(struct wal *wal, raft_index index, raft_term term, uint32_t chain
     wal->resetting = true;
     wal->reset_done = done;
     wal->reset_user = user;
-    /* Keep the last segment until its replacement exists, because the metadata must always list a segment. */
-    if (!wal->spare.ready && wal->segment_count > 1) retire_segments(wal, wal->segment_count - 1, false);
     wal_schedule_maintenance(wal);
 }
 
@@ -824,9 +842,4 @@ void wal_mark_corrupt(struct wal *wal, uint64_t number, uint64_t offset, const c
         wal_segment_mark_corrupt(wal, &wal->segments[i], offset, why);
         return;
     }
-}
-
-struct wal_file wal_ready_spare(const struct wal *wal)
-{
-    return wal->spare.ready ? wal->spare.file : (struct wal_file){0};
 }

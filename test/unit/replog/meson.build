@@ -26,6 +26,7 @@ replog_tests = [
     'wal_salvage',
     'wal_scan',
     'wal_scrub',
+    'wal_spare',
     'membership',
     'membership_change',
     'node_scripts',

@@ -26,18 +26,20 @@ TEST(test_appends_and_recovers)
     wal_fixture_free(&fixture);
 }
 
-/* Each batch takes one write call and one sync, even if it begins a segment. */
+/* Each batch takes one write call and one sync. A new segment adds its header and the two slots of the metadata. */
 TEST(test_one_write_and_one_sync)
 {
     start(64 * KIB);
     for (unsigned i = 0; i < 60; i++) {
         disk_fixture_run(&fixture.disk_fixture);
+        uint64_t segment = metadata().last_segment;
         wal_fixture_begin_write(&fixture, fixture.log.last_index, 1, 3000);
         uint64_t writes = fixture.disk_fixture.disk.counters.writes, syncs = fixture.disk_fixture.disk.counters.syncs;
-        assert_true(disk_fixture_run_one(&fixture.disk_fixture));
-        assert_int_equal(fixture.written_count, i + 1);
-        assert_int_equal(fixture.disk_fixture.disk.counters.writes, writes + 1);
-        assert_int_equal(fixture.disk_fixture.disk.counters.syncs, syncs + 1);
+        while (fixture.written_count == i) assert_true(disk_fixture_run_one(&fixture.disk_fixture));
+
+        unsigned expected = metadata().last_segment == segment ? 1 : 2 + SLOT_COUNT;
+        assert_int_equal(fixture.disk_fixture.disk.counters.writes, writes + expected);
+        assert_int_equal(fixture.disk_fixture.disk.counters.syncs, syncs + expected);
     }
     assert_true(metadata().last_segment >= 4);
     wal_fixture_free(&fixture);
@@ -51,9 +53,9 @@ TEST(test_segments_grow)
     uint64_t second = disk_fixture_size(&fixture.disk_fixture, wal_fixture_segment(2));
     assert_true(second >= WAL_SEGMENT_HEADER_BYTES + wal_batch_file_bytes(WAL_BATCH_RECORD_BYTES_TARGET));
     assert_true(second >= 4 * WAL_FIRST_SEGMENT_BYTES);
-    assert_int_equal(metadata().last_segment, 2);
+    assert_int_equal(metadata().last_segment, 1);
     assert_int_equal(wal_bytes(fixture.manager), WAL_FIRST_SEGMENT_BYTES);
-    while (metadata().last_segment < 4) wal_fixture_append(&fixture, 1, 1000 * KIB);
+    while (metadata().last_segment < 3) wal_fixture_append(&fixture, 1, 1000 * KIB);
     assert_int_equal(disk_fixture_size(&fixture.disk_fixture, wal_fixture_segment(3)), 4 * second);
     assert_int_equal(disk_fixture_size(&fixture.disk_fixture, wal_fixture_segment(4)), 64 * MIB);
     assert_int_equal(wal_bytes(fixture.manager), WAL_FIRST_SEGMENT_BYTES + 5 * second);
@@ -68,10 +70,9 @@ TEST(test_an_append_does_not_wait_for_a_spare)
 {
     start(64 * MIB);
     wal_fixture_begin_write(&fixture, 0, 1, 10);
-    assert_true(disk_fixture_run_one(&fixture.disk_fixture));
-    assert_int_equal(fixture.written_count, 1);
+    while (fixture.written_count == 0) assert_true(disk_fixture_run_one(&fixture.disk_fixture));
     unsigned between = 0;
-    while (metadata().last_segment < 2) {
+    while (disk_fixture_waiting(&fixture.disk_fixture) > 0) {
         assert_int_equal(disk_fixture_waiting(&fixture.disk_fixture), 1); /* one step of filling the spare */
         wal_fixture_begin_write(&fixture, fixture.log.last_index, 1, 10);
         unsigned before = fixture.written_count;
@@ -81,25 +82,6 @@ TEST(test_an_append_does_not_wait_for_a_spare)
         between++;
     }
     assert_true(between >= 4);
-    wal_fixture_free(&fixture);
-}
-
-/* A crash left an unfinished file after the spare, which recovery removes. No later recovery may miss that file. */
-TEST(test_a_file_after_the_spare_leaves_no_hole)
-{
-    start(128 * KIB);
-    wal_fixture_append(&fixture, 1, 10);
-    assert_int_equal(metadata().last_segment, 2);
-    struct disk *disk = &fixture.disk_fixture.disk.disk;
-    struct disk_file *file;
-    assert_int_equal(disk_open(disk, wal_fixture_segment(3), DISK_WRITE | DISK_CREATE, &file), ERR_OK);
-    disk_close(disk, file);
-    assert_int_equal(disk_sync_directory(disk, LOG_DIRECTORY), ERR_OK);
-
-    restart(WAL_CLEAN);
-    assert_false(disk_fixture_exists(&fixture.disk_fixture, wal_fixture_segment(3)));
-    while (metadata().last_segment == 2) wal_fixture_append(&fixture, 1, 10 * KIB);
-    restart(WAL_CLEAN);
     wal_fixture_free(&fixture);
 }
 
@@ -193,7 +175,7 @@ TEST(test_removes_what_a_snapshot_covers)
 {
     start(64 * KIB);
     assert_int_equal(wal_remove_before(fixture.manager, 0, 0), 1);
-    while (metadata().last_segment < 6) wal_fixture_append(&fixture, 2, 2000);
+    while (metadata().last_segment < 5) wal_fixture_append(&fixture, 2, 2000);
     raft_index last = fixture.log.last_index;
     assert_int_equal(wal_bytes(fixture.manager), 5 * 64 * KIB);
 
@@ -234,7 +216,7 @@ TEST(test_removes_what_a_snapshot_covers)
 TEST(test_reads_only_what_no_snapshot_covers)
 {
     start(64 * KIB);
-    while (metadata().last_segment < 6) wal_fixture_append(&fixture, 2, 2000);
+    while (metadata().last_segment < 5) wal_fixture_append(&fixture, 2, 2000);
     raft_index last = fixture.log.last_index;
     struct model_log whole = fixture.log;
     wal_fixture_snapshot(&fixture, last - 1);
@@ -272,7 +254,7 @@ TEST(test_files_are_used_again)
                 wal_fixture_append(&fixture, 1, 3000);
                 if (metadata().last_segment == last) continue;
                 last = metadata().last_segment;
-                made[restarts] += disk_fixture_exists(&fixture.disk_fixture, wal_fixture_segment(last));
+                made[restarts] += disk_fixture_exists(&fixture.disk_fixture, wal_fixture_segment(last + 1));
             }
             wal_fixture_snapshot(&fixture, fixture.log.last_index);
             wal_remove_before(fixture.manager, fixture.log.last_index, 70 * KIB);
@@ -333,7 +315,7 @@ TEST(test_only_segments_for_small_batches_are_written_twice)
     uint64_t for_small = extra_writes(32 * KIB);
     extra_writes(128 * KIB);
     uint64_t for_large = extra_writes(128 * KIB);
-    assert_true(for_large <= 10 * SLOT_COUNT); /* only the metadata, for each of at most ten segments */
+    assert_true(for_large <= 10 * (1 + SLOT_COUNT)); /* header and metadata of each of at most ten segments */
     assert_true(for_small > for_large + 4);
     assert_true(extra_writes(32 * KIB) > for_large + 4);
 
@@ -357,6 +339,8 @@ TEST(test_a_blocked_append_gets_a_small_segment)
     wal_fixture_begin_write(&fixture, fixture.log.last_index, 1, 400 * KIB);
     assert_true(wal_is_blocked(fixture.manager));
     wal_tick(fixture.manager);
+    while (wal_is_blocked(fixture.manager)) assert_true(disk_fixture_run_one(&fixture.disk_fixture));
+    assert_int_equal(wal_segment_count(fixture.manager), 2); /* the switch is still to come, but needs no space */
     disk_fixture_run(&fixture.disk_fixture);
     assert_int_equal(fixture.written_count, before + 1);
     assert_int_equal(fixture.not_full_count, 0);
@@ -371,7 +355,7 @@ TEST(test_a_full_disk)
     start(64 * KIB);
     wal_fixture_append(&fixture, 1, 10);
     fixture.disk_fixture.disk.capacity_bytes = sim_disk_used_bytes(&fixture.disk_fixture.disk) + 20 * KIB;
-    assert_int_equal(metadata().last_segment, 2);
+    assert_int_equal(metadata().last_segment, 1);
     /* Writes until the first segment and the spare are full. */
     unsigned written = 0;
     while (fixture.full_count == 0) {
@@ -446,33 +430,6 @@ TEST(test_disk_full_from_the_start)
     wal_fixture_free(&fixture);
 }
 
-/* A live copy may have the spare from before its preallocation, and the metadata from afterward. */
-TEST(test_an_empty_spare_is_not_ready)
-{
-    start(64 * KIB);
-    wal_fixture_append(&fixture, 1, 10);
-    struct disk *disk = &fixture.disk_fixture.disk.disk;
-    disk_fixture_truncate(&fixture.disk_fixture, wal_fixture_segment(2), 0);
-
-    wal_fixture_restart(&fixture, true);
-    wal_expect_gap(fixture.manager);
-    assert_int_equal(wal_fixture_recover(&fixture), ERR_OK);
-    assert_int_equal(wal_ready_spare(fixture.manager).number, 0);
-
-    /* There is no space to fill the file, so it is removed. The next start must not miss it. */
-    uint64_t capacity_bytes = fixture.disk_fixture.disk.capacity_bytes;
-    fixture.disk_fixture.disk.capacity_bytes = sim_disk_used_bytes(&fixture.disk_fixture.disk) + 20 * KIB;
-    wal_tick(fixture.manager);
-    disk_fixture_run(&fixture.disk_fixture);
-    assert_int_equal(fixture.full_count, 1);
-    assert_int_equal(disk_sync_directory(disk, LOG_DIRECTORY), ERR_OK);
-    fixture.disk_fixture.disk.capacity_bytes = capacity_bytes;
-    restart(WAL_CLEAN);
-    for (unsigned i = 0; i < 30; i++) wal_fixture_append(&fixture, 1, 3000);
-    restart(WAL_CLEAN);
-    wal_fixture_free(&fixture);
-}
-
 /* If a spare is too small for a batch and can't grow, it can still be used for smaller ones. */
 TEST(test_a_spare_that_cannot_grow)
 {
@@ -496,7 +453,7 @@ TEST(test_a_spare_that_cannot_grow)
 static void keep_files(void)
 {
     start(64 * KIB);
-    while (metadata().last_segment < 6) wal_fixture_append(&fixture, 1, 3000);
+    while (metadata().last_segment < 5) wal_fixture_append(&fixture, 1, 3000);
     wal_fixture_snapshot(&fixture, fixture.log.last_index);
     wal_remove_before(fixture.manager, fixture.log.last_index, 0);
     disk_fixture_run(&fixture.disk_fixture);
@@ -506,7 +463,7 @@ static void keep_files(void)
 /* Somebody deletes the file before, while, or after it is verified. */
 TEST(test_a_kept_file_is_deleted)
 {
-    for (unsigned jobs = 0; jobs < 3; jobs++) {
+    for (unsigned jobs = 0; jobs < 4; jobs++) {
         keep_files();
         wal_fixture_begin_write(&fixture, fixture.log.last_index, 1, 55000); /* it begins the next segment */
         for (unsigned i = 0; i < jobs; i++) assert_true(disk_fixture_run_one(&fixture.disk_fixture));

@@ -120,7 +120,7 @@ TEST(test_a_batch_is_missing)
         if (alone) {
             assert_int_equal(fixture.result.gap.segment_number, 1);
             assert_int_equal(fixture.result.gap.offset, FIRST_BATCH + 3 * BATCH);
-            assert_int_equal(files_aside(), 2); /* the spare, too */
+            assert_int_equal(files_aside(), 1);
             check_copy();
         } else { /* the other members have what is missing */
             assert_int_equal(fixture.result.outcome, WAL_UNCERTAIN);
@@ -190,7 +190,8 @@ TEST(test_a_segment_without_its_header)
     sim_disk_copy_part(&copy, &fixture.disk_fixture.disk, segment, WAL_SEGMENT_HEADER_BYTES, UINT64_MAX);
     copy_the_rest();
     assert_int_equal(start_copy(true), ERR_OK);
-    assert_int_equal(fixture.result.last_index, first_of_next); /* one batch without a header is good */
+    assert_int_equal(fixture.result.last_index, first_of_next - 1);
+    assert_int_equal(files_aside(), 1);
     check_copy();
     end();
 }
@@ -215,6 +216,22 @@ TEST(test_a_gap_does_not_explain_a_missing_segment)
         assert_int_equal(files_aside(), 0); /* so the next start finds the same */
         end();
     }
+}
+
+/* The spare is copied before its preallocation, and the metadata once the spare has become a segment. */
+TEST(test_an_empty_spare_is_listed)
+{
+    begin(1, 3);
+    fill_segment();
+    copy_the_rest();
+    struct disk_file *file;
+    assert_int_equal(disk_open(&copy.disk, wal_fixture_segment(2), DISK_WRITE, &file), ERR_OK);
+    assert_int_equal(disk_truncate(&copy.disk, file, 0), ERR_OK);
+    disk_close(&copy.disk, file);
+
+    assert_int_equal(start_copy(true), ERR_OK);
+    check_copy();
+    end();
 }
 
 /* The metadata name segments that didn't exist yet when the directory was listed. */

@@ -68,7 +68,7 @@ TEST(test_a_corrupt_batch)
     wal_clear_uncertainty(fixture.manager);
     wal_fixture_append(&fixture, 1, 100);
     uint64_t last = metadata().last_segment;
-    assert_int_equal(last, 6);
+    assert_int_equal(last, 5);
     restart(WAL_CLEAN);
     assert_int_equal(fixture.result.last_index, 8);
     assert_int_equal(wal_fixture_read(&fixture, 1, 8, UINT64_MAX), 8);
@@ -101,8 +101,7 @@ TEST(test_uncertainty_is_cleared_during_a_write)
         start(64 * KIB);
         wal_fixture_append(&fixture, 1, 3000);
         wal_fixture_append(&fixture, 1, 3000);
-        disk_fixture_remove(&fixture.disk_fixture,
-                            wal_fixture_segment(2)); /* this was the spare, but recovery can't know */
+        disk_fixture_flip(&fixture.disk_fixture, wal_fixture_segment(1), batch_offset(2) + WAL_BLOCK_BYTES - 1, 4);
         recover_uncertain();
         wal_tick(fixture.manager);
         disk_fixture_run(&fixture.disk_fixture);
@@ -150,18 +149,18 @@ TEST(test_an_append_to_a_deleted_segment_fails)
     wal_fixture_free(&fixture);
 }
 
-/* The segment that replaces a corrupt one is reported, too, before its header is written. */
-TEST(test_no_append_overwrites_the_header_during_a_second_switch)
+/* An append arrives while an idle WAL is replacing its corrupt segment. */
+TEST(test_an_append_waits_for_a_switch_in_flight)
 {
     start(64 * KIB);
     wal_fixture_append(&fixture, 3, 100);
     wal_mark_corrupt(fixture.manager, 1, 0, "unreadable");
-    wal_mark_corrupt(fixture.manager, 2, 0, "unreadable");
-    while (wal_segment_count(fixture.manager) < 3) assert_true(disk_fixture_run_one(&fixture.disk_fixture));
+    assert_int_equal(disk_fixture_waiting(&fixture.disk_fixture), 1);
 
     wal_fixture_append(&fixture, 2, 100);
     restart(WAL_CLEAN);
     assert_int_equal(wal_fixture_read(&fixture, 4, 5, UINT64_MAX), 2);
+    assert_int_equal(metadata().last_segment, 2);
     wal_fixture_free(&fixture);
 }
 
@@ -170,9 +169,10 @@ TEST(test_a_start_keeps_the_evidence_of_missing_segments)
 {
     for (uint64_t count = 2; count <= 4; count++) {
         for (unsigned missing = 1; missing < 1u << count; missing++) {
+            if (missing == 1u << (count - 1)) continue; /* only the spare */
             start(64 * KIB);
             do wal_fixture_append(&fixture, 1, 3000);
-            while (metadata().last_segment < count);
+            while (metadata().last_segment < count - 1);
             raft_index last = fixture.log.last_index;
             for (uint64_t i = 0; i < count; i++) {
                 if (missing >> i & 1) disk_fixture_remove(&fixture.disk_fixture, wal_fixture_segment(i + 1));
@@ -195,7 +195,7 @@ TEST(test_a_start_needs_no_segment_that_the_snapshot_covers)
 {
     for (uint64_t missing = 1; missing <= 3; missing++) {
         start(64 * KIB);
-        while (metadata().last_segment < 5) wal_fixture_append(&fixture, 1, 3000);
+        while (metadata().last_segment < 4) wal_fixture_append(&fixture, 1, 3000);
         wal_fixture_snapshot(&fixture, fixture.log.last_index);
         wal_fixture_append(&fixture, 1, 10);
         raft_index last = fixture.log.last_index;
@@ -214,18 +214,17 @@ TEST(test_a_start_needs_no_segment_that_the_snapshot_covers)
 
 TEST(test_a_missing_segment)
 {
-    for (uint64_t missing = 1; missing <= 5; missing++) {
+    for (uint64_t missing = 1; missing <= 4; missing++) {
         start(64 * KIB);
-        while (metadata().last_segment < 5) wal_fixture_append(&fixture, 1, 3000);
+        while (metadata().last_segment < 4) wal_fixture_append(&fixture, 1, 3000);
         raft_index last = fixture.log.last_index;
         disk_fixture_remove(&fixture.disk_fixture, wal_fixture_segment(missing));
         wal_fixture_restart(&fixture, true);
         assert_int_equal(wal_fixture_recover(&fixture), ERR_OK);
         assert_int_equal(fixture.result.outcome, WAL_UNCERTAIN);
-        /* The fifth segment is the spare. Without it, recovery can't know this. */
-        assert_int_equal(fixture.result.last_index < last, missing < 5);
-        /* If the last used segment or the spare is missing, the end of the log is unknown. */
-        if (missing >= 4) assert_false(fixture.result.extent_known);
+        assert_true(fixture.result.last_index < last);
+        /* If the last segment is missing, the end of the log is unknown. */
+        if (missing == 4) assert_false(fixture.result.extent_known);
         fixture.log = fixture.found;
         fixture.next = fixture.found;
         wal_tick(fixture.manager);
@@ -260,7 +259,7 @@ TEST(test_an_erased_segment_is_not_taken_for_a_spare)
     for (uint64_t current = 1; current <= 3; current++) {
         for (int keeps_size = 0; keeps_size <= 1; keeps_size++) {
             start(64 * KIB);
-            while (metadata().last_segment <= current) wal_fixture_append(&fixture, 1, 3000);
+            while (metadata().last_segment < current) wal_fixture_append(&fixture, 1, 3000);
             disk_fixture_truncate(&fixture.disk_fixture, wal_fixture_segment(current), 0);
             if (keeps_size) disk_fixture_truncate(&fixture.disk_fixture, wal_fixture_segment(current), 64 * KIB);
 
@@ -275,7 +274,7 @@ TEST(test_a_segment_is_truncated_within_its_header)
 {
     for (uint64_t size = 1; size < WAL_BLOCK_BYTES; size += 85) {
         start(64 * KIB);
-        while (metadata().last_segment <= 2) wal_fixture_append(&fixture, 1, 3000);
+        while (metadata().last_segment < 2) wal_fixture_append(&fixture, 1, 3000);
         disk_fixture_truncate(&fixture.disk_fixture, wal_fixture_segment(2), size);
 
         assert_uncertain_until_cleared();
@@ -290,7 +289,7 @@ TEST(test_a_spare_with_a_bad_block_does_not_hide_a_missing_segment)
     for (uint64_t current = 1; current <= 3; current++) {
         for (unsigned i = 0; i < ARRAY_COUNT(offsets); i++) {
             start(64 * KIB);
-            while (metadata().last_segment <= current) wal_fixture_append(&fixture, 1, 3000);
+            while (metadata().last_segment < current) wal_fixture_append(&fixture, 1, 3000);
             disk_fixture_remove(&fixture.disk_fixture, wal_fixture_segment(current));
             disk_fixture_flip(&fixture.disk_fixture, wal_fixture_segment(current + 1), offsets[i] + 60, 4);
 
@@ -328,21 +327,13 @@ static void lose_metadata(bool corruption)
 TEST(test_lost_metadata)
 {
     for (int corruption = 0; corruption <= 1; corruption++) {
-        /* An unused spare after the last segment shows that the log is complete. */
+        /* A later segment may be missing, or the blank file may have been one. Restarts don't change this. */
         start(64 * KIB);
-        for (unsigned i = 0; i < 30; i++) wal_fixture_append(&fixture, 1, 3000);
+        for (unsigned i = 0; i < 60; i++) wal_fixture_append(&fixture, 1, 3000);
         lose_metadata(corruption);
-        restart(WAL_CLEAN);
-        assert_true(disk_fixture_logged(&fixture.disk_fixture, "WAL metadata is missing or corrupt"));
-        assert_true(disk_fixture_logged(&fixture.disk_fixture, LOG_METADATA));
-        for (unsigned i = 0; i < 30; i++) wal_fixture_append(&fixture, 1, 3000);
-        restart(WAL_CLEAN);
-
-        /* Without a spare, a later segment may be missing. Restarts don't change this. */
-        uint64_t spare = metadata().last_segment;
-        lose_metadata(corruption);
-        disk_fixture_remove(&fixture.disk_fixture, wal_fixture_segment(spare));
         recover_uncertain();
+        assert_true(disk_fixture_logged(&fixture.disk_fixture, "WAL metadata is missing or corrupt"));
+        assert_non_null(strstr(fixture.result.corruption, LOG_METADATA));
         assert_int_equal(fixture.result.last_index, 60);
         wal_tick(fixture.manager);
         disk_fixture_run(&fixture.disk_fixture);
@@ -372,7 +363,7 @@ TEST(test_an_emptied_segment_is_noticed_without_metadata)
     enum { EMPTIED, ZEROED, EMPTIED_WITHOUT_SPARE, CASES };
     for (unsigned loss = 0; loss < CASES; loss++) {
         start(64 * KIB);
-        while (metadata().last_segment <= 2) wal_fixture_append(&fixture, 1, 3000);
+        while (metadata().last_segment < 2) wal_fixture_append(&fixture, 1, 3000);
         disk_fixture_truncate(&fixture.disk_fixture, wal_fixture_segment(2), 0);
         if (loss == ZEROED) disk_fixture_truncate(&fixture.disk_fixture, wal_fixture_segment(2), 64 * KIB);
         if (loss == EMPTIED_WITHOUT_SPARE) disk_fixture_remove(&fixture.disk_fixture, wal_fixture_segment(3));
@@ -395,7 +386,7 @@ TEST(test_other_files)
         assert_true(disk_fixture_logged(&fixture.disk_fixture,
                                         slot == 0 ? "two slots is corrupt: file=" LOG_METADATA " offset=0 "
                                                   : "two slots is corrupt: file=" LOG_METADATA " offset=8192 "));
-        assert_int_equal(metadata().last_segment, 2);
+        assert_int_equal(metadata().last_segment, 1);
     }
     /* Files of an incomplete removal are deleted. Foreign files are kept. */
     struct disk_file *file;
@@ -461,7 +452,7 @@ TEST(test_what_cannot_be_read)
     disk_fixture_unreadable(&fixture.disk_fixture, LOG_METADATA, SLOT_BYTES, 1);
     restart(WAL_CLEAN);
     disk_fixture_unreadable(&fixture.disk_fixture, LOG_METADATA, 0, 2 * SLOT_BYTES);
-    restart(WAL_CLEAN);
+    restart(WAL_UNCERTAIN);
     assert_true(disk_fixture_logged(&fixture.disk_fixture, "WAL metadata is missing or corrupt"));
     wal_fixture_free(&fixture);
 }
@@ -475,7 +466,7 @@ TEST(test_corruption_found_while_serving)
     for (int current = 0; current <= 1; current++) {
         for (int idle = 0; idle <= 1; idle++) {
             start(64 * KIB);
-            while (metadata().last_segment < 4) wal_fixture_append(&fixture, 1, 3000);
+            while (metadata().last_segment < 3) wal_fixture_append(&fixture, 1, 3000);
             raft_index last = fixture.log.last_index, until;
             uint64_t number = current ? 3 : 2;
             assert_int_equal(wal_corrupt_segments(fixture.manager, &until), 0);
@@ -551,7 +542,7 @@ TEST(test_a_crash_while_corruption_is_repaired)
         for (uint64_t at = 1; crashed; at++) {
             wal_fixture_init(&fixture, at, 64 * KIB);
             wal_fixture_recover_ok(&fixture, WAL_CLEAN);
-            while (metadata().last_segment < 4) wal_fixture_append(&fixture, 1, 3000);
+            while (metadata().last_segment < 3) wal_fixture_append(&fixture, 1, 3000);
             raft_index last = fixture.log.last_index, until;
             disk_fixture_flip(&fixture.disk_fixture, wal_fixture_segment(3), batch_offset(0) + 60, 4);
             fixture.disk_fixture.disk.crash_at = fixture.disk_fixture.disk.counters.operations + at;
@@ -596,7 +587,7 @@ TEST(test_the_metadata_are_saved_again)
             disk_fixture_run(&fixture.disk_fixture);
             if (at == 0) {
                 assert_false(wal_resaving_metadata(fixture.manager));
-                assert_int_equal(metadata().last_segment, 2); /* both slots are equal */
+                assert_int_equal(metadata().last_segment, 1); /* both slots are equal */
             }
             disk_fixture_drop(&fixture.disk_fixture);
             restart(WAL_CLEAN);

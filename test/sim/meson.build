@@ -66,6 +66,7 @@ sim_sources = files(
     'sweeps/sim_sweep_error.c',
     'sweeps/sim_sweep_flip.c',
     'sweeps/sim_sweep_fork.c',
+    'sweeps/sim_sweep_switch.c',
     'sweeps/sim_sweep_torn.c',
 )
 sim_programs = ['one_seed', 'sweeps']

@@ -148,7 +148,10 @@ static bool is_harmless(const struct sim_fault_budget *budget, unsigned node, co
     const struct sim_disk *disk = &budget->cluster->nodes[node].disk;
     /* A copy in progress may contain an older snapshot. It then needs the sector, and has no peer to fetch it from. */
     if (disk->copied && budget->cluster->node_count == 1) return false;
-    return !budget->nodes[node].suspect && sim_files_sector_is_covered(disk, location);
+    if (budget->nodes[node].suspect) return false;
+    /* A start verifies the spare. A running node might make it the current segment, with its corrupt block. */
+    if (budget->cluster->nodes[node].state == SIM_NODE_DOWN && sim_files_is_spare(disk, location->path)) return true;
+    return sim_files_sector_is_covered(disk, location);
 }
 
 /* Returns true if the member has been part of the cluster. */
@@ -381,10 +384,18 @@ bool sim_budget_delete_file(struct sim_fault_budget *budget, unsigned number)
 {
     struct sim_node *node = &budget->cluster->nodes[number];
     if (node->state != SIM_NODE_UP || node->stopping || budget->nodes[number].suspect) return false;
-    if (!has_been_member(budget, number) || !may_be_suspect(budget, number)) return false;
+    if (!has_been_member(budget, number)) return false;
     enum sim_file_kind kind = random_chance(&budget->random, 750) ? SIM_FILE_LOG : SIM_FILE_SNAPSHOT;
     struct sim_location location;
     if (!pick_location_in(budget, number, kind, &location)) return false;
+
+    /* Any number of nodes may lose their spare, and none may report a missing file because of that. */
+    if (sim_files_is_spare(&node->disk, location.path)) {
+        sim_world_note(budget->cluster->world, number, "disk: the spare %s is deleted", location.path);
+        sim_disk_unlink(&node->disk, location.path);
+        return true;
+    }
+    if (!may_be_suspect(budget, number)) return false;
 
     set_suspect(budget, number);
     node->was_corrupted = true;

@@ -207,6 +207,14 @@ bool sim_files_is_missing(const struct sim_disk *disk, const char *path)
     return strcmp(path, current) == 0;
 }
 
+bool sim_files_is_spare(const struct sim_disk *disk, const char *path)
+{
+    struct wal_file file;
+    struct wal_metadata metadata;
+    return wal_segment_name_parse(name_of(path), &file) && read_log_metadata(disk, &metadata) &&
+           file.number > metadata.last_segment && !sim_checker_segment_begun(disk, path);
+}
+
 bool sim_files_segment_is_in_use(const struct sim_disk *disk, const char *path)
 {
     struct wal_file file;

@@ -28,6 +28,8 @@ uint64_t sim_files_slot_generation(const struct sim_disk *disk, const char *path
 /* Returns true if the next start needs this segment or snapshot, but it doesn't exist. A start needs each file that the
    metadata lists, except for the segments that the snapshot covers. */
 bool sim_files_is_missing(const struct sim_disk *disk, const char *path);
+/* Returns true if the file is a spare: the log's metadata doesn't list it yet, and it has no header. */
+bool sim_files_is_spare(const struct sim_disk *disk, const char *path);
 /* Returns true if the file is a WAL segment, and neither retired nor a spare. */
 bool sim_files_segment_is_in_use(const struct sim_disk *disk, const char *path);
 

@@ -41,6 +41,7 @@ static const struct sim_sweep *const all_sweeps[] = {
     &sim_sweep_crash_all,
     &sim_sweep_kill,
     &sim_sweep_fork,
+    &sim_sweep_switch,
     NULL,
 };
 

@@ -35,7 +35,7 @@ extern const struct sim_sweep sim_sweep_flip_log, sim_sweep_flip_log_metadata, s
     sim_sweep_flip_snapshot, sim_sweep_flip_snapshot_metadata, sim_sweep_flip_both, sim_sweep_flip_leader_dies,
     sim_sweep_flip_everywhere, sim_sweep_flip_large;
 extern const struct sim_sweep sim_sweep_error_write, sim_sweep_error_read, sim_sweep_crash_one, sim_sweep_crash_all,
-    sim_sweep_kill, sim_sweep_fork;
+    sim_sweep_kill, sim_sweep_fork, sim_sweep_switch;
 
 /* Starts all nodes that may run, waits until they agree, writes, and checks everything. */
 void sim_sweep_recovers(struct sim_script *script, struct sim_sweep_case *one);

@@ -79,22 +79,13 @@ static raft_index first_lost(const struct sim_image_file *file, uint64_t offset)
     return header.first_index;
 }
 
-/* Returns true if a node may mistake corruption at this byte for a lost batch. In an unused block, this applies to the
-   last bytes, which mark a complete write. It also applies to any stale block of a recycled segment. */
-static bool looks_written(const struct sim_image_file *file, uint64_t offset)
-{
-    bool of_block = offset < WAL_BLOCK_BYTES || offset >= WAL_SEGMENT_HEADER_BYTES;
-    bool of_marker = offset % WAL_BLOCK_BYTES >= WAL_BLOCK_BYTES - 2;
-    return of_block && (of_marker || !wal_block_is_zero(file->data + offset / WAL_BLOCK_BYTES * WAL_BLOCK_BYTES));
-}
-
 static void declare_corruption(struct sim_script *script, unsigned node, const struct sim_image_file *file,
                                uint64_t offset)
 {
     struct sim_checker *checker = &script->cluster.checker;
     if (begins(file->path, log_files)) {
         raft_index first = first_lost(file, offset);
-        if (first != 0 || looks_written(file, offset)) sim_checker_corrupt(checker, node, first, false);
+        if (first != 0) sim_checker_corrupt(checker, node, first, false);
     } else if (begins(file->path, snapshot_files) && strstr(file->path, "metadata") == NULL) {
         sim_checker_corrupt(checker, node, 1, false);
     }

@@ -185,6 +185,12 @@ static void tear(const struct torn *torn, struct sim_script *script, unsigned no
         if (part > SIM_SECTOR_BYTES) part = SIM_SECTOR_BYTES;
         if (part > 0) sim_script_overwrite(script, node, sector->path, sector->offset, sector->data, (size_t)part);
     }
+
+    /* A new segment is listed after its header is written, and before its first batch is. */
+    if (torn->sectors[node][0].offset == 0 && bytes > SIM_SECTOR_BYTES) {
+        const struct sim_image_file *metadata = file_of(&torn->after, node, "/data/log/metadata");
+        sim_script_overwrite(script, node, metadata->path, 0, metadata->data, metadata->size);
+    }
 }
 
 /* Records the last write without its response, because no node has all of it. */

@@ -538,11 +538,13 @@ static enum error read_segment(struct disk *disk, const char *path, struct buffe
 /* Takes the spares off the list of segments, as startup recovery does (SEGMENTS IN USE in wal.h). */
 static void drop_spares(struct node_data_reader *reading, const struct wal_metadata *metadata)
 {
+    struct wal_spares spares = {0};
+    uint64_t last_written = 0;
     reading->last_listed = metadata->last_segment;
     for (size_t i = reading->segment_count; i-- > 0;) {
         struct segment_file *segment = &reading->segments[i];
         uint64_t number = segment->name.number;
-        if (number < reading->last_listed) return;
+        if (number < reading->last_listed) break;
 
         struct buffer file = {0};
         struct wal_survey survey = {0};
@@ -553,12 +555,19 @@ static void drop_spares(struct node_data_reader *reading, const struct wal_metad
 
         if (number == reading->last_listed && wal_release_0_8_listed_early(metadata, number, &survey))
             reading->last_listed = number > metadata->first_segment ? number - 1 : 0;
-        if (number == reading->last_listed) return;
+        if (number == reading->last_listed) break;
+        if (survey.content == WAL_CONTENT_WRITTEN) last_written = MAX(last_written, number);
+        if (last_written != 0) continue;
+
+        wal_spares_add(&spares, number, &survey);
         bool is_newest = i + 1 == reading->segment_count;
-        if (!is_newest || survey.content == WAL_CONTENT_WRITTEN) continue;
+        if (!is_newest || survey.misplaced_number != 0) continue;
         mem_free(segment->path);
         reading->segment_count--;
     }
+
+    uint64_t lost = wal_spares_find_lost_segment(&spares, MAX(reading->last_listed, last_written));
+    if (lost != 0 && !metadata->may_list_spare) reading->last_listed = lost;
 }
 
 /* Lists the WAL segments, and reports gaps in their numbers as losses. Segments before the oldest existing one aren't
@@ -571,7 +580,8 @@ static void find_segments(struct node_data_reader *reading)
     char corruption[SLOT_CORRUPTION_BYTES];
     disk_list(reading->disk, reading->config->log_directory, visit_segment, reading);
     slots_file_read(reading->disk, reading->config->log_metadata_file, &file);
-    if (wal_metadata_decode(buffer_bytes(&file), &metadata, &generation, corruption) != ERR_OK) {
+    enum error error = wal_metadata_decode(buffer_bytes(&file), &metadata, &generation, corruption);
+    if (error != ERR_OK || (reading->log_id != 0 && metadata.log_id != reading->log_id)) {
         buffer_append_string(missing, "log: the metadata can't be read, so newer segments may be missing, too\n");
         metadata = (struct wal_metadata){.last_segment = 0};
     } else {

@@ -13,8 +13,9 @@
  * has no header, entries may be lost, while a later file is a spare that nothing depends on.
  *
  * The loss of an earlier segment shows in the header of its successor. An unlisted file counts as in use if a checksum
- * proves that this WAL wrote to it (wal_survey.h), so outdated metadata hides no entries. A switch needs no free space:
- * it overwrites the spare and the metadata in place.
+ * proves that this WAL wrote to it (wal_survey.h), so outdated metadata alone hides no entries. A switch needs no free
+ * space: it overwrites the spare and the metadata in place. It checks only the spare's size and first blocks. So if the
+ * rest was corrupted since the spare was prepared, that later counts as corruption of a segment in use.
  *
  * PREALLOCATION. One spare is always prepared in the background, in steps that don't delay appends. It is a recycled
  * file if possible, and otherwise a new, zero-filled one. A spare that turns out to be missing or not blank is

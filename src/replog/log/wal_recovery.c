@@ -393,6 +393,22 @@ static enum error unlist_spares_of_release_0_8(struct wal_recovery *recovery)
     return ERR_OK;
 }
 
+/* Somebody may have put back outdated metadata, and harmed a segment that it doesn't list yet. */
+static void list_lost_segment(struct wal_recovery *recovery)
+{
+    struct wal_spares spares = {0};
+    for (uint32_t i = recovery->used_count; i < recovery->file_count; i++)
+        wal_spares_add(&spares, recovery->files[i].file.number, &recovery->files[i].survey);
+
+    uint64_t last_file = recovery->used_count > 0 ? recovery->files[recovery->used_count - 1].file.number : 0;
+    uint64_t lost = wal_spares_find_lost_segment(&spares, MAX(recovery->last_listed, last_file));
+    if (lost == 0) return;
+
+    recovery->last_listed = lost;
+    while (recovery->used_count < recovery->file_count && recovery->files[recovery->used_count].file.number <= lost)
+        recovery->used_count++;
+}
+
 /* Sets last_listed and used_count. */
 static enum error find_segments_in_use(struct wal_recovery *recovery)
 {
@@ -411,6 +427,10 @@ static enum error find_segments_in_use(struct wal_recovery *recovery)
         /* Without the metadata, any file with data may be a segment that is corrupt, or of another format version. */
         if (recovery->metadata_lost && found->survey.content != WAL_CONTENT_BLANK) break;
     }
+
+    /* A live copy may lack any new file, and a crash of release 0.8 may have left two unused ones. */
+    bool has_one_spare_at_most = !wal->expects_gap && !wal->metadata.may_list_spare;
+    if (error == ERR_OK && has_one_spare_at_most && !recovery->metadata_lost) list_lost_segment(recovery);
     return error;
 }
 

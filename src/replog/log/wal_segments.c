@@ -260,7 +260,7 @@ enum error wal_write_segment_header(struct disk *disk, const char *path, const s
 }
 
 /* Sets task->gone if somebody has deleted, truncated or overwritten the spare since it was prepared. An append is
-   usually waiting, so only the start of the file is read. */
+   usually waiting, so only the start of the file is read. A segment that has got the spare's name is quarantined. */
 static enum error check_spare(struct wal_maintenance *task, struct disk *disk)
 {
     struct disk_file *file;
@@ -277,7 +277,13 @@ static enum error check_spare(struct wal_maintenance *task, struct disk *disk)
     disk_close(disk, file);
 
     task->gone = error != ERR_OK || size_bytes != task->header.size_bytes || survey.content != WAL_CONTENT_BLANK;
-    return task->gone ? disk_remove(disk, task->path) : ERR_OK;
+    if (!task->gone) return ERR_OK;
+    if (survey.misplaced_number == 0) return disk_remove(disk, task->path);
+
+    char *quarantined;
+    error = disk_quarantine(disk, task->path, "incomplete", &quarantined);
+    mem_free(quarantined);
+    return error;
 }
 
 /* Takes the first two steps of a switch of segments (SEGMENTS IN USE in wal.h), unless the spare is gone. */

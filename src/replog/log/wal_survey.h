@@ -23,10 +23,27 @@ struct wal_survey {
     uint64_t size_bytes; /* fed so far */
     enum wal_content content;
     bool has_header; /* the first block is neither unwritten nor partial; it may be corrupt */
+    /* If the file has the header of another segment of this log, that segment's number, and otherwise 0. Somebody has
+       then copied or renamed that segment, so the file may have the only copy of its entries. */
+    uint64_t misplaced_number;
 };
 
 /* Feeds the file's next bytes. `size` must be a multiple of WAL_BLOCK_BYTES, except at the end of the file. */
 void wal_survey_feed(struct wal_survey *survey, uint64_t log_id, struct wal_file file, const uint8_t *data,
                      size_t size);
+
+/* Sums up the files that follow the segments in use. Start with a zeroed struct. */
+struct wal_spares {
+    uint64_t newest_number, oldest_blank_number, misplaced_number_max;
+};
+
+void wal_spares_add(struct wal_spares *spares, uint64_t number, const struct wal_survey *survey);
+
+/*
+ * Returns the number of a segment after `last_used` that these files show to have been in use, or 0. The metadata is then
+ * outdated, and that segment is lost or misplaced. There are two kinds of evidence: a header of such a segment, and a
+ * later file while the expected spare is gone. A spare is created only once its predecessor is in use.
+ */
+uint64_t wal_spares_find_lost_segment(const struct wal_spares *spares, uint64_t last_used);
 
 #endif

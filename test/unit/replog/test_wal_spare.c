@@ -81,14 +81,14 @@ static void harm_file(uint64_t number, enum harm harm)
     }
 }
 
-/* The disk has no space beyond what the log had before. */
+/* The disk has no space beyond what the log had before. Only a running node needs more, to keep what may be a segment. */
 TEST(test_a_harmed_spare_costs_nothing)
 {
     enum { RECYCLED = 1, WHILE_RUNNING = 2, CASES = 4 };
     for (unsigned how = 0; how < CASES; how++) {
         for (enum harm harm = 0; harm < HARM_COUNT; harm++) {
             uint64_t current = start_with_spare(how & RECYCLED);
-            sim->capacity_bytes = sim_disk_used_bytes(sim);
+            if (harm != OTHER_SEGMENT || !(how & WHILE_RUNNING)) sim->capacity_bytes = sim_disk_used_bytes(sim);
             harm_file(current + 1, harm);
             if (!(how & WHILE_RUNNING)) restart(WAL_CLEAN);
 
@@ -180,6 +180,36 @@ TEST(test_stray_files_after_the_last_segment_cost_nothing)
     assert_int_equal(metadata().last_segment, 7);
     restart(WAL_CLEAN);
     wal_fixture_free(&fixture);
+}
+
+TEST(test_a_running_node_keeps_a_segment_that_has_the_name_of_the_spare)
+{
+    harm_file(start_with_spare(false) + 1, OTHER_SEGMENT);
+    fill_segments(1);
+    assert_int_equal(disk_fixture_count(files, LOG_DIRECTORY, ".incomplete-"), 1);
+    wal_fixture_free(&fixture);
+}
+
+/* Only the spare shows that the segment was in use. In the last case, the two files were swapped. */
+TEST(test_outdated_metadata_hides_no_harm_to_the_last_segment)
+{
+    static const enum harm harms[] = {DELETED, EMPTIED, GARBAGE, ZEROED};
+    for (size_t i = 0; i < ARRAY_COUNT(harms); i++) {
+        uint8_t old[SLOT_COUNT * SLOT_BYTES];
+        uint64_t current = start_with_spare(false) + 1;
+        disk_fixture_read(files, LOG_METADATA, 0, old, sizeof old);
+        fill_segments(1);
+        disk_fixture_write(files, LOG_METADATA, 0, old, sizeof old);
+        if (harms[i] == ZEROED) harm_file(current + 1, OTHER_SEGMENT);
+        harm_file(current, harms[i]);
+
+        for (unsigned starts = 0; starts < 2; starts++) {
+            wal_fixture_restart(&fixture, true);
+            assert_int_equal(wal_fixture_recover(&fixture), ERR_OK);
+            assert_int_equal(fixture.result.outcome, WAL_UNCERTAIN);
+        }
+        wal_fixture_free(&fixture);
+    }
 }
 
 TEST(test_outdated_metadata_hides_no_segment)

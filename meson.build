@@ -64,9 +64,8 @@ if get_option('b_sanitize') == 'none' and not get_option('simulation')
         ),
         language: 'c',
     )
-    if get_option('buildtype') != 'debug' # it would hide an uninitialized read, and clang-tidy 14 rejects it
-        add_project_arguments(compiler.get_supported_arguments('-ftrivial-auto-var-init=zero'), language: 'c')
-    endif
+    # Don't add -ftrivial-auto-var-init. With it, GCC 12.2 clears the wrong bytes as padding in an array of large structs, and
+    # so overwrites fields that were initialized.
     # Debian 12's startup files have no landing pads for indirect branches, so the linker would mark the binary as supporting
     # neither protection, although it supports shadow stacks.
     add_project_link_arguments(

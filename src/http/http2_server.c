@@ -348,7 +348,7 @@ static void begin_http2_request(struct http2_stream *stream, struct header_block
 static void receive_headers(struct http2 *http2, const nghttp2_frame *frame)
 {
     bool ended = frame->hd.flags & NGHTTP2_FLAG_END_STREAM;
-    struct http1_header headers[FIELD_COUNT_MAX + 1] __attribute__((uninitialized)); /* too large to zero each time */
+    struct http1_header headers[FIELD_COUNT_MAX + 1];
     struct header_block block = {.headers = headers};
     collect_header_block(http2, &block);
 

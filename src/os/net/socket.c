@@ -108,7 +108,7 @@ static ssize_t plain_receive(struct os_connection *connection, void *data, size_
 
 static ssize_t plain_send(struct os_connection *connection, const struct bytes *parts, size_t part_count)
 {
-    struct iovec vectors[CONNECTION_PARTS_MAX] __attribute__((uninitialized)); /* too large to zero each time */
+    struct iovec vectors[CONNECTION_PARTS_MAX];
     struct msghdr message = {.msg_iov = vectors, .msg_iovlen = part_count};
     for (size_t i = 0; part_count > 1 && i < part_count; i++) {
         vectors[i] = (struct iovec){.iov_base = (void *)parts[i].data, .iov_len = parts[i].size};

@@ -508,7 +508,7 @@ class EtcdctlTest(CommandLine):
             "get a --nosuch",
             "get a --endpoints=a:b",
             "get a --cacert=nosuch",
-            "get a --user=a",
+            "get a --user=:a",
             "lock a --endpoints=127.0.0.1:1 --command-timeout=100ms",
         ):
             self.assertRegex(e2e.coracle("etcdctl", *words.split()).stderr, "^Error: [^\n]+\n$")

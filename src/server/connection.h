@@ -49,8 +49,8 @@ struct upload {
     time_ns
         judged_from; /* its admission, or its last wait for the scheduler; an earlier slow interval isn't its fault */
     struct client_connection *client;
-    struct http2_stream *stream;   /* NULL for HTTP/1.1 */
-    TAILQ_ENTRY(upload) in_client; /* in client->waiting_uploads or ->arriving_uploads, in those phases */
+    void (*on_admitted)(struct upload *upload); /* lets the client continue */
+    TAILQ_ENTRY(upload) in_client;              /* in client->waiting_uploads or ->arriving_uploads, in those phases */
 };
 
 TAILQ_HEAD(upload_queue, upload);
@@ -329,6 +329,12 @@ static inline bool connection_http1_is_waiting(const struct client_connection *c
     return http1->pending.number != 0 || http1->body.in_progress || http1->call.held != NULL;
 }
 
+/* Returns true if a large body mustn't be read yet, because it waits for the check of its credentials or for admission. */
+static inline bool connection_http1_defers_body(const struct client_connection *client)
+{
+    return client->http1->large_body == LARGE_BODY_UNDECIDED || client->http1->upload.phase == UPLOAD_WAITING;
+}
+
 /* ---- connection_limits.c ---- */
 /* Schedules the connection for the next flush. */
 void connection_mark_dirty(struct client_connection *client);
@@ -386,9 +392,11 @@ void connections_review_memory(struct connections *clients);
 /* Once a large HTTP/1.1 body has had to wait, or was discarded, the kernel buffers only about this much for its socket, as it does for a new
    one. It would otherwise take all of the connection's next uploads, and they wouldn't wait at the client. */
 #define WAITING_UPLOAD_BYTES_MAX (64u * 1024)
-/* Begins an upload whose call has valid credentials, or needs none. It is admitted at once, or waits. On admission,
-   `stream` gets its grant; if that is NULL, connection_http1_on_admitted is called. */
-void upload_begin(struct upload *upload, struct client_connection *client, struct http2_stream *stream, size_t bytes);
+/* Begins an upload whose call has valid credentials, or needs none. `on_admitted` is called at once, or after a wait. */
+void upload_begin(struct upload *upload, struct client_connection *client, size_t bytes,
+                  void (*on_admitted)(struct upload *upload));
+/* Returns the counter to which the arriving bytes of an admitted upload must be added, or NULL if they don't count. */
+size_t *upload_progress_counter(const struct upload *upload);
 /* Call it when all has arrived. Does nothing if the upload hasn't begun. */
 void upload_complete(struct upload *upload);
 /* Call it when the call has its result, or is freed. Does nothing if the upload hasn't begun. */
@@ -468,10 +476,6 @@ void connection_http1_open(struct client_connection *client);
 void connection_http1_free(struct client_connection *client);
 /* Executes buffered requests until one has to wait. */
 void connection_http1_process(struct client_connection *client);
-/* Returns true if a large body mustn't be read yet, because it waits for the check of its credentials or for admission. */
-bool connection_http1_defers_body(const struct client_connection *client);
-/* Called when the connection's upload is admitted. */
-void connection_http1_on_admitted(struct client_connection *client);
 /* Returns true if the response in progress is an unbounded stream, such as a watch. */
 bool connection_http1_is_endless(const struct client_connection *client);
 /* Called at each flush. Continues a streamed response. */

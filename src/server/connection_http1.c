@@ -172,12 +172,20 @@ static void http1_on_hold(struct http_call *call, const struct http1_request *re
     connection_touch(call->client);
 }
 
+static void http1_on_admitted(struct upload *upload)
+{
+    struct client_connection *client = upload->client;
+    client->http1->upload_wait = connection_now(client) - client->active;
+    client->active = connection_now(client); /* the wait doesn't count toward the request's timeout */
+    connection_mark_dirty(client);           /* the flush resumes reading */
+}
+
 static void http1_on_receive_body(struct http_call *call, size_t bytes)
 {
     struct client_connection *client = call->client;
     struct client_http1 *http1 = client->http1;
     http1->large_body = LARGE_BODY_WANTED;
-    upload_begin(&http1->upload, client, NULL, bytes);
+    upload_begin(&http1->upload, client, bytes, http1_on_admitted);
 }
 
 static const struct http_call_functions functions = {.out = http1_on_out,
@@ -210,17 +218,6 @@ void connection_http1_reject(struct client_connection *client, enum error error)
     if (error == ERR_TOO_LARGE || error == ERR_HEADERS_TOO_LARGE || error == ERR_URI_TOO_LONG)
         connection_count_rejection(client, LIMIT_REQUEST_SIZE);
     api_reject(&http1->call.api, error, &client->out);
-}
-
-bool connection_http1_defers_body(const struct client_connection *client)
-{
-    return client->http1->large_body == LARGE_BODY_UNDECIDED || client->http1->upload.phase == UPLOAD_WAITING;
-}
-
-void connection_http1_on_admitted(struct client_connection *client)
-{
-    client->http1->upload_wait = connection_now(client) - client->active;
-    client->active = connection_now(client); /* the wait doesn't count toward the request's timeout */
 }
 
 /* Handles a partially received request. If its body is large, the call begins now, to check the credentials first. */

@@ -594,6 +594,13 @@ static void continue_unary_call(struct http2_call *call, enum api_wait wait, str
     free_unary_request(call);
 }
 
+static void http2_on_admitted(struct upload *upload)
+{
+    struct http2_call *call = CONTAINER_OF(upload, struct http2_call, upload);
+    http2_stream_grant(call->http, upload_progress_counter(upload));
+    connection_mark_dirty(call->client); /* the flush sends the credit */
+}
+
 /* The call is authenticated by now, because its messages are paused until then. */
 static void http2_on_large_message(void *user, struct http2_stream *http, size_t size_bytes)
 {
@@ -609,7 +616,7 @@ static void http2_on_large_message(void *user, struct http2_stream *http, size_t
         fail_grpc_call(call, etcd_error_of(error));
     } else {
         update_call_owner(call);
-        upload_begin(&call->upload, client, http, size_bytes);
+        upload_begin(&call->upload, client, size_bytes, http2_on_admitted);
     }
 }
 
@@ -768,7 +775,7 @@ static void http2_on_hold_request(struct http_call *http_call, const struct http
 static void http2_on_receive_body(struct http_call *http_call, size_t bytes)
 {
     struct http2_call *call = call_of(http_call);
-    upload_begin(&call->upload, call->client, call->http, bytes);
+    upload_begin(&call->upload, call->client, bytes, http2_on_admitted);
 }
 
 static const struct http_call_functions plain_functions = {.out = http2_on_out,

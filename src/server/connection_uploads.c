@@ -119,21 +119,21 @@ static void admit_upload(struct upload *upload, bool overtakes)
     upload->has_overtaken = overtakes;
     upload->judged_from = connection_now(upload->client);
     set_upload_phase(upload, UPLOAD_ARRIVING);
-
-    if (upload->stream != NULL) {
-        http2_stream_grant(upload->stream, overtakes ? NULL : &upload->client->clients->uploads.received_bytes);
-    } else {
-        connection_http1_on_admitted(upload->client);
-    }
-    connection_mark_dirty(upload->client); /* the flush sends the credit, or resumes reading */
+    upload->on_admitted(upload);
 }
 
-void upload_begin(struct upload *upload, struct client_connection *client, struct http2_stream *stream, size_t bytes)
+size_t *upload_progress_counter(const struct upload *upload)
+{
+    return upload->has_overtaken ? NULL : &upload->client->clients->uploads.received_bytes;
+}
+
+void upload_begin(struct upload *upload, struct client_connection *client, size_t bytes,
+                  void (*on_admitted)(struct upload *upload))
 {
     const struct connections *clients = client->clients;
     CHECK(upload->phase == UPLOAD_NONE);
     if (client->dead) return;
-    *upload = (struct upload){.bytes = bytes, .client = client, .stream = stream};
+    *upload = (struct upload){.bytes = bytes, .client = client, .on_admitted = on_admitted};
 
     bool others_wait = !TAILQ_EMPTY(&clients->uploads.waiting_uploaders);
     if (!others_wait && fits_in_turn(clients, bytes)) {

@@ -129,7 +129,8 @@ static void receive_http1(struct client_connection *client, struct bytes bytes)
     struct client_http1 *http1 = client->http1;
     if (bytes.size > 0) http1_parser_feed(http1->parser, bytes);
     if (http1->upload.phase == UPLOAD_ARRIVING || http1->upload.phase == UPLOAD_STALLED) {
-        if (!http1->upload.has_overtaken) client->clients->uploads.received_bytes += bytes.size;
+        size_t *counter = upload_progress_counter(&http1->upload);
+        if (counter != NULL) *counter += bytes.size;
         connection_touch(client);
     }
 

@@ -474,8 +474,10 @@ size_t http2_feed(struct http2 *http2, struct bytes bytes, uint64_t work_end, ti
 {
     http2->now = now;
     size_t taken = 0;
-    while (http2->state == HTTP2_OPEN && taken < bytes.size && (taken == 0 || work_done() < work_end)) {
+    size_t response_bytes_end = http2->response_bytes + http2->limits.response_bytes_max;
+    while (http2->state == HTTP2_OPEN && taken < bytes.size) {
         taken += feed_frame(http2, bytes.data + taken, bytes.size - taken);
+        if (work_end != UINT64_MAX && (work_done() >= work_end || http2->response_bytes > response_bytes_end)) break;
     }
     http2_deliver_closed(http2);
     return http2->state == HTTP2_OPEN ? taken : bytes.size;

@@ -102,8 +102,10 @@ void http2_free(struct http2 *http2);
 
 /*
  * Processes received bytes, and returns the number consumed. It stops between frames once work_done() (base/work.h)
- * reaches `work_end`; the caller feeds the rest later. After a connection error, all input is discarded, http2_out
- * produces a GOAWAY, and http2_done then returns true.
+ * reaches `work_end`, or once this call has produced response_bytes_max of responses, so that the caller can check its
+ * memory. The caller feeds the rest later. If `work_end` is UINT64_MAX, it never stops.
+ *
+ * After a connection error, all input is discarded, http2_out produces a GOAWAY, and http2_done then returns true.
  */
 size_t http2_feed(struct http2 *http2, struct bytes bytes, uint64_t work_end, time_ns now);
 /* Appends frames until `out` holds `bytes_max` bytes; the last frame may exceed that. Returns true if more is ready to

@@ -186,6 +186,28 @@ TEST_WITH(test_many_large_responses_to_deferred_requests, NULL, close_fixture)
         assert_true(fixture.sockets[i].open && fixture.sockets[i].received_bytes > 1000000);
 }
 
+/* A transaction's response can't be sent in parts, and these requests arrive in one read. */
+TEST_WITH(test_one_read_does_not_outrun_the_backstop, NULL, close_fixture)
+{
+    clients_open(&fixture, 16 * MIB);
+    put_large("k");
+    struct client_socket *socket = connect_silent();
+    static const uint8_t serializable_get[] = {0x12, 0x07, 0x0a, 0x05, 0x0a, 0x01, 'k', 0x38, 0x01};
+    struct buffer frames = {0};
+    for (uint32_t i = 0; i < MANY; i++) {
+        frame_append_call(&frames, 2 * i + 1, "/etcdserverpb.KV/Txn", NULL);
+        frame_append_message(&frames, 2 * i + 1, bytes_of(serializable_get, sizeof serializable_get), true);
+    }
+
+    size_t before = clients_memory();
+    clients_memory_peak();
+    socket_send(socket, buffer_bytes(&frames));
+    clients_settle(&fixture);
+    assert_true(socket->reset);
+    assert_in_range(clients_memory_peak(), 0, before + 28 * MIB);
+    buffer_free(&frames);
+}
+
 /* So are those to the observers of an election. */
 TEST_WITH(test_a_large_value_for_many_observers, NULL, close_fixture)
 {

@@ -3,7 +3,9 @@
  * is lost (recover_request.c). member_obstacle.c also takes from it which members are connected, and which can vote.
  *
  * The newest log wins, since it has every committed entry that any of the others has (Raft dissertation §3.6.1). Among
- * equal logs, the lowest member ID wins. So two members that are connected never both take themselves for the winner.
+ * equal logs, the lowest member ID wins. So members that are connected agree on the winner, unless their logs still grow:
+ * recovering members can elect a leader that commits nothing, and a peer's report is up to half an rpc_timeout old. Two
+ * members may then each take themselves for the winner. Either of them has all committed entries.
  */
 #include <inttypes.h>
 

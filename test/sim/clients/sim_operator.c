@@ -7,7 +7,7 @@
 /* A removal isn't repeated, so it needs the time to try all endpoints. */
 #define REMOVE_TIMEOUT (10 * TIME_NS_PER_S)
 /* `coracle recover` gives a node this long to respond. */
-#define COMPARE_TIMEOUT (60 * TIME_NS_PER_S)
+#define RECOVER_TIMEOUT (60 * TIME_NS_PER_S)
 
 static void operator_on_response(void *user, const struct sim_rest_response *response)
 {
@@ -124,14 +124,16 @@ bool sim_operator_recovers_for(enum obstacle_reason reason)
     return reason == OBSTACLE_NO_QUORUM || reason == OBSTACLE_DATA_LOST;
 }
 
-/* Runs `coracle recover` without --run on the node. Returns its response, whose state isn't final if it hangs. */
-static const struct recover_message *compare_logs(struct sim_operator *op, unsigned node)
+/* Runs `coracle recover` on the node, with --run unless `gone` is NULL. Returns its response, whose state isn't final if
+   it hangs. */
+static const struct recover_message *run_recover(struct sim_operator *op, unsigned node, const char *gone)
 {
     struct sim_world *world = op->cluster->world;
     struct sim_recover *command = &op->commands[node];
-    sim_world_note(world, node, "the operator runs: coracle recover");
-    sim_recover_start(command, NULL);
-    time_ns until = world->now + COMPARE_TIMEOUT;
+    sim_world_note(world, node, "the operator runs: coracle recover%s%s", gone != NULL ? " --run --gone=" : "",
+                   gone != NULL ? gone : "");
+    sim_recover_start(command, gone);
+    time_ns until = world->now + RECOVER_TIMEOUT;
     while (sim_recover_is_running(command) && sim_world_step(world, until)) continue;
     sim_recover_kill(command);
     return &command->response;
@@ -156,31 +158,32 @@ static unsigned find_survivor(const struct sim_cluster *cluster, const char *tex
 }
 
 /* Runs `coracle recover --run` on the node, with the members that its last response lists. */
-static void fork_survivor(struct sim_operator *op, unsigned node)
+static const struct recover_message *fork_survivor(struct sim_operator *op, unsigned node)
 {
     struct buffer gone = {0};
     for (const char *at = op->commands[node].response.text; (at = strstr(at, "\n" RECOVER_GONE_TEXT)) != NULL;) {
         at += strlen("\n" RECOVER_GONE_TEXT);
         buffer_append_format(&gone, "%.*s,", (int)strcspn(at, ":"), at);
     }
-    sim_world_note(op->cluster->world, node, "the operator runs: coracle recover --run --gone=%s",
-                   buffer_string(&gone));
-    sim_recover_start(&op->commands[node], buffer_string(&gone));
+    const struct recover_message *response = run_recover(op, node, buffer_string(&gone));
     buffer_free(&gone);
+    return response;
 }
 
+/* Goes to the survivor that the command names. Survivors that send the operator in a circle are no way out. */
 static enum sim_way_out follow_guide_for_lost_quorum(struct sim_operator *op, unsigned node)
 {
-    const struct recover_message *response = compare_logs(op, node);
-    if (response->state == RECOVER_NEWER_DATA) {
+    for (unsigned visits = 0; visits < op->cluster->node_count && node != SIM_NODES_MAX; visits++) {
+        const struct recover_message *response = run_recover(op, node, NULL);
+        if (response->state == RECOVER_NEEDS_RESTORE) return SIM_WAY_OUT_RESTORE;
+        if (response->state == RECOVER_POSSIBLE) {
+            response = fork_survivor(op, node);
+            if (response->state != RECOVER_NEWER_DATA) return SIM_WAY_OUT_RECOVERY;
+        }
+        if (response->state != RECOVER_NEWER_DATA) break;
         node = find_survivor(op->cluster, response->text);
-        if (node == SIM_NODES_MAX) return SIM_WAY_OUT_NONE;
-        response = compare_logs(op, node);
     }
-    if (response->state == RECOVER_NEEDS_RESTORE) return SIM_WAY_OUT_RESTORE;
-    if (response->state != RECOVER_POSSIBLE) return SIM_WAY_OUT_NONE;
-    fork_survivor(op, node);
-    return SIM_WAY_OUT_RECOVERY;
+    return SIM_WAY_OUT_NONE;
 }
 
 enum sim_way_out sim_operator_recover(struct sim_operator *op)

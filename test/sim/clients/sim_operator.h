@@ -43,7 +43,7 @@ enum sim_way_out {
 };
 
 /* Asks the nodes of a cluster that doesn't serve, and follows docs/guides/lost-quorum.md if one has lost its quorum.
-   The world runs while `coracle recover` compares the logs. */
+   The world runs until `coracle recover` has exited. */
 enum sim_way_out sim_operator_recover(struct sim_operator *op);
 
 #endif

@@ -254,7 +254,6 @@ static void recover_lost_majority(struct panic *panic)
     if (count == 0) {
         panic_require(panic, SIM_FAILURE_OUTAGE, sim_operator_recover(panic->op) == SIM_WAY_OUT_RECOVERY,
                       "no survivor can continue");
-        panic_await_commands(panic, survivors);
     }
     panic_wait(panic, SETTLING_TIME);
     cluster->nodes[behind].disk.capacity_bytes = 0;

@@ -564,6 +564,8 @@ static void check_succession(struct run *run, struct sim_run_report *report)
     struct sim_cluster *cluster = &run->cluster;
     const struct member_config *config = &cluster->config.member;
 
+    /* A lookup can't be canceled, so one that began during a DNS outage may still keep two followers apart. */
+    run_until(run, cluster->network->lookups_end_at - run->world.now, never);
     /* The members may not have reconnected yet, and count as healthy only some time after that. */
     run_until(run, PEERS_RECONNECT_TIME(config->rpc_timeout) + config->steady_time, never);
     if (!await(run, report, SIM_FAILURE_OUTAGE, LEADER_WITHIN, may_remove_leader,

@@ -468,7 +468,7 @@ static bool has_address(const struct sim_host *host, const char *name, uint16_t 
 static unsigned look_up(struct sim_connection *connection, enum sim_resolver resolver, const char *name,
                         const char *address)
 {
-    const struct sim_net *network = connection->network;
+    struct sim_net *network = connection->network;
     connection->looked_up_at = network->world->now;
     unsigned target = 0;
     for (; target < SIM_HOSTS_MAX; target++) {
@@ -478,7 +478,10 @@ static unsigned look_up(struct sim_connection *connection, enum sim_resolver res
     if (address != NULL || connection->port != network->named_port) return target;
 
     struct net_lookup *lookup = &connection->lookup;
-    if (resolver == SIM_DNS_HANGS || resolver == SIM_DNS_SLOW) connection->looked_up_at += LOOKUP_TIMEOUT_NS;
+    if (resolver == SIM_DNS_HANGS || resolver == SIM_DNS_SLOW) {
+        connection->looked_up_at += LOOKUP_TIMEOUT_NS;
+        network->lookups_end_at = connection->looked_up_at;
+    }
     if (resolver != SIM_DNS_WORKS && resolver != SIM_DNS_SLOW) {
         lookup->state = resolver == SIM_DNS_DENIES ? NET_LOOKUP_NO_RECORD : NET_LOOKUP_FAILED;
         return SIM_HOSTS_MAX;

@@ -82,6 +82,7 @@ struct sim_net {
     uint16_t peer_port;       /* streams to this port pass a middle box; 0: none */
     /* Streams to this port need DNS; 0: none. The result of a lookup stays with its host, even if the name moves. */
     uint16_t named_port;
+    time_ns lookups_end_at; /* when the last hanging or slow lookup ends; sim_net_heal doesn't shorten it */
     /* Returns the host that a new connection to this port reaches instead of `to`. May be NULL. */
     unsigned (*route)(void *user, unsigned from, unsigned to);
     void *route_user;

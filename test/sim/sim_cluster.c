@@ -47,8 +47,6 @@ static void node_log(struct logger *logger, enum logger_level level, const char 
         sim_log_counts_add(node->cluster->log_counts, event, 1);
         node->has_obeyed |= strcmp(event, obstacle_sentence(OBSTACLE_FORKED)) == 0;
         node->is_too_corrupt_to_fork |= strstr(event, "doesn't fork") != NULL && strstr(fields, "corrupt") != NULL;
-        node->was_address_rejected |=
-            strcmp(event, "rejected by a peer") == 0 && strstr(fields, error_code(ERR_WRONG_ADDRESS)) != NULL;
         const struct sim_cluster_hooks *hooks = node->cluster->hooks;
         if (hooks != NULL && hooks->logged != NULL && !sim_node_is_clone(node)) {
             hooks->logged(node->cluster->hooks_user, node->number, level, event, fields);
@@ -88,7 +86,7 @@ static void node_take_down(struct sim_node *node)
     sim_disk_restart(&node->disk, power_lost);
     node->state = SIM_NODE_DOWN;
     node->power_lost = false;
-    node->stopping = node->has_obeyed = node->is_too_corrupt_to_fork = node->was_address_rejected = false;
+    node->stopping = node->has_obeyed = node->is_too_corrupt_to_fork = false;
     if (!sim_node_is_clone(node))
         sim_world_schedule(cluster->world, &node->start, cluster->world->now + node->down_for);
 }

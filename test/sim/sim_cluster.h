@@ -84,7 +84,6 @@ struct sim_node {
     struct configuration listed;    /* the member list in its settings */
     bool has_obeyed;                /* it has reported that a fork has removed it */
     bool is_too_corrupt_to_fork;    /* it has logged that as its reason not to fork */
-    bool was_address_rejected;      /* it has logged that a peer doesn't find it at its listed address */
     bool started_under_credentials; /* with intact files, after the cluster had committed that policy */
     bool has_had_leader;
 };

@@ -144,6 +144,7 @@ struct member {
         struct timer lifetime; /* runs while a node of another fork keeps responding at a listed address */
         struct member_url address;
     } other_fork;
+    struct timer unmoved_rejection; /* runs while a member that is at its own listed address rejects this one */
 
     struct {
         struct timer check_files; /* until deleted_files_check runs */

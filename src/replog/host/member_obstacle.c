@@ -122,8 +122,10 @@ static bool find_changed_addresses(const struct member *member, const struct log
     member_set moved = find_moved_members(member, survey);
     if (configuration_is_quorum(&survey->members, ~moved)) {
         if (!(moved & configuration_set_of(&survey->members, member->state.member))) return false;
-        /* If a member responds at its listed address, the others may have a leader, which can record the move. */
-        if (membership_is_rejected_for(&member->membership, 0))
+        /* If a member responds at its own listed address, the others may have a leader, which can record the move. One
+           that responds at another member's address has moved, too, even if this node's settings don't show that. */
+        if (membership_is_rejected_for(&member->membership, 0) &&
+            timer_is_running(member->unmoved_rejection, member_now(member)))
             return find_rejection(member, out) || obstacle_set(out, OBSTACLE_WRONG_ADDRESS);
     }
 

@@ -152,6 +152,13 @@ static void member_check_fork_of_hello(struct member *member, const struct peer_
         member_meet_fork(member, peer, hello->cluster.fork_id);
 }
 
+/* Returns true if the peer is one member, but was found at the listed address of another one. */
+static bool is_at_address_of_other(const struct configuration *members, const struct peer_identity *peer)
+{
+    const struct configured_member *listed = configuration_find(members, peer->admitted.member);
+    return listed != NULL && listed != configuration_find_address(members, &peer->found_at);
+}
+
 static void member_on_rejected(void *user, const struct peer_identity *peer, const struct peer_reject *rejection)
 {
     struct member *member = user;
@@ -166,6 +173,9 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
     } else {
         member_check_fork_of_hello(member, peer);
         membership_receive_rejection(&member->membership, peer, rejection);
+        if (has_log && !is_at_address_of_other(replog_members(member->replog), peer))
+            timer_set(&member->unmoved_rejection,
+                      member_now(member) + PEERS_RECONNECT_TIME(member->config->rpc_timeout));
     }
 }
 

@@ -160,21 +160,6 @@ static void fork_wrong_member(struct panic *panic)
     }
 }
 
-/* Returns true if this node reaches another member at an address that the cluster lists. Either that member has moved
-   to somebody's old address, or a cached IP address still leads to it, which shows only in this node's log. */
-static bool reaches_a_peer(const struct panic *panic, unsigned node)
-{
-    const struct sim_cluster *cluster = panic->cluster;
-    uint32_t others = panic->members & ~(1u << node);
-    FOR_EACH_NODE (peer, others) {
-        FOR_EACH_NODE (listed, others) {
-            if (sim_settings_match_address(&cluster->nodes[peer].settings, sim_cluster_entry(cluster, listed)))
-                return true;
-        }
-    }
-    return cluster->nodes[node].was_address_rejected;
-}
-
 static void renumber_members(struct panic *panic, struct sim_relocation *relocation)
 {
     struct sim_cluster *cluster = panic->cluster;
@@ -188,15 +173,9 @@ static void renumber_members(struct panic *panic, struct sim_relocation *relocat
     if (sim_cluster_leader(cluster) < SIM_NODES_MAX) return; /* the old names' cached IP addresses still work */
 
     FOR_EACH_NODE (i, panic->members) {
-        const struct sim_node *member = &cluster->nodes[i];
-        enum obstacle_reason reason = sim_node_obstacle(member).reason;
-        if (reason == OBSTACLE_ADDRESSES_CHANGED) continue;
-
-        /* A partial list may not show that a majority has moved, and a peer that responds may have a leader. */
-        bool seems_alone = member->settings.list == SIM_LIST_PARTIAL && reaches_a_peer(panic, i);
-        panic_require(panic, SIM_FAILURE_LESSER, seems_alone && reason == OBSTACLE_WRONG_ADDRESS,
+        panic_require(panic, SIM_FAILURE_LESSER,
+                      sim_node_obstacle(&cluster->nodes[i]).reason == OBSTACLE_ADDRESSES_CHANGED,
                       "a member doesn't report that the addresses have changed");
-        sim_cluster_exempt(cluster, SIM_EXEMPT_MISJUDGED_MOVE);
     }
     sim_cluster_exempt(cluster, SIM_EXEMPT_UNNOTICED_FORK);
     const struct sim_node *node = sim_nodes_newest(cluster->nodes, cluster->node_count);

@@ -396,11 +396,12 @@ bool membership_is_rejected_for(const struct membership *membership, time_ns dur
 void membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
                                   const struct peer_reject *rejection)
 {
-    /* An empty node may know no key at all. Its rejection must not hide that this member has lost its quorum. */
+    /* An empty node knows only its settings, which may have neither this member's key nor its address. So its rejection
+       says nothing about this member, and must not hide a lost quorum. */
+    if (membership_has_log(membership) && !peer->evidence->has_log) return;
+
     bool is_member = peer->admitted.credential == ADMITTED_BY_KEY || peer->admitted.credential == ADMITTED_BY_VOUCHER;
-    if (membership_has_log(membership) && rejection->reason == ERR_PEER_UNAUTHENTICATED &&
-        !(is_member && peer->evidence->has_log))
-        return;
+    if (membership_has_log(membership) && rejection->reason == ERR_PEER_UNAUTHENTICATED && !is_member) return;
 
     time_ns now = loop_now(membership->ports->loop);
     if (!membership_is_rejected_for(membership, 0)) membership->rejected.since = now;

@@ -103,7 +103,7 @@ enum handshake_state membership_evaluate_peer(const struct membership *membershi
    caller must then pass it to the replicated log. */
 bool membership_receive_configuration(struct membership *membership, const struct configuration *members);
 
-/* Records that a peer rejected this node. */
+/* Records that a peer rejected this node. A member with a log ignores the rejections of nodes without one. */
 void membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
                                   const struct peer_reject *rejection);
 

@@ -58,6 +58,7 @@ void log_survey_take(const struct member *member, struct log_survey *out)
             log_survey_add(&out->members, configuration_find(peer->identity->members, peer->id), peer->id);
     }
 
+    member_set bootstrapping = 0, wiped = 0;
     for (uint32_t i = 0; i < out->members.count; i++) {
         bool is_self = out->members.items[i].id == member->state.member;
         const struct peer_identity *peer = peer_survey_find(&peers, out->members.items[i].id);
@@ -66,11 +67,23 @@ void log_survey_take(const struct member *member, struct log_survey *out)
             continue;
         }
         out->logs[i] = is_self ? member_own_log(member) : peer->log;
+        if (out->logs[i].is_recovering) out->recovering |= 1u << i;
+        if (is_self || peer->hello.cluster_state == PEER_IN_CLUSTER) continue;
 
         /* An empty node that still has its pinned key hasn't been wiped: it is completing the bootstrap. */
-        bool is_wiped =
-            !is_self && peer->hello.cluster_state != PEER_IN_CLUSTER && peer->admitted.credential != ADMITTED_BY_KEY;
-        if (is_wiped || out->logs[i].is_recovering) out->recovering |= 1u << i;
+        if (peer->admitted.credential == ADMITTED_BY_KEY) {
+            bootstrapping |= 1u << i;
+        } else {
+            wiped |= 1u << i;
+        }
+    }
+
+    /* To complete the bootstrap with its vote, a node needs the original nonce of every member (join/bootstrap.h). So it
+       has to wait for a member that isn't connected, and can't succeed at all beside one that was wiped. */
+    if (wiped != 0) {
+        out->recovering |= wiped | bootstrapping;
+    } else if (out->unconnected != 0) {
+        out->waiting = bootstrapping;
     }
     log_survey_choose(out);
 }
@@ -85,7 +98,7 @@ bool member_has_working_leader(const struct member *member)
     struct log_survey survey;
     log_survey_take(member, &survey);
     return survey.recovering == 0 ||
-           configuration_is_quorum(&survey.members, ~(survey.recovering | survey.unconnected));
+           configuration_is_quorum(&survey.members, ~(survey.recovering | survey.unconnected | survey.waiting));
 }
 
 /* Returns true if the name identifies the member, and needs no quotes in a shell. */

@@ -43,6 +43,7 @@ struct log_survey {
     struct peer_log logs[MEMBERS_MAX]; /* all zero for a member that has reported none */
     member_set unconnected;
     member_set recovering;   /* connected, but may have lost data, and so can't vote */
+    member_set waiting;      /* connected, but can't complete the bootstrap until the unconnected members return */
     member_id newest;        /* the member that should fork; 0 if none can */
     member_set may_be_newer; /* may have entries that `newest` lacks, so --gone must name them */
 };

@@ -143,7 +143,8 @@ static bool find_unresolved_quorum(const struct member *member, const struct log
         if (peer->name == NAME_UNRESOLVED || peer->is_kept_out_by_dns)
             unresolved |= configuration_set_of(&survey->members, peer->id) & survey->unconnected;
     }
-    if (!configuration_is_quorum(&survey->members, ~(survey->unconnected | survey->recovering) | unresolved))
+    if (unresolved == 0 ||
+        !configuration_is_quorum(&survey->members, ~(survey->unconnected | survey->recovering) | unresolved))
         return false;
 
     member_set_names(&survey->members, unresolved, out->missing);
@@ -157,7 +158,7 @@ static void find_obstacle_without_leader(const struct member *member, struct obs
     if (find_dispute(member, out) || find_changed_addresses(member, &survey, out) || find_rejection(member, out))
         return;
 
-    if (configuration_is_quorum(&survey.members, ~(survey.unconnected | survey.recovering))) {
+    if (configuration_is_quorum(&survey.members, ~(survey.unconnected | survey.recovering | survey.waiting))) {
         out->reason = OBSTACLE_NO_LEADER;
     } else if (find_unresolved_quorum(member, &survey, out)) {
         return;

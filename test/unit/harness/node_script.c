@@ -390,6 +390,15 @@ static void corrupt_log(struct sim_disk *disk)
     sim_corruption_write(disk, path, sector, content, false);
 }
 
+static void corrupt_raft_state(struct script_node *node)
+{
+    const char *path = node->config.raft_state_file;
+    uint8_t garbage[SIM_SECTOR_BYTES];
+    memset(garbage, 0x55, sizeof garbage);
+    for (uint64_t sector = 0; sector < sim_corruption_sectors(&node->disk, path); sector++)
+        sim_corruption_write(&node->disk, path, sector, garbage, false);
+}
+
 static void start_recover_command(struct script_node *node, const char *gone)
 {
     bool is_dry_run = option("dry") != NULL;
@@ -432,6 +441,8 @@ static void run_words(void)
         while (is_host(*++words)) node_stop(node_at(*words));
     } else if (is("wipe")) {
         sim_disk_wipe(&node_at(words[1])->disk);
+    } else if (is("corrupt") && option("state") != NULL) {
+        corrupt_raft_state(node_at(words[1]));
     } else if (is("corrupt")) {
         corrupt_log(&node_at(words[1])->disk);
     } else if (is("copy")) {

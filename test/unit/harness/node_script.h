@@ -20,7 +20,7 @@
  *     stop HOST…                shuts down in order, or shows why the member has failed
  *     crash HOST… | wipe HOST | copy FROM TO [files]  `wipe` and `copy` replace the disk of a host that is down;
  *                                                     with `files`, the node can tell that it has a copy
- *     corrupt HOST              flips a bit in the middle of the log of a host
+ *     corrupt HOST [state]      flips a bit in the middle of the log of a host, or overwrites its Raft state
  *     add HOST | remove NAME | update NAME HOST       like `coracle member …`, sent to the leader
  *     dns HOST… works|fails|denies|hangs|slow         sets their resolvers; from the first use on, hosts are DNS names
  *     point NAME HOST           makes the name lead to that host, and no longer to its own

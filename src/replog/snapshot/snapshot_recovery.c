@@ -316,7 +316,7 @@ out:
 
 void snapshot_store_mark_bad(struct snapshot_store *store, uint64_t epoch, bool corrupt)
 {
-    if (store->failed || epoch != store->current.epoch || epoch == 0) return;
+    if (store->failed || epoch != store->current.epoch) return;
     store->needs_replacement = true;
     if (!corrupt) return;
     store->corrupt = true;

@@ -143,7 +143,7 @@ void snapshot_store_installed(struct snapshot_store *store, raft_term term);
 
 /*
  * Marks the current snapshot as needing replacement. If `corrupt` is true, the snapshot file is bad; otherwise only the
- * metadata file is. Does nothing if `epoch` isn't the current snapshot's.
+ * metadata file is, which can also happen before the first snapshot. Does nothing if `epoch` isn't the current one.
  *
  * A corrupt snapshot is no longer sent to peers. The caller should create a replacement at once, at the same index if
  * necessary (replog_snapshot_lost). The corrupt file is quarantined only once the replacement exists. Quarantining it

@@ -431,6 +431,17 @@ TEST(test_a_renewal_ends_transfers)
     }
 }
 
+/* Only a new snapshot rewrites the metadata, so corrupt metadata need one even if there has never been any. */
+TEST(test_corrupt_metadata_need_a_first_snapshot)
+{
+    start(&a, LEADER, 1);
+    snapshot_store_mark_bad(a.handler, snapshot_store_current(a.handler)->epoch, false);
+    assert_true(snapshot_store_needs_replacement(a.handler));
+    make(&a, 5, 1000);
+    assert_false(snapshot_store_needs_replacement(a.handler));
+    node_free(&a);
+}
+
 /* After a downgrade, a snapshot in a newer format isn't corrupt. It stays in place for the release that can read it. */
 TEST(test_a_snapshot_of_a_newer_version_is_kept)
 {

@@ -179,14 +179,16 @@ enum error member_change_apply(const struct member_change *change, uint32_t lear
 /* ---- the leader's checks ---- */
 
 /* Returns the members that can contribute to a quorum: this node, and each peer that is active, isn't recovering, and
-   has been connected without interruption since the time `since`. */
+   has been connected without interruption since the time `since`. A new leader takes all peers for active at first, and
+   only a response tells whether a peer is recovering. So a peer must also have acknowledged an entry to this leader. */
 static member_set healthy_members(const struct replog *log, const struct configuration *members, time_ns since)
 {
     struct raft_peer_status peers[MEMBERS_MAX];
     uint32_t count = raft_peers(log->raft, peers);
     member_set set = configuration_set_of(members, log->config.raft.self);
     for (uint32_t i = 0; i < count; i++) {
-        bool healthy = peers[i].recently_active && !peers[i].recovering && peers[i].connected_since <= since;
+        bool healthy =
+            peers[i].recently_active && peers[i].match > 0 && !peers[i].recovering && peers[i].connected_since <= since;
         if (healthy) set |= configuration_set_of(members, peers[i].id);
     }
     return set;

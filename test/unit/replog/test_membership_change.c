@@ -350,6 +350,22 @@ TEST(test_a_member_that_is_down_is_replaced)
     requests_end(harness);
 }
 
+/* Member 3 is connected, but may hang, or may have lost its data. Without the other follower, it would be needed. */
+TEST(test_a_new_leader_does_not_count_on_a_member_that_has_not_responded)
+{
+    struct harness *harness = harness_new(&(struct harness_options){.count = 3, .seed = 1, .any_commands = true});
+    harness_start_all(harness);
+    harness_isolate(harness, 3);
+    while (harness_leader(harness) == 0) harness_run(harness, HARNESS_HEARTBEAT);
+    member_id leader = harness_leader(harness);
+
+    struct member_change removal = {.kind = MEMBER_REMOVE, .member.id = leader == 1 ? 2 : 1};
+    uint64_t number = harness_command(harness, leader, member_change_entry(&removal));
+    harness_run(harness, 3 * HARNESS_HEARTBEAT);
+    requests_assert_done(harness, number, ERR_UNHEALTHY);
+    harness_free(harness);
+}
+
 /* Peers of configurations that a member doesn't know displace each other, and never a member. */
 TEST(test_many_guests)
 {

@@ -252,6 +252,16 @@ static enum error check_quorum_after_change(const struct replog *log, const stru
     return ERR_UNHEALTHY;
 }
 
+/* Returns true if a new node with this member's name may replace it. A voter keeps its place until the new node has
+   caught up, so it only has to be disconnected. Any other member is removed at once, and exits, so it must also have
+   been silent for an election timeout. It may have been added too recently to be connected, and the request may come
+   from an earlier process on its host, whose connection is still half-open. */
+static bool may_be_replaced(const struct replog *log, const struct configured_member *member)
+{
+    if (member->role == MEMBER_VOTER) return !replog_member_is_active(log, member->id);
+    return !raft_peer_status(log->raft, member->id).recently_active;
+}
+
 /* Handles a candidate that has the same name as an existing member. If that member is running, returns ERR_NAME_IN_USE.
    If that member is down, sets candidate->replaces to its ID. If that member already has a successor, and the successor
    is down too, the candidate replaces the successor instead. */
@@ -261,10 +271,9 @@ static enum error resolve_name_conflict(const struct replog *log, struct configu
     const struct configured_member *namesake =
         candidate->node_id[0] == 0 ? NULL : configuration_find_name(members, candidate->node_id);
     if (namesake == NULL || candidate->replaces != 0) return ERR_OK;
-    if (replog_member_is_active(log, namesake->id)) return ERR_NAME_IN_USE;
+    if (!may_be_replaced(log, namesake)) return ERR_NAME_IN_USE;
     const struct configured_member *successor = configuration_successor(members, namesake->id);
-    candidate->replaces =
-        successor != NULL && !replog_member_is_active(log, successor->id) ? successor->id : namesake->id;
+    candidate->replaces = successor != NULL && may_be_replaced(log, successor) ? successor->id : namesake->id;
     return ERR_OK;
 }
 

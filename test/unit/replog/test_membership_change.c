@@ -350,6 +350,31 @@ TEST(test_a_member_that_is_down_is_replaced)
     requests_end(harness);
 }
 
+/* The second request may come from a dead process on the same host, through a connection that is half-open. */
+TEST(test_a_new_member_gets_time_to_connect_before_a_namesake_replaces_it)
+{
+    for (unsigned is_successor = 0; is_successor < 2; is_successor++) {
+        struct harness *harness = begin_cluster(ADMISSION_ADDRESSES);
+        struct member_change first = {.kind = MEMBER_ADD, .member = member_at(4, 4)};
+        if (is_successor) {
+            struct member_change naming = {.kind = MEMBER_UPDATE, .member = {.node_id = "node-4"}};
+            naming.member.id = harness_follower(harness);
+            assert_leader_responds(harness, &naming, ERR_OK);
+            harness_crash(harness, naming.member.id, true);
+            harness_run(harness, 2 * HARNESS_ELECTION_TIMEOUT);
+        }
+        struct member_change second = first;
+        second.member.id = 5;
+        assert_leader_responds(harness, &first, ERR_OK);
+        assert_leader_responds(harness, &second, ERR_NAME_IN_USE);
+
+        harness_run(harness, HARNESS_ELECTION_TIMEOUT);
+        assert_leader_responds(harness, &second, ERR_OK);
+        assert_null(configuration_find(replog_members(harness->members[harness_leader(harness)].replog), 4));
+        requests_end(harness);
+    }
+}
+
 /* Member 3 is connected, but may hang, or may have lost its data. Without the other follower, it would be needed. */
 TEST(test_a_new_leader_does_not_count_on_a_member_that_has_not_responded)
 {

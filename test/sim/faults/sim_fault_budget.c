@@ -735,8 +735,10 @@ static void poll_node(struct sim_fault_budget *budget, unsigned number)
         return;
     }
     if (status.raft.durable_index < budget->cluster->checker.commit) return;
-    /* The end of recovery is persisted with the next batch. A crash before that would resume recovery. */
     if (status.raft.durable_index == tracked->recovered_index) return;
+    /* Until the end of recovery is on disk, a crash would resume it. */
+    struct raft_state saved;
+    if (!sim_files_read_state(disk_of(budget, number), &saved) || saved.recovering) return;
     /* A member that was down may be the only one that knows of an incarnation missing from the node's files. The node
        would then reenter recovery (docs/design/recovery.md). */
     if (tracked->incarnation_lost && !others_know_incarnation(budget, number, 0)) return;

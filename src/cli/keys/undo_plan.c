@@ -1,0 +1,295 @@
+#include "cli/keys/undo_plan.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "backup/key_pages.h"
+#include "base/mem.h"
+#include "cli/progress.h"
+
+/* The limits for one transaction, which are within the defaults of Coracle and etcd. A transaction that is still
+   rejected as too large is split in half. */
+#define TXN_STEPS_MAX 128u
+#define TXN_BYTES_MAX (512u * 1024)
+/* The maximum number of attempts for a transaction whose outcome is unknown. */
+#define TXN_TRIES 5
+
+/* ---- the plan ---- */
+
+static struct bytes undo_copy_bytes(struct undo_plan *plan, ProtobufCBinaryData bytes)
+{
+    if (bytes.len == 0) return bytes_of(NULL, 0);
+    return bytes_of(arena_copy(&plan->arena, bytes.data, bytes.len), bytes.len);
+}
+
+static int64_t version_bytes(const Mvccpb__KeyValue *version)
+{
+    return version != NULL ? (int64_t)(version->key.len + version->value.len) : 0;
+}
+
+/* Adds a step to the plan if the key's old version (`then`) differs from its current one (`now`). A version is NULL if
+   the key didn't exist at that revision. At least one of the two isn't NULL. */
+static void undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
+{
+    bool is_same = then != NULL && now != NULL && then->lease == now->lease &&
+                   bytes_equal(proto_bytes(then->value), proto_bytes(now->value));
+    if (is_same || (now != NULL && plan->only_deleted)) {
+        plan->unchanged_count++;
+        return;
+    }
+    bool is_held = now != NULL && now->lease != 0 && !plan->includes_leased;
+    const Mvccpb__KeyValue *version = then != NULL && !is_held ? then : now;
+    MEM_GROW(plan->steps, plan->count, plan->capacity);
+    plan->steps[plan->count++] = (struct undo_step){
+        .action = is_held        ? UNDO_LEASE_HELD
+                  : now == NULL  ? UNDO_PUT_BACK
+                  : then == NULL ? UNDO_DELETE
+                                 : UNDO_OVERWRITE,
+        .key = undo_copy_bytes(plan, version->key),
+        .value = then != NULL ? undo_copy_bytes(plan, then->value) : bytes_of(NULL, 0),
+        .lease = version->lease,
+        .revision = now != NULL ? now->mod_revision : 0,
+        .growth_bytes = version_bytes(then) - version_bytes(now),
+    };
+}
+
+static int compare_steps_by_lease(const void *a, const void *b)
+{
+    int64_t left = (*(struct undo_step *const *)a)->lease, right = (*(struct undo_step *const *)b)->lease;
+    return left < right ? -1 : left > right;
+}
+
+/* Returns true if the key has the form NAME/LEASE, with its own lease ID in hexadecimal. The locks and elections of
+   etcd and Coracle name their keys that way. */
+static bool is_lock_key(const struct undo_step *step)
+{
+    char suffix[24];
+    uint64_t magnitude = step->lease < 0 ? 0 - (uint64_t)step->lease : (uint64_t)step->lease;
+    size_t size = (size_t)snprintf(suffix, sizeof suffix, "/%s%" PRIx64, step->lease < 0 ? "-" : "", magnitude);
+    return step->key.size >= size && memcmp(step->key.data + step->key.size - size, suffix, size) == 0;
+}
+
+bool undo_step_writes(const struct undo_step *step)
+{
+    return step->action == UNDO_PUT_BACK || step->action == UNDO_OVERWRITE || step->action == UNDO_DELETE;
+}
+
+static void undo_handle_expired_lease(const struct undo_plan *plan, struct undo_step *step)
+{
+    if (plan->drops_leases && !plan->includes_leased && is_lock_key(step)) {
+        step->action = UNDO_LEASE_RELEASED; /* without a lease, the key would hold the lock forever */
+    } else if (plan->drops_leases) {
+        step->lease = 0;
+    } else {
+        step->action = UNDO_LEASE_EXPIRED;
+    }
+}
+
+/* Checks whether the leases of the old versions still exist, with one request per lease, and adjusts the steps. Returns
+   false if a request fails. */
+static bool check_leases(struct undo_plan *plan, struct session *session)
+{
+    struct undo_step **leased = mem_alloc((plan->count + 1) * sizeof *leased);
+    size_t count = 0;
+    for (size_t i = 0; i < plan->count; i++) {
+        struct undo_step *step = &plan->steps[i];
+        if (step->lease != 0 && undo_step_writes(step) && step->action != UNDO_DELETE) leased[count++] = step;
+    }
+    qsort(leased, count, sizeof *leased, compare_steps_by_lease);
+    Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
+    const Etcdserverpb__LeaseTimeToLiveResponse *response = NULL;
+    size_t i = 0;
+    for (; i < count; i++) {
+        if (request.id != leased[i]->lease) {
+            request.id = leased[i]->lease;
+            response = session_call(session, ETCD_LEASE_TIME_TO_LIVE, &request.base, 0);
+        }
+        if (response == NULL) break;
+        if (response->ttl < 0) {
+            undo_handle_expired_lease(plan, leased[i]);
+        } else if (!plan->includes_leased) {
+            leased[i]->action = UNDO_LEASE_RELEASED;
+        }
+    }
+    mem_free(leased);
+    return i == count;
+}
+
+bool undo_plan_build(struct undo_plan *plan, struct session *session)
+{
+    struct key_pages then = key_pages_of(session, plan->prefix, plan->then),
+                     now = key_pages_of(session, plan->prefix, 0);
+    then.archived = plan->archived;
+    const Mvccpb__KeyValue *old, *present;
+    while (key_pages_next_pair(&then, &now, &old, &present)) {
+        key_pages_report(&then, &now, cli_observer(), "planning");
+        undo_plan_key(plan, old, present);
+    }
+    observer_progress_end(cli_observer());
+    plan->now = now.revision;
+    bool good = !then.failed && !now.failed;
+    key_pages_free(&then);
+    key_pages_free(&now);
+    return good && check_leases(plan, session);
+}
+
+void undo_plan_free(struct undo_plan *plan)
+{
+    mem_free(plan->steps);
+    arena_free(&plan->arena);
+}
+
+/* ---- transactions ---- */
+
+/* The parts of a transaction for one step. */
+struct step_messages {
+    Etcdserverpb__Compare compare;
+    Etcdserverpb__RequestOp op;
+    Etcdserverpb__PutRequest put;
+    Etcdserverpb__DeleteRangeRequest delete;
+};
+
+static void fill_messages(const struct undo_step *step, struct step_messages *out)
+{
+    *out = (struct step_messages){ETCDSERVERPB__COMPARE__INIT, ETCDSERVERPB__REQUEST_OP__INIT,
+                                  ETCDSERVERPB__PUT_REQUEST__INIT, ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT};
+    out->compare.key = out->put.key = out->delete.key = proto_binary(step->key);
+    out->compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+    out->compare.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+    out->compare.mod_revision = step->revision;
+    out->put.value = proto_binary(step->value);
+    out->put.lease = step->lease;
+    if (step->action == UNDO_DELETE) {
+        out->op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
+        out->op.request_delete_range = &out->delete;
+    } else {
+        out->op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+        out->op.request_put = &out->put;
+    }
+}
+
+/* Applies the steps in one transaction, and retries if the outcome is unknown. Returns ERR_PRECONDITION if one of the
+   keys has changed since planning.
+
+   A rehearsal has no conditions, and has the steps, without their values, in the branch that is then never taken.
+   Coracle and etcd check permissions and alarms for both branches. */
+static enum error undo_send_txn(struct session *session, struct undo_step *const *steps, size_t count, bool rehearses)
+{
+    struct step_messages messages[TXN_STEPS_MAX];
+    Etcdserverpb__Compare *compares[TXN_STEPS_MAX];
+    Etcdserverpb__RequestOp *ops[TXN_STEPS_MAX];
+    for (size_t i = 0; i < count; i++) {
+        fill_messages(steps[i], &messages[i]);
+        if (rehearses) messages[i].put.value.len = 0;
+        compares[i] = &messages[i].compare;
+        ops[i] = &messages[i].op;
+    }
+    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    request.n_compare = request.n_success = rehearses ? 0 : count;
+    request.n_failure = rehearses ? count : 0;
+    request.compare = compares;
+    request.success = request.failure = ops;
+    for (int tries = 1;; tries++) {
+        const Etcdserverpb__TxnResponse *response = session_call(session, ETCD_TXN, &request.base, 0);
+        if (response != NULL) return response->succeeded ? ERR_OK : ERR_PRECONDITION;
+        enum error error = session_error(session);
+        if ((error != ERR_TIMEOUT && error != ERR_LEADER_CHANGED) || tries == TXN_TRIES) return error;
+    }
+}
+
+/* Called when a step's key has changed since planning. Reads the key, and marks the step as UNDO_CONFLICT unless the
+   key already has the state that the step would give it. That happens if an earlier attempt of the transaction
+   succeeded, or if another client made the same change. Returns false if the read fails. */
+static bool check_conflict(struct session *session, struct undo_step *step)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = proto_binary(step->key);
+    const Etcdserverpb__RangeResponse *response = session_call(session, ETCD_RANGE, &request.base, 0);
+    if (response == NULL) return false;
+    const Mvccpb__KeyValue *now = response->n_kvs > 0 ? response->kvs[0] : NULL;
+    bool has_version = now != NULL && now->lease == step->lease && bytes_equal(proto_bytes(now->value), step->value);
+    if (step->action == UNDO_DELETE ? now != NULL : !has_version) step->action = UNDO_CONFLICT;
+    return true;
+}
+
+/* Applies the steps in one transaction. If the transaction is rejected, applies each half separately, and so on until
+   the step that causes the rejection is isolated. */
+static bool undo_apply_steps(struct undo_plan *plan, struct session *session, struct undo_step *const *steps,
+                             size_t count)
+{
+    enum error error = undo_send_txn(session, steps, count, plan->rehearses);
+    if (error == ERR_OK) {
+        plan->txn_count++;
+        plan->done = (size_t)(steps[count - 1] - plan->steps) + 1;
+        return true;
+    }
+    bool may_halve =
+        error == ERR_PRECONDITION || error == ERR_LEASE_NOT_FOUND || error == ERR_TOO_LARGE || error == ERR_BAD_REQUEST;
+    if (count > 1 && may_halve) {
+        return undo_apply_steps(plan, session, steps, count / 2) &&
+               undo_apply_steps(plan, session, steps + count / 2, count - count / 2);
+    }
+    /* Skip a key whose old value is too large. An unconditional put might fit, but could overwrite a newer value. */
+    if (error == ERR_TOO_LARGE) {
+        if (!plan->rehearses) steps[0]->action = UNDO_TOO_LARGE;
+        return true;
+    }
+    if (error != ERR_LEASE_NOT_FOUND) return error == ERR_PRECONDITION && check_conflict(session, steps[0]);
+    undo_handle_expired_lease(plan, steps[0]);
+    return !undo_step_writes(steps[0]) || undo_apply_steps(plan, session, steps, 1);
+}
+
+/* Applies the next batch of steps, normally in one transaction, and advances plan->done. Returns false if a request
+   fails. */
+static bool undo_plan_step(struct undo_plan *plan, struct session *session)
+{
+    struct undo_step *steps[TXN_STEPS_MAX];
+    size_t count = 0, bytes = 0, end = plan->done;
+    for (; end < plan->count && count < TXN_STEPS_MAX; end++) {
+        struct undo_step *step = &plan->steps[end];
+        if (!undo_step_writes(step)) continue;
+        bytes += 2 * step->key.size + step->value.size;
+        if (count > 0 && bytes > TXN_BYTES_MAX) break;
+        steps[count++] = step;
+    }
+    if (count > 0 && !undo_apply_steps(plan, session, steps, count)) return false;
+    plan->done = end;
+    return true;
+}
+
+bool undo_plan_run(struct undo_plan *plan, struct session *session, bool rehearses)
+{
+    bool good = true;
+    plan->rehearses = rehearses;
+    while (good && plan->done < plan->count) {
+        observer_progress(cli_observer(), rehearses ? "checking" : "undoing", PROGRESS_KEYS, plan->done, plan->count);
+        good = undo_plan_step(plan, session);
+    }
+    observer_progress_end(cli_observer());
+    if (rehearses) plan->done = 0;
+    return good;
+}
+
+/* ---- the order of the steps ---- */
+
+static int compare_steps_by_key(const void *a, const void *b)
+{
+    return bytes_compare(((const struct undo_step *)a)->key, ((const struct undo_step *)b)->key);
+}
+
+static int compare_steps_by_growth(const void *a, const void *b)
+{
+    int order = (((const struct undo_step *)a)->growth_bytes > 0) - (((const struct undo_step *)b)->growth_bytes > 0);
+    return order != 0 ? order : compare_steps_by_key(a, b);
+}
+
+void undo_plan_sort_by_key(struct undo_plan *plan)
+{
+    if (plan->count > 0) qsort(plan->steps, plan->count, sizeof *plan->steps, compare_steps_by_key);
+}
+
+void undo_plan_sort_for_writing(struct undo_plan *plan)
+{
+    if (plan->count > 0) qsort(plan->steps, plan->count, sizeof *plan->steps, compare_steps_by_growth);
+}

@@ -1,0 +1,78 @@
+/*
+ * undo_plan.h - plans an undo, and applies it.
+ *
+ * A plan lists the changes that revert the keys under a prefix to an earlier revision. It uses only the etcd v3 API.
+ *
+ * Each step is applied only if its key still has the mod revision that it had at planning time. So a concurrent write
+ * is never overwritten, and a transaction whose response was lost can be retried.
+ *
+ * A plan takes many transactions, and shouldn't stop between them. So it is first checked against the quotas, and
+ * rehearsed for permissions and alarms. Then the steps that free space go first, so that no intermediate state needs
+ * more than the final one. Only the history may have to give way, and with it the target revision; that gets a warning.
+ *
+ * A key with a lease usually belongs to a running process, as a lock, an election candidacy or a service registration.
+ * Re-creating such a key could give a released lock back to a process that is unaware of it and keeps the lease
+ * alive forever. Deleting or overwriting the key could allow a second lock holder. Any leased key might be a lock, so
+ * all are skipped unless --include-leased is given.
+ */
+#ifndef CORACLE_CLI_KEYS_UNDO_PLAN_H
+#define CORACLE_CLI_KEYS_UNDO_PLAN_H
+
+#include "backup/archive/point_in_time.h"
+#include "client/blocking/session.h"
+
+enum undo_action {
+    UNDO_PUT_BACK,       /* the key was deleted after the target revision */
+    UNDO_OVERWRITE,      /* the key's value or lease differs from that at the target revision */
+    UNDO_DELETE,         /* the key was created after the target revision */
+    UNDO_LEASE_EXPIRED,  /* skipped: the old version's lease has expired */
+    UNDO_LEASE_HELD,     /* skipped: the current version has a lease */
+    UNDO_LEASE_RELEASED, /* skipped: the old version might be a released lock */
+    UNDO_CONFLICT,       /* skipped: the key was modified after planning */
+    UNDO_TOO_LARGE,      /* skipped: the old value is too large for a conditional transaction */
+    UNDO_ACTION_COUNT
+};
+
+struct undo_step {
+    enum undo_action action;
+    struct bytes key, value;
+    int64_t lease;           /* the old version's lease; for UNDO_DELETE and UNDO_LEASE_HELD, the current version's */
+    store_revision revision; /* the key's current mod revision; 0 if the key doesn't exist */
+    int64_t growth_bytes;    /* how much the step adds to the size of all keys and values; may be negative */
+};
+
+struct undo_plan {
+    /* Set by the caller, who zeroes the other fields. */
+    struct bytes prefix;
+    store_revision then;
+    /* borrowed; the archived keys at the target revision `then`, or NULL to read them from the cluster */
+    struct archive_state *archived;
+    bool only_deleted;    /* keys that exist now stay as they are */
+    bool includes_leased; /* keys with a lease are changed like others */
+    bool drops_leases;    /* re-create keys whose lease has expired, without a lease */
+
+    store_revision now;      /* the revision at planning time */
+    struct undo_step *steps; /* in the order of their keys, except while they are applied */
+    size_t count, capacity;
+    uint64_t unchanged_count;
+    size_t done;        /* the number of steps applied or skipped so far */
+    bool rehearses;     /* transactions are sent in a form that changes nothing */
+    size_t txn_count;   /* that have succeeded */
+    struct arena arena; /* keys and values */
+};
+
+/* Returns false if the step skips its key. */
+bool undo_step_writes(const struct undo_step *step);
+
+/* Computes the steps. Returns false if a request fails; see session_error. */
+bool undo_plan_build(struct undo_plan *plan, struct session *session);
+/* Frees the steps, but not the archived keys. */
+void undo_plan_free(struct undo_plan *plan);
+
+void undo_plan_sort_by_key(struct undo_plan *plan);
+/* Puts the steps into the order in which they must be applied. */
+void undo_plan_sort_for_writing(struct undo_plan *plan);
+/* Applies or rehearses all steps. A step that has to be skipped gets another action. Returns false if a request fails. */
+bool undo_plan_run(struct undo_plan *plan, struct session *session, bool rehearses);
+
+#endif

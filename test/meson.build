@@ -146,7 +146,7 @@ if unit_tests
         'compat/clients': ['etcdctl', 'go', 'manual', 'node', 'prometheus', 'python'],
         'e2e/recipes': ['go', 'mixed', 'python', 'shell'],
         'compat/clients-built': ['java', 'rust', 'slow_members'],
-        'compat/kubernetes': ['control_plane', 'etcd_archive', 'helm', 'integration', 'kubeadm', 'load', 'quota', 'slow_members', 'storage'],
+        'compat/kubernetes': ['control_plane', 'etcd_archive', 'helm', 'integration', 'kubeadm', 'load', 'quota', 'slow_members', 'storage', 'undo'],
         'packaging/release': ['arm64', 'baseline', 'packages', 'publish', 'reproducible', 'static'],
         'machines': ['confinement', 'docker', 'memory', 'power_cuts', 'three_machines'],
     }
@@ -182,6 +182,7 @@ if unit_tests
         'compat/clients-built/slow_members': [],
         'compat/kubernetes/etcd_archive': [],
         'compat/kubernetes/slow_members': [],
+        'compat/kubernetes/undo': [],
         'machines': [],
         'packaging/release': [],
         'packaging/fresh': [],
@@ -235,7 +236,7 @@ if unit_tests
     fresh = ['packaging/fresh/debian12', 'packaging/fresh/debian13', 'packaging/fresh/dockerfile']
     alone = fresh + ['compat/etcd/differential', 'compat/etcd/users', 'compat/kubernetes/control_plane', 'compat/kubernetes/etcd_archive', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/load', 'compat/kubernetes/quota']
     # Beside other tests, a member could be slow without a fault.
-    alone += ['chaos/slow_members', 'compat/apps/patroni/faults', 'compat/clients-built/slow_members', 'compat/kubernetes/slow_members']
+    alone += ['chaos/slow_members', 'compat/apps/patroni/faults', 'compat/clients-built/slow_members', 'compat/kubernetes/slow_members', 'compat/kubernetes/undo']
     # The first run of the directory kubernetes builds Kubernetes, `compat/etcd/suite` has a limit for each of its many functions, and
     # `e2e/endurance` and `e2e/archive_s3` run for a given time. The long `explore/bounds` ends by itself.
     without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/load', 'compat/kubernetes/quota', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']

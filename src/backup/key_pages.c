@@ -27,6 +27,13 @@ struct key_pages key_pages_of(struct session *session, struct bytes prefix, stor
     return pages;
 }
 
+struct key_pages key_pages_of_key(struct session *session, struct bytes key, store_revision revision)
+{
+    struct key_pages pages = key_pages_of(session, key, revision);
+    buffer_clear(&pages.end);
+    return pages;
+}
+
 struct key_pages key_pages_of_request(struct session *session, const Etcdserverpb__RangeRequest *request,
                                       size_t limit_max, size_t page_bytes)
 {

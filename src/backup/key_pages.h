@@ -30,6 +30,8 @@ struct key_pages {
 
 /* Creates an iterator. The session is borrowed, and may be used for other requests during the iteration. */
 struct key_pages key_pages_of(struct session *session, struct bytes prefix, store_revision revision);
+/* Like key_pages_of, for exactly this key, which isn't empty. */
+struct key_pages key_pages_of_key(struct session *session, struct bytes key, store_revision revision);
 /* Creates an iterator for a request that ascends by key. The first page has up to `limit_max` keys, so that a small range
    takes one request. No page exceeds a few times `page_bytes`, unless it has only one key. */
 struct key_pages key_pages_of_request(struct session *session, const Etcdserverpb__RangeRequest *request,

@@ -51,6 +51,7 @@ cli_sources = files(
     'keys/subprocess.c',
     'keys/txn.c',
     'keys/undo.c',
+    'keys/undo_namespace.c',
     'keys/undo_plan.c',
     'keys/watch.c',
     'progress.c',

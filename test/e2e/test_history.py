@@ -8,6 +8,7 @@ import json
 import os
 import pty
 import re
+import signal
 import subprocess
 import threading
 import time
@@ -402,9 +403,20 @@ class UndoTest(HistoryCase):
         command = [e2e.BINARY, "undo", "app/", to, "--yes", f"--endpoints={proxy.endpoint}"]
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
             (flag,) = re.findall(r"To finish .* with (--rev=\d+)", process.stdout.read())
-        self.assertEqual(len(self.contents("app/")), 128)
+        self.assertEqual(len(self.contents("app/")), 127)
         self.out("undo", "app/", flag, "--yes")
         self.assertEqual(self.contents("app/"), before)
+
+    def test_one_key_is_reverted_without_those_that_begin_with_it(self):
+        self.begin()
+        for value in "old", "new":
+            then = self.node.cluster()["revision"]
+            for key in "app/a", "app/a2":
+                self.out("put", key, value)
+        back = self.out("undo", "app/a", "--exact", f"--rev={then}", "--yes").splitlines()[-1]
+        self.assertEqual(self.contents("app/"), {"app/a": "old", "app/a2": "new"})
+        self.assertRegex(back, "--exact 'app/a'$")
+        self.assertIn("Check its spelling", self.run_command("undo", "app/", "--exact", f"--rev={then}", code=3).stderr)
 
     def test_many_keys_come_back_under_load_while_the_leader_is_killed(self):
         self.begin(3)
@@ -442,6 +454,116 @@ class UndoTest(HistoryCase):
         self.out("del", "app/new", "--prefix")
         self.out("del", "load/", "--prefix")
         self.assertRegex(self.out("compare", copy.endpoint(), "--values-only"), "^equal: 100000 keys")
+
+
+class NamespaceTest(HistoryCase):
+    """Uses keys like those of Kubernetes, and acts as its controllers. test/compat/kubernetes/test_undo.py has the real ones."""
+
+    OWN_KEY = "/registry/namespaces/shop"
+    # In the order of their creation.
+    OBJECTS = [f"/registry/{kind}/shop/web" for kind in ("statefulsets", "services/specs", "example.org/widgets", "secrets", "configmaps")]
+
+    def setUp(self):
+        self.begin()
+
+    def create_and_delete(self, *more):
+        """Returns the arguments that undo the deletion."""
+        for key in self.OWN_KEY, *self.OBJECTS, *more:
+            self.out("put", key, "old")
+        then = self.node.cluster()["revision"]
+        self.out("del", "/registry/", "--prefix")
+        return "undo", "--namespace=shop", f"--rev={then}", "--yes"
+
+    def run_intercepted(self, words, act):
+        proxy = e2e.Interceptor(self.node, "KV/Txn", act)
+        return e2e.coracle(*words, f"--endpoints={proxy.endpoint}")
+
+    def test_objects_return_in_the_order_of_their_creation_and_the_namespace_last(self):
+        left_out = ["/registry/pods/shop/web-0", "/registry/events/shop/web.1", "/registry/cilium.io/ciliumendpoints/shop/web-0"]
+        left_out += ["/registry/services/endpoints/shop/web", "/registry/endpointslices/shop/web-a"]
+        others = ["namespaces/shop2", "secrets/shop2/a", "secrets/default/shop", "clusterroles/shop", "example.org/shop/a", "other/shop/default/a"]
+        others += ["health", "example.org/", "services/shop", "/shop"]
+        words = self.create_and_delete(*left_out, *(f"/registry/{path}" for path in others))
+        self.out("put", "/registry/configmaps/shop/newer", "new")
+        deleted_at = self.node.cluster()["revision"]
+
+        report = json.loads(self.out(*words, "--json", "--dry-run"))
+        self.assertEqual({key["k"] for key in report["keys"] if key["action"] == "left_out"}, {*left_out, "/registry/configmaps/shop/newer"})
+        self.assertRegex(self.out(*words), r"(?s)/registry/configmaps/shop/ +\(1 key; didn't exist then.*Done: 6 recreated, 0 overwritten, 0 deleted, 6 skipped")
+        changes = [change for change in reversed(self.changes("/registry/", "--prefix")) if change["revision"] > deleted_at]
+        self.assertEqual([change["k"] for change in changes], [*self.OBJECTS, self.OWN_KEY])
+        self.assertEqual(len({change["revision"] for change in changes}), len(changes))
+        self.assertIn("an earlier undo", self.run_command(*words, code=1).stderr)
+
+    def test_the_api_server_may_have_another_prefix(self):
+        for key in "/k8s/namespaces/shop", "/k8s/secrets/shop/a":
+            self.out("put", key, "old")
+        words = self.create_and_delete()
+        self.out("del", "/k8s/", "--prefix")
+        self.out(*words, "/k8s/")
+        self.assertEqual(set(self.contents("/")), {"/k8s/namespaces/shop", "/k8s/secrets/shop/a"})
+
+    def test_nothing_changes_unless_the_namespace_is_deleted(self):
+        words = self.create_and_delete()
+        self.assertIn("no key /registry/namespaces/shoq", self.run_command(words[0], "--namespace=shoq", *words[2:], code=3).stderr)
+        self.out("put", self.OWN_KEY, "new")
+        self.assertIn("created again", self.run_command(*words, code=1).stderr)
+        now = f"--rev={self.node.cluster()['revision']}"
+        self.assertIn("still terminating", self.run_command("undo", "--namespace=shop", now, "--yes", code=1).stderr)
+        for flags in ["--namespace="], ["--namespace=shop/"], ["--namespace=shop", "--all"], ["--namespace=shop", "--exact"], ["--namespace=shop", "web"]:
+            self.run_command("undo", now, "--yes", *flags, code=2)
+        self.run_command(*words, "--only-deleted", code=2)
+        self.assertEqual(self.contents("/"), {self.OWN_KEY: "new"})
+
+    def test_it_stops_if_somebody_creates_the_namespace_meanwhile(self):
+        self.out("put", "/other", "")
+        for count in 2, len(self.OBJECTS):
+
+            def create_namespace(*_, count=count):
+                if len(self.contents("/")) == count + 1:
+                    self.out("put", self.OWN_KEY, "new")
+                return True
+
+            words = self.create_and_delete("/registry/pods/shop/web-0")
+            done = self.run_intercepted(words, create_namespace)
+            self.assertEqual(done.returncode, 1, done)
+            self.assertIn("has just created the namespace", done.stderr)
+            self.assertEqual(set(self.contents("/")), {*self.OBJECTS[:count], self.OWN_KEY, "/other"})
+            self.assertEqual(self.contents(self.OWN_KEY), {self.OWN_KEY: "new"})
+
+    def test_the_namespace_waits_for_an_object_that_had_to_be_skipped(self):
+        self.out("put", "/other", "old")
+        words, contested = self.create_and_delete(), self.OBJECTS[2]
+
+        def write_it_first(*_):
+            if self.OBJECTS[0] in self.contents("/") and contested not in self.contents("/"):
+                self.out("put", contested, "new")
+            return True
+
+        done = self.run_intercepted(words, write_it_first)
+        self.assertEqual(done.returncode, 1, done)
+        self.assertRegex(done.stdout, rf"(?s)leave +{contested} .*Not finished")
+        self.assertNotIn(self.OWN_KEY, self.contents("/"))
+
+        self.assertIn("Done: 1 recreated, 1 overwritten", self.out(*words))
+        self.assertEqual(self.contents("/"), {key: "old" for key in (*self.OBJECTS, self.OWN_KEY, "/other")})
+
+    def test_what_a_garbage_collector_deletes_is_written_again(self):
+        words = self.create_and_delete()
+        self.out("put", "/other", "old")
+        adopted, marked, orphan = self.OBJECTS[:3]
+        harms = {adopted: ("del", adopted), marked: ("put", marked, "has a deletion timestamp"), orphan: ("del", orphan)}
+        with subprocess.Popen([e2e.BINARY, *words, f"--endpoints={self.all.endpoints()}"], stdout=subprocess.PIPE, text=True) as undo:
+            while undo.poll() is None:
+                # Pausing the undo makes this collector fast enough on any machine.
+                undo.send_signal(signal.SIGSTOP)
+                for key in [key for key, value in self.contents("/").items() if key in harms and value == "old"]:
+                    self.out(*(harms[key] if key == orphan else harms.pop(key)))
+                undo.send_signal(signal.SIGCONT)
+                time.sleep(0.05)
+            self.assertRegex(undo.stdout.read(), rf"leave +{orphan} .*deletes it again.*\nDone: 5 recreated, 0 overwritten, 0 deleted, 1 skipped")
+        self.assertEqual((undo.returncode, list(harms)), (0, [orphan]))
+        self.assertEqual(self.contents("/"), {key: "old" for key in (*self.OBJECTS, self.OWN_KEY, "/other") if key != orphan})
 
 
 if __name__ == "__main__":

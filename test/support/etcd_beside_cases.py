@@ -264,6 +264,20 @@ class Beside(e2e.TestCase):
         self.assertRegex(undo.stdout, r"leave +large  \(too large")
         self.assertIn("Done: 1 recreated", undo.stdout)
 
+    def test_an_undo_does_not_fill_an_etcd(self):
+        etcd = Etcd(self.programs, self.home / "small")
+        etcd.command += ["--quota-backend-bytes=19000000", "--backend-batch-interval=10ms"]
+        self.addCleanup(etcd.end)
+        self.etcd, self.token = etcd.start(), None
+        for number in range(200):
+            then = self.write(put(f"app/{number}", "x" * 50_000))
+        self.delete("app")
+        e2e.wait_until(lambda: int(self.call("maintenance/status")["dbSizeInUse"]) > 10_000_000, "etcd has written its database")
+
+        undo = e2e.coracle("undo", "app/", f"--rev={then}", "--dry-run", f"--endpoints={etcd.endpoint}")
+        reports_quota = not self.call("maintenance/status")["version"].startswith("3.5.")
+        self.assertEqual("would exceed the cluster's capacity of 19000000" in undo.stderr, reports_quota, undo)
+
     def test_large_values_are_read_in_small_pages(self):
         """etcd builds an entire page in memory, and keeps doing so after the mirror's request has timed out."""
         for i in range(33):

@@ -10,7 +10,8 @@
 #include <unistd.h>
 
 #include "cli/keys/history.h"
-#include "cli/keys/undo_plan.h"
+#include "cli/keys/undo_namespace.h"
+#include "cli/progress.h"
 #include "cli/remote.h"
 #include "cli/terminal.h"
 #include "codec/base64.h"
@@ -100,18 +101,23 @@ static int undo_check_quotas(struct call_run *run, const struct undo_plan *plan)
     struct undo_growth growth = undo_growth_below(plan, bytes_of(NULL, 0), &(size_t){0});
     if (!growth.creates && !growth.enlarges) return CLI_OK;
 
-    /* The size in the status includes history, which would be compacted to make space. */
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
     const Etcdserverpb__StatusResponse *status = session_call(run->session, ETCD_STATUS, &request.base, 0);
-    int64_t capacity = status != NULL ? status->dbsizequota : 0;
-    if (capacity > 0 && growth.bytes > MAX(capacity - status->dbsizeinuse, 0) &&
-        would_exceed(read_usage(run, bytes_of(NULL, 0)), "bytes", growth.bytes, capacity)) {
-        return cli_fail_with(run->remote.json, ERR_QUOTA,
-                             "nothing was changed: afterward, the keys would exceed the cluster's capacity of %" PRId64
-                             " bytes. Raise its quota or memory, delete keys, or undo a longer PREFIX",
-                             capacity);
+    int64_t capacity = status != NULL ? status->dbsizequota : 0, used = status != NULL ? status->dbsizeinuse : 0;
+    if (capacity > 0 && growth.bytes > MAX(capacity - used, 0)) {
+        /* `used` includes history, which Coracle would compact to make space. An etcd, which has no such route, would
+           raise its alarm instead, and reject the writes of all clients. */
+        const json_t *usage = read_usage(run, bytes_of(NULL, 0));
+        bool is_etcd = usage == NULL && session_error(run->session) == ERR_INTERNAL;
+        if (is_etcd || would_exceed(usage, "bytes", growth.bytes, capacity)) {
+            return cli_fail_with(
+                run->remote.json, ERR_QUOTA,
+                "nothing was changed: afterward, the keys would exceed the cluster's capacity of %" PRId64
+                " bytes. Raise its quota or memory, delete keys, or undo fewer",
+                capacity);
+        }
     }
-    if (capacity > 0 && plan->archived == NULL && growth.bytes > capacity / 4 * 3 - status->dbsizeinuse) {
+    if (capacity > 0 && plan->archived == NULL && growth.bytes > capacity / 4 * 3 - used) {
         cli_flush();
         fprintf(stderr,
                 "Warning: space is short, so this undo may cause revision %" PRId64 " to be compacted. If it is then\n"
@@ -146,10 +152,12 @@ static int undo_check_quotas(struct call_run *run, const struct undo_plan *plan)
 /* It names the revision, because a time such as -10m means another one later. */
 #define UNDO_FINISH_ADVICE "run the command again, with --rev=%" PRId64 " and without --to.\n"
 
-static const char *to;
+#define NAMESPACE_EXISTS_ADVICE "See 'The namespace exists' in docs/guides/kubeadm-archive.md"
+
+static const char *to, *namespace_name;
 static uint64_t revision;
 static struct history_archive archive;
-static bool all, yes, dry_run, only_deleted, drop_leases, include_leased;
+static bool all, exact, yes, dry_run, only_deleted, drop_leases, include_leased;
 
 static const struct {
     const char *word, *json;
@@ -158,6 +166,7 @@ static const struct {
     [UNDO_DELETE] = {"delete", "delete"},        [UNDO_LEASE_EXPIRED] = {"leave", "lease_ended"},
     [UNDO_LEASE_HELD] = {"leave", "lease_held"}, [UNDO_LEASE_RELEASED] = {"leave", "lease_released"},
     [UNDO_CONFLICT] = {"leave", "conflict"},     [UNDO_TOO_LARGE] = {"leave", "too_large"},
+    [UNDO_LEFT_OUT] = {"leave", "left_out"},     [UNDO_DELETED_AGAIN] = {"leave", "deleted_again"},
 };
 
 /* ---- printing ---- */
@@ -166,11 +175,6 @@ static void count_actions(const struct undo_plan *plan, size_t end, uint64_t cou
 {
     memset(counts, 0, UNDO_ACTION_COUNT * sizeof *counts);
     for (size_t i = 0; i < end; i++) counts[plan->steps[i].action]++;
-}
-
-static uint64_t undo_change_count(const uint64_t counts[static UNDO_ACTION_COUNT])
-{
-    return counts[UNDO_PUT_BACK] + counts[UNDO_OVERWRITE] + counts[UNDO_DELETE];
 }
 
 static void undo_append_step(const struct undo_step *step, struct buffer *out)
@@ -193,25 +197,57 @@ static void undo_append_step(const struct undo_step *step, struct buffer *out)
         buffer_append_string(out, "  (too large for a transaction; raise the cluster's --max-request-bytes)");
     } else if (step->action == UNDO_CONFLICT) {
         buffer_append_string(out, "  (modified by another client after planning)");
+    } else if (step->action == UNDO_DELETED_AGAIN) {
+        buffer_append_string(out, "  (Kubernetes deletes it again; its owner is gone, or it has expired)");
     }
     buffer_append_byte(out, '\n');
+}
+
+static void undo_append_steps(const struct undo_plan *plan, struct buffer *out)
+{
+    uint64_t put_back = 0;
+    for (size_t i = 0; i < plan->count; i++) {
+        if (plan->steps[i].action != UNDO_PUT_BACK || ++put_back <= PUT_BACK_LINES_MAX)
+            undo_append_step(&plan->steps[i], out);
+    }
+    if (put_back > PUT_BACK_LINES_MAX) {
+        buffer_append_format(out, "recreate  %" PRIu64 " more; --dry-run --json lists all\n",
+                             put_back - PUT_BACK_LINES_MAX);
+    }
+}
+
+/* Prints one line for each kind of object that is recreated or left out, and one for each other step. */
+static void undo_append_kinds(const struct undo_plan *plan, struct buffer *out)
+{
+    for (size_t i = 0, count; i < plan->count; i += count) {
+        const struct undo_step *first = &plan->steps[i];
+        bool is_left_out = first->action == UNDO_LEFT_OUT;
+        count = 1;
+        if ((first->action != UNDO_PUT_BACK && !is_left_out) || bytes_equal(first->key, plan->namespace_key)) {
+            undo_append_step(first, out);
+            continue;
+        }
+
+        struct bytes kind = undo_step_parent(first);
+        while (i + count < plan->count && first[count].action == first->action &&
+               first[count].reason == first->reason && bytes_has_prefix(first[count].key, kind))
+            count++;
+        buffer_append_format(out, "%-10s", actions[first->action].word);
+        terminal_append_name(out, kind);
+        buffer_append_format(out, "  (%zu %s", count, count == 1 ? "key" : "keys");
+        if (is_left_out) buffer_append_format(out, "; %s", first->reason);
+        buffer_append_string(out, ")\n");
+    }
 }
 
 static void undo_print_plan(const struct undo_plan *plan, const json_t *page)
 {
     struct buffer out = {0};
     char text[CALENDAR_TEXT_BYTES];
-    uint64_t counts[UNDO_ACTION_COUNT], put_back = 0;
+    uint64_t counts[UNDO_ACTION_COUNT];
     int64_t second;
     count_actions(plan, plan->count, counts);
-    for (size_t i = 0; i < plan->count; i++) {
-        if (plan->steps[i].action != UNDO_PUT_BACK || ++put_back <= PUT_BACK_LINES_MAX)
-            undo_append_step(&plan->steps[i], &out);
-    }
-    if (put_back > PUT_BACK_LINES_MAX) {
-        buffer_append_format(&out, "recreate  %" PRIu64 " more; --dry-run --json lists all\n",
-                             put_back - PUT_BACK_LINES_MAX);
-    }
+    (namespace_name != NULL ? undo_append_kinds : undo_append_steps)(plan, &out);
     buffer_append_string(&out, plan->count > 0 ? "\nReverting to " : "Reverting to ");
     if (to != NULL && timestamp_parse(to, time(NULL), &second, &out))
         buffer_append_format(&out, "%s, ", timestamp_format(second, text));
@@ -220,7 +256,12 @@ static void undo_print_plan(const struct undo_plan *plan, const json_t *page)
                          " to delete, %" PRIu64 " unchanged.\n",
                          plan->then, counts[UNDO_PUT_BACK], counts[UNDO_OVERWRITE], counts[UNDO_DELETE],
                          plan->unchanged_count);
-    if (counts[UNDO_OVERWRITE] + counts[UNDO_DELETE] > 0 && counts[UNDO_PUT_BACK] > 0) {
+    if (namespace_name != NULL) {
+        buffer_append_string(
+            &out,
+            "These writes bypass Kubernetes' admission control and its audit log. Deleted volumes don't come back.\n"
+            "Before you proceed, see 'Check first' in docs/guides/kubeadm-archive.md.\n");
+    } else if (counts[UNDO_OVERWRITE] + counts[UNDO_DELETE] > 0 && counts[UNDO_PUT_BACK] > 0) {
         buffer_append_string(&out, "To keep the newer keys and values, add --only-deleted.\n");
     }
     if (counts[UNDO_LEASE_EXPIRED] > 0) {
@@ -251,10 +292,13 @@ static void append_for_shell(struct bytes text, struct buffer *out)
 
 static void undo_append_way_back(const struct call_run *run, const struct undo_plan *plan, struct buffer *out)
 {
+    if (namespace_name != NULL) return; /* only Kubernetes can delete a namespace properly */
+
     buffer_append_format(out, "To revert this undo: coracle undo --rev=%" PRId64, plan->now);
     remote_append_flags(&run->remote, out);
     buffer_append_byte(out, ' ');
     if (plan->includes_leased) buffer_append_string(out, "--include-leased ");
+    if (exact) buffer_append_string(out, "--exact ");
     if (all) buffer_append_string(out, "--all");
     if (!all && plan->prefix.data[0] == '-') buffer_append_string(out, "-- ");
     if (!all) append_for_shell(plan->prefix, out);
@@ -275,12 +319,12 @@ static void undo_print_outcome(const struct call_run *run, const struct undo_pla
     struct buffer out = {0};
     uint64_t counts[UNDO_ACTION_COUNT];
     count_actions(plan, plan->done, counts);
-    if (plan->done < plan->count)
+    if (plan->done < plan->count && !plan->namespace_appeared)
         buffer_append_format(&out, "Not finished. To finish, " UNDO_FINISH_ADVICE, plan->then);
     buffer_append_format(&out, "%s %" PRIu64 " recreated, %" PRIu64 " overwritten, %" PRIu64 " deleted",
                          plan->done == plan->count ? "Done:" : "So far:", counts[UNDO_PUT_BACK], counts[UNDO_OVERWRITE],
                          counts[UNDO_DELETE]);
-    uint64_t left = plan->done - undo_change_count(counts);
+    uint64_t left = plan->done - counts[UNDO_PUT_BACK] - counts[UNDO_OVERWRITE] - counts[UNDO_DELETE];
     if (left > 0) buffer_append_format(&out, ", %" PRIu64 " skipped", left);
     buffer_append_string(&out, ".\n");
     undo_append_way_back(run, plan, &out);
@@ -332,15 +376,36 @@ static int undo_execute(struct call_run *run, struct undo_plan *plan)
     uint8_t *planned = arena_alloc(&plan->arena, plan->count);
     undo_plan_sort_for_writing(plan);
     for (size_t i = 0; i < plan->count; i++) planned[i] = (uint8_t)plan->steps[i].action;
-    if (!undo_plan_run(plan, run->session, true)) return remote_fail(run->session, "nothing was changed");
+    bool good = undo_plan_run(plan, run->session, plan->count, true);
+    observer_progress_end(cli_observer());
+    if (!good) return remote_fail(run->session, "nothing was changed");
 
-    if (plan->txn_count > 1 && !run->remote.json) undo_print_ways_out(run, plan);
+    if ((plan->txn_count > 1 || namespace_name != NULL) && !run->remote.json) undo_print_ways_out(run, plan);
     cli_flush();
-    bool good = undo_plan_run(plan, run->session, false);
+    good = namespace_name != NULL ? undo_namespace_apply(plan, run->session)
+                                  : undo_plan_run(plan, run->session, plan->count, false);
+    observer_progress_end(cli_observer());
+
+    int exit_code = CLI_OK;
     for (size_t i = 0; i < plan->count; i++) {
-        if (plan->steps[i].action != planned[i]) undo_append_step(&plan->steps[i], &out);
+        if (plan->steps[i].action == planned[i]) continue;
+        undo_append_step(&plan->steps[i], &out);
+        if (plan->steps[i].action != UNDO_DELETED_AGAIN) exit_code = CLI_FAILED;
     }
-    int exit_code = !good ? call_fail(run) : out.size > 0 ? CLI_FAILED : CLI_OK;
+    if (plan->namespace_appeared) {
+        exit_code = cli_fail_with(run->remote.json, ERR_PRECONDITION,
+                                  "stopped, because somebody has just created the namespace %s. It may now have only "
+                                  "some of its old objects. " NAMESPACE_EXISTS_ADVICE,
+                                  namespace_name);
+    } else if (!good) {
+        exit_code = call_fail(run);
+    } else if (plan->done < plan->count) {
+        exit_code =
+            cli_fail_with(run->remote.json, ERR_PRECONDITION,
+                          "the namespace %s doesn't exist yet, because it would lack the objects that had to be "
+                          "skipped",
+                          namespace_name);
+    }
     if (!run->remote.json) {
         cli_print(buffer_bytes(&out));
         undo_print_outcome(run, plan);
@@ -354,11 +419,64 @@ static void undo_check_arguments(struct call_run *run)
     if ((to != NULL) == (revision != 0)) {
         call_reject(run, CTL_BAD_ARGUMENTS,
                     "specify either --to=TIME or --rev=REVISION; `coracle history PREFIX --prefix` shows both");
-    } else if (all == (run->argument_count > 0)) {
-        call_reject(run, CTL_BAD_ARGUMENTS, "specify either PREFIX, or --all for all keys");
-    } else if (!all && run->arguments[0][0] == '\0') {
+    } else if (all + exact + (namespace_name != NULL) > 1) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "specify only one of --all, --exact and --namespace");
+    } else if (namespace_name != NULL && only_deleted) {
+        call_reject(run, CTL_BAD_ARGUMENTS,
+                    "--namespace can't be combined with --only-deleted: a repeated undo may have to overwrite objects "
+                    "that Kubernetes has begun to delete");
+    } else if (namespace_name == NULL && all == (run->argument_count > 0)) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "specify either PREFIX, or --all for all keys, or --namespace=NAME");
+    } else if (run->argument_count > 0 && run->arguments[0][0] == '\0') {
         call_reject(run, CTL_BAD_ARGUMENTS, "PREFIX is empty; is a shell variable unset? For all keys, use --all");
+    } else if (namespace_name != NULL && !undo_namespace_name_is_valid(namespace_name)) {
+        call_reject(run, CTL_BAD_ARGUMENTS,
+                    "--namespace takes the name of one Kubernetes namespace: lowercase letters, digits and hyphens");
+    } else if (namespace_name != NULL && run->argument_count > 0 && strchr(run->arguments[0], '\0')[-1] != '/') {
+        call_reject(run, CTL_BAD_ARGUMENTS,
+                    "with --namespace, PREFIX is the API server's --etcd-prefix with a slash at its end; the default "
+                    "is " UNDO_NAMESPACE_DEFAULT_PREFIX);
     }
+}
+
+/* Says why a namespace that isn't deleted has no plan. Returns the exit code. */
+static int undo_explain_namespace(const struct call_run *run, const struct undo_plan *plan, enum namespace_state state)
+{
+    if (state == NAMESPACE_UNKNOWN) {
+        return cli_fail_with(run->remote.json, ERR_NOT_FOUND,
+                             "nothing was changed: there was no key %.*s at revision %" PRId64
+                             ". Check the name, and choose a time before the deletion began; `coracle history` lists "
+                             "that key's changes",
+                             (int)plan->namespace_key.size, (const char *)plan->namespace_key.data, plan->then);
+    }
+    return cli_fail_with(
+        run->remote.json, ERR_PRECONDITION,
+        "nothing was changed: the namespace %s exists, so its controllers would act on each object "
+        "before the others are back. %s. " NAMESPACE_EXISTS_ADVICE,
+        namespace_name,
+        state == NAMESPACE_REMAINS
+            ? "If it is still terminating, wait until it is gone, and repeat this command"
+            : "It has been created again, or an earlier undo has brought it back, so it may have new data");
+}
+
+/* Prints the plan, and applies it after confirmation. `page` is from history_query_at, or NULL. Returns the exit code. */
+static int undo_present_and_execute(struct call_run *run, struct undo_plan *plan, const json_t *page)
+{
+    if (plan->is_exact && plan->count == 0 && plan->unchanged_count == 0) {
+        return cli_fail_with(run->remote.json, ERR_NOT_FOUND,
+                             "nothing was changed: that key didn't exist at revision %" PRId64
+                             ", and doesn't exist now. Check its spelling",
+                             plan->then);
+    }
+    if (!run->remote.json) undo_print_plan(plan, page);
+    if (undo_plan_change_count(plan) == 0) plan->done = plan->count;
+
+    int exit_code = undo_check_quotas(run, plan);
+    bool executes = plan->done < plan->count && !dry_run;
+    if (executes && exit_code == CLI_OK) exit_code = undo_confirm(run);
+    if (executes && exit_code == CLI_OK) exit_code = undo_execute(run, plan);
+    if (run->remote.json) undo_print_json(plan);
+    return exit_code;
 }
 
 /* Rejects archived keys that come from another cluster, or from before the cluster was last restored (an earlier
@@ -385,7 +503,9 @@ static int undo_check_archive_cluster(struct call_run *run, struct archive_point
 static int run_undo(struct call_run *run)
 {
     undo_check_arguments(run);
-    struct undo_plan plan = {.prefix = bytes_of_string(run->argument_count > 0 ? run->arguments[0] : ""),
+    const char *default_prefix = namespace_name != NULL ? UNDO_NAMESPACE_DEFAULT_PREFIX : "";
+    struct undo_plan plan = {.prefix = bytes_of_string(run->argument_count > 0 ? run->arguments[0] : default_prefix),
+                             .is_exact = exact,
                              .then = (store_revision)revision,
                              .only_deleted = only_deleted,
                              .includes_leased = include_leased,
@@ -405,16 +525,11 @@ static int run_undo(struct call_run *run)
         plan.then = json_get_integer(page, "revision");
     }
     if (!call_connect(run, false)) return run->exit_code;
-    if (undo_plan_build(&plan, run->session)) {
-        uint64_t counts[UNDO_ACTION_COUNT];
-        count_actions(&plan, plan.count, counts);
-        if (!run->remote.json) undo_print_plan(&plan, page);
-        if (undo_change_count(counts) == 0) plan.done = plan.count;
-        run->exit_code = undo_check_quotas(run, &plan);
-        bool executes = plan.done < plan.count && !dry_run;
-        if (executes && run->exit_code == CLI_OK) run->exit_code = undo_confirm(run);
-        if (executes && run->exit_code == CLI_OK) run->exit_code = undo_execute(run, &plan);
-        if (run->remote.json) undo_print_json(&plan);
+    enum namespace_state state = NAMESPACE_DELETED;
+    if (namespace_name != NULL ? undo_namespace_build(&plan, run->session, namespace_name, &state)
+                               : undo_plan_build(&plan, run->session)) {
+        run->exit_code = state == NAMESPACE_DELETED ? undo_present_and_execute(run, &plan, page)
+                                                    : undo_explain_namespace(run, &plan, state);
     } else {
         call_fail(run);
         if (session_error(run->session) == ERR_COMPACTED && !run->remote.json) {
@@ -432,6 +547,10 @@ static const struct option_row undo_flags[] = {
     OPT_TEXT("to", &to, "TIME", "Revert to the start of this second: " TIMESTAMP_EXAMPLES "."),
     OPT_NUMBER("rev", &revision, "REVISION", "Revert to this revision. This also works with etcd.", .high = INT64_MAX),
     OPT_SWITCH("all", &all, "Revert all keys. Takes no PREFIX."),
+    OPT_SWITCH("exact", &exact, "Revert only the key PREFIX, and no key that merely begins with it."),
+    OPT_TEXT("namespace", &namespace_name, "NAME",
+             "Bring back this deleted Kubernetes namespace with its objects. PREFIX is then the API server's "
+             "--etcd-prefix, by default " UNDO_NAMESPACE_DEFAULT_PREFIX "."),
     OPT_SWITCH("only-deleted", &only_deleted, "Only recreate deleted keys. Existing keys aren't changed."),
     OPT_SWITCH("include-leased", &include_leased,
                "Also recreate, overwrite and delete keys with a lease. This can revive a released lock, or take a lock "
@@ -455,7 +574,9 @@ const struct call undo_calls[] = {
          "exit code is then 1. Permissions, alarms and quotas are checked before the first change.\n",
      .examples = "  coracle history app/ --prefix\n"
                  "  coracle undo app/ --to=14:02\n"
-                 "  coracle undo app/ --to=-10m --only-deleted --yes\n",
+                 "  coracle undo app/ --to=-10m --only-deleted --yes\n"
+                 "  coracle undo --namespace=shop --to=14:02 --archive=/var/lib/coracle-archive\n"
+                 "  coracle undo /registry/secrets/shop/db --exact --to=14:02\n",
      .flags = CALL_FLAGS(undo_flags),
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,
      .run = run_undo},

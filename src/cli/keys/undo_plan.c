@@ -9,8 +9,8 @@
 #include "cli/progress.h"
 
 /* The limits for one transaction, which are within the defaults of Coracle and etcd. A transaction that is still
-   rejected as too large is split in half. */
-#define TXN_STEPS_MAX 128u
+   rejected as too large is split in half. Of the 128 comparisons, one is kept for a namespace's key. */
+#define TXN_STEPS_MAX 127u
 #define TXN_BYTES_MAX (512u * 1024)
 /* The maximum number of attempts for a transaction whose outcome is unknown. */
 #define TXN_TRIES 5
@@ -28,9 +28,7 @@ static int64_t version_bytes(const Mvccpb__KeyValue *version)
     return version != NULL ? (int64_t)(version->key.len + version->value.len) : 0;
 }
 
-/* Adds a step to the plan if the key's old version (`then`) differs from its current one (`now`). A version is NULL if
-   the key didn't exist at that revision. At least one of the two isn't NULL. */
-static void undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
+void undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
 {
     bool is_same = then != NULL && now != NULL && then->lease == now->lease &&
                    bytes_equal(proto_bytes(then->value), proto_bytes(now->value));
@@ -50,8 +48,15 @@ static void undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, 
         .value = then != NULL ? undo_copy_bytes(plan, then->value) : bytes_of(NULL, 0),
         .lease = version->lease,
         .revision = now != NULL ? now->mod_revision : 0,
+        .created = then != NULL ? then->create_revision : 0,
         .growth_bytes = version_bytes(then) - version_bytes(now),
     };
+}
+
+void undo_plan_leave_out(struct undo_plan *plan, const Mvccpb__KeyValue *version, const char *reason)
+{
+    struct undo_step step = {.action = UNDO_LEFT_OUT, .key = undo_copy_bytes(plan, version->key), .reason = reason};
+    MEM_APPEND(plan->steps, plan->count, plan->capacity, step);
 }
 
 static int compare_steps_by_lease(const void *a, const void *b)
@@ -75,6 +80,20 @@ bool undo_step_writes(const struct undo_step *step)
     return step->action == UNDO_PUT_BACK || step->action == UNDO_OVERWRITE || step->action == UNDO_DELETE;
 }
 
+struct bytes undo_step_parent(const struct undo_step *step)
+{
+    struct bytes parent = step->key;
+    while (parent.size > 0 && parent.data[parent.size - 1] != '/') parent.size--;
+    return parent;
+}
+
+size_t undo_plan_change_count(const struct undo_plan *plan)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < plan->count; i++) count += undo_step_writes(&plan->steps[i]);
+    return count;
+}
+
 static void undo_handle_expired_lease(const struct undo_plan *plan, struct undo_step *step)
 {
     if (plan->drops_leases && !plan->includes_leased && is_lock_key(step)) {
@@ -86,9 +105,8 @@ static void undo_handle_expired_lease(const struct undo_plan *plan, struct undo_
     }
 }
 
-/* Checks whether the leases of the old versions still exist, with one request per lease, and adjusts the steps. Returns
-   false if a request fails. */
-static bool check_leases(struct undo_plan *plan, struct session *session)
+/* Checks whether the leases of the old versions still exist, with one request per lease, and adjusts the steps. */
+bool undo_plan_check_leases(struct undo_plan *plan, struct session *session)
 {
     struct undo_step **leased = mem_alloc((plan->count + 1) * sizeof *leased);
     size_t count = 0;
@@ -118,8 +136,8 @@ static bool check_leases(struct undo_plan *plan, struct session *session)
 
 bool undo_plan_build(struct undo_plan *plan, struct session *session)
 {
-    struct key_pages then = key_pages_of(session, plan->prefix, plan->then),
-                     now = key_pages_of(session, plan->prefix, 0);
+    struct key_pages then = (plan->is_exact ? key_pages_of_key : key_pages_of)(session, plan->prefix, plan->then),
+                     now = (plan->is_exact ? key_pages_of_key : key_pages_of)(session, plan->prefix, 0);
     then.archived = plan->archived;
     const Mvccpb__KeyValue *old, *present;
     while (key_pages_next_pair(&then, &now, &old, &present)) {
@@ -131,7 +149,7 @@ bool undo_plan_build(struct undo_plan *plan, struct session *session)
     bool good = !then.failed && !now.failed;
     key_pages_free(&then);
     key_pages_free(&now);
-    return good && check_leases(plan, session);
+    return good && undo_plan_check_leases(plan, session);
 }
 
 void undo_plan_free(struct undo_plan *plan)
@@ -174,10 +192,12 @@ static void fill_messages(const struct undo_step *step, struct step_messages *ou
 
    A rehearsal has no conditions, and has the steps, without their values, in the branch that is then never taken.
    Coracle and etcd check permissions and alarms for both branches. */
-static enum error undo_send_txn(struct session *session, struct undo_step *const *steps, size_t count, bool rehearses)
+static enum error undo_send_txn(const struct undo_plan *plan, struct session *session, struct undo_step *const *steps,
+                                size_t count)
 {
-    struct step_messages messages[TXN_STEPS_MAX];
-    Etcdserverpb__Compare *compares[TXN_STEPS_MAX];
+    bool rehearses = plan->rehearses;
+    struct step_messages messages[TXN_STEPS_MAX + 1];
+    Etcdserverpb__Compare *compares[TXN_STEPS_MAX + 1];
     Etcdserverpb__RequestOp *ops[TXN_STEPS_MAX];
     for (size_t i = 0; i < count; i++) {
         fill_messages(steps[i], &messages[i]);
@@ -188,6 +208,10 @@ static enum error undo_send_txn(struct session *session, struct undo_step *const
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
     request.n_compare = request.n_success = rehearses ? 0 : count;
     request.n_failure = rehearses ? count : 0;
+    if (!rehearses && plan->namespace_key.size > 0) {
+        fill_messages(&(struct undo_step){.key = plan->namespace_key, .revision = 0}, &messages[count]);
+        compares[request.n_compare++] = &messages[count].compare;
+    }
     request.compare = compares;
     request.success = request.failure = ops;
     for (int tries = 1;; tries++) {
@@ -198,19 +222,44 @@ static enum error undo_send_txn(struct session *session, struct undo_step *const
     }
 }
 
-/* Called when a step's key has changed since planning. Reads the key, and marks the step as UNDO_CONFLICT unless the
-   key already has the state that the step would give it. That happens if an earlier attempt of the transaction
-   succeeded, or if another client made the same change. Returns false if the read fails. */
-static bool check_conflict(struct session *session, struct undo_step *step)
+bool undo_step_refresh(struct undo_step *step, struct session *session, bool *is_applied)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = proto_binary(step->key);
     const Etcdserverpb__RangeResponse *response = session_call(session, ETCD_RANGE, &request.base, 0);
     if (response == NULL) return false;
+
     const Mvccpb__KeyValue *now = response->n_kvs > 0 ? response->kvs[0] : NULL;
     bool has_version = now != NULL && now->lease == step->lease && bytes_equal(proto_bytes(now->value), step->value);
-    if (step->action == UNDO_DELETE ? now != NULL : !has_version) step->action = UNDO_CONFLICT;
+    *is_applied = step->action == UNDO_DELETE ? now == NULL : has_version;
+    if (!*is_applied) step->revision = now != NULL ? now->mod_revision : 0;
     return true;
+}
+
+/* Called when a step's key has changed since planning. Marks the step as UNDO_CONFLICT unless the key already has the
+   state that the step would give it. That happens if an earlier attempt of the transaction succeeded, or if another
+   client made the same change. Returns false if the read fails. */
+static bool check_conflict(struct session *session, struct undo_step *step)
+{
+    bool is_applied;
+    if (!undo_step_refresh(step, session, &is_applied)) return false;
+    if (!is_applied) step->action = UNDO_CONFLICT;
+    return true;
+}
+
+/* Called when a transaction's condition has failed. Returns false if that was the one on the namespace's key, or if the
+   read fails. The last step's own transaction may have created the key, and have lost only its response. */
+static bool check_namespace_key(struct undo_plan *plan, struct session *session, const struct undo_step *step)
+{
+    if (plan->namespace_key.size == 0) return true;
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = proto_binary(plan->namespace_key);
+    const Etcdserverpb__RangeResponse *response = session_call(session, ETCD_RANGE, &request.base, 0);
+    if (response == NULL || response->n_kvs == 0) return response != NULL;
+
+    plan->namespace_appeared =
+        !bytes_equal(step->key, plan->namespace_key) || !bytes_equal(proto_bytes(response->kvs[0]->value), step->value);
+    return !plan->namespace_appeared;
 }
 
 /* Applies the steps in one transaction. If the transaction is rejected, applies each half separately, and so on until
@@ -218,12 +267,14 @@ static bool check_conflict(struct session *session, struct undo_step *step)
 static bool undo_apply_steps(struct undo_plan *plan, struct session *session, struct undo_step *const *steps,
                              size_t count)
 {
-    enum error error = undo_send_txn(session, steps, count, plan->rehearses);
+    enum error error = undo_send_txn(plan, session, steps, count);
     if (error == ERR_OK) {
         plan->txn_count++;
         plan->done = (size_t)(steps[count - 1] - plan->steps) + 1;
         return true;
     }
+    if (error == ERR_PRECONDITION && !check_namespace_key(plan, session, steps[0])) return false;
+
     bool may_halve =
         error == ERR_PRECONDITION || error == ERR_LEASE_NOT_FOUND || error == ERR_TOO_LARGE || error == ERR_BAD_REQUEST;
     if (count > 1 && may_halve) {
@@ -240,13 +291,13 @@ static bool undo_apply_steps(struct undo_plan *plan, struct session *session, st
     return !undo_step_writes(steps[0]) || undo_apply_steps(plan, session, steps, 1);
 }
 
-/* Applies the next batch of steps, normally in one transaction, and advances plan->done. Returns false if a request
+/* Applies the next batch of the steps before the index `limit`, normally in one transaction, and advances plan->done. Returns false if a request
    fails. */
-static bool undo_plan_step(struct undo_plan *plan, struct session *session)
+static bool undo_apply_batch(struct undo_plan *plan, struct session *session, size_t limit)
 {
     struct undo_step *steps[TXN_STEPS_MAX];
     size_t count = 0, bytes = 0, end = plan->done;
-    for (; end < plan->count && count < TXN_STEPS_MAX; end++) {
+    for (; end < limit && count < TXN_STEPS_MAX; end++) {
         struct undo_step *step = &plan->steps[end];
         if (!undo_step_writes(step)) continue;
         bytes += 2 * step->key.size + step->value.size;
@@ -258,15 +309,14 @@ static bool undo_plan_step(struct undo_plan *plan, struct session *session)
     return true;
 }
 
-bool undo_plan_run(struct undo_plan *plan, struct session *session, bool rehearses)
+bool undo_plan_run(struct undo_plan *plan, struct session *session, size_t end, bool rehearses)
 {
     bool good = true;
     plan->rehearses = rehearses;
-    while (good && plan->done < plan->count) {
+    while (good && plan->done < end) {
         observer_progress(cli_observer(), rehearses ? "checking" : "undoing", PROGRESS_KEYS, plan->done, plan->count);
-        good = undo_plan_step(plan, session);
+        good = undo_apply_batch(plan, session, end);
     }
-    observer_progress_end(cli_observer());
     if (rehearses) plan->done = 0;
     return good;
 }
@@ -284,6 +334,12 @@ static int compare_steps_by_growth(const void *a, const void *b)
     return order != 0 ? order : compare_steps_by_key(a, b);
 }
 
+static int compare_steps_by_creation(const void *a, const void *b)
+{
+    store_revision left = ((const struct undo_step *)a)->created, right = ((const struct undo_step *)b)->created;
+    return left != right ? (left < right ? -1 : 1) : compare_steps_by_key(a, b);
+}
+
 void undo_plan_sort_by_key(struct undo_plan *plan)
 {
     if (plan->count > 0) qsort(plan->steps, plan->count, sizeof *plan->steps, compare_steps_by_key);
@@ -291,5 +347,16 @@ void undo_plan_sort_by_key(struct undo_plan *plan)
 
 void undo_plan_sort_for_writing(struct undo_plan *plan)
 {
-    if (plan->count > 0) qsort(plan->steps, plan->count, sizeof *plan->steps, compare_steps_by_growth);
+    if (plan->count == 0) return;
+    bool is_namespace = plan->namespace_key.size > 0;
+    qsort(plan->steps, plan->count, sizeof *plan->steps,
+          is_namespace ? compare_steps_by_creation : compare_steps_by_growth);
+
+    /* The namespace's own key moves to the end, and the others keep their order. */
+    for (size_t i = 0; is_namespace && i + 1 < plan->count; i++) {
+        if (!bytes_equal(plan->steps[i].key, plan->namespace_key)) continue;
+        struct undo_step own = plan->steps[i];
+        plan->steps[i] = plan->steps[i + 1];
+        plan->steps[i + 1] = own;
+    }
 }

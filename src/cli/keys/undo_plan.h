@@ -30,6 +30,8 @@ enum undo_action {
     UNDO_LEASE_RELEASED, /* skipped: the old version might be a released lock */
     UNDO_CONFLICT,       /* skipped: the key was modified after planning */
     UNDO_TOO_LARGE,      /* skipped: the old value is too large for a conditional transaction */
+    UNDO_LEFT_OUT,       /* skipped: a key of a Kubernetes namespace that isn't brought back (undo_namespace.h) */
+    UNDO_DELETED_AGAIN,  /* skipped: Kubernetes has deleted the key each time that it was written */
     UNDO_ACTION_COUNT
 };
 
@@ -38,12 +40,15 @@ struct undo_step {
     struct bytes key, value;
     int64_t lease;           /* the old version's lease; for UNDO_DELETE and UNDO_LEASE_HELD, the current version's */
     store_revision revision; /* the key's current mod revision; 0 if the key doesn't exist */
+    store_revision created;  /* the old version's create revision */
     int64_t growth_bytes;    /* how much the step adds to the size of all keys and values; may be negative */
+    const char *reason;      /* for UNDO_LEFT_OUT; a static string */
 };
 
 struct undo_plan {
     /* Set by the caller, who zeroes the other fields. */
     struct bytes prefix;
+    bool is_exact; /* `prefix` is one key */
     store_revision then;
     /* borrowed; the archived keys at the target revision `then`, or NULL to read them from the cluster */
     struct archive_state *archived;
@@ -59,20 +64,39 @@ struct undo_plan {
     bool rehearses;     /* transactions are sent in a form that changes nothing */
     size_t txn_count;   /* that have succeeded */
     struct arena arena; /* keys and values */
+
+    /* Empty unless the plan is for a Kubernetes namespace. This key is written last, and all others only while it doesn't
+       exist. */
+    struct bytes namespace_key;
+    bool namespace_appeared; /* the run has stopped, because somebody else has created that key */
 };
 
 /* Returns false if the step skips its key. */
 bool undo_step_writes(const struct undo_step *step);
+/* Returns the step's key up to and including its last slash. */
+struct bytes undo_step_parent(const struct undo_step *step);
+/* Reads the step's key, and sets *is_applied to whether it is as the step would leave it. If it isn't, the step is
+   conditional on this newer version from now on. Returns false if the read fails. */
+bool undo_step_refresh(struct undo_step *step, struct session *session, bool *is_applied);
+/* Returns the number of steps that don't skip their key. */
+size_t undo_plan_change_count(const struct undo_plan *plan);
 
 /* Computes the steps. Returns false if a request fails; see session_error. */
 bool undo_plan_build(struct undo_plan *plan, struct session *session);
+/* The parts of undo_plan_build, for a caller that chooses the keys itself. undo_plan_key adds a step if the key's old
+   version (`then`) differs from its current one (`now`). A version is NULL if the key didn't exist at that revision, and
+   at least one isn't. undo_plan_check_leases comes last, and returns false if a request fails. */
+void undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now);
+void undo_plan_leave_out(struct undo_plan *plan, const Mvccpb__KeyValue *version, const char *reason);
+bool undo_plan_check_leases(struct undo_plan *plan, struct session *session);
 /* Frees the steps, but not the archived keys. */
 void undo_plan_free(struct undo_plan *plan);
 
 void undo_plan_sort_by_key(struct undo_plan *plan);
 /* Puts the steps into the order in which they must be applied. */
 void undo_plan_sort_for_writing(struct undo_plan *plan);
-/* Applies or rehearses all steps. A step that has to be skipped gets another action. Returns false if a request fails. */
-bool undo_plan_run(struct undo_plan *plan, struct session *session, bool rehearses);
+/* Applies or rehearses the steps from plan->done up to the index `end`. A step that has to be skipped gets another
+   action. Returns false if a request fails, or if plan->namespace_appeared. The caller ends the progress report. */
+bool undo_plan_run(struct undo_plan *plan, struct session *session, size_t end, bool rehearses);
 
 #endif

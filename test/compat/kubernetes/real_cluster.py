@@ -1,16 +1,17 @@
-"""A Kubernetes of one node with real pods, in namespaces and control groups of its own. Coracle is its etcd. Needs root and amd64.
+"""A Kubernetes of one node with real pods, in namespaces and control groups of its own. By default, Coracle is its etcd. Needs root and amd64.
 Run it with ./dev python:
 
   real_cluster.py up DIR                  starts it in the new directory DIR, which gets its data and its logs
   real_cluster.py exec DIR -- COMMAND...  runs a command in its network, with KUBECONFIG and with kubectl in PATH
   real_cluster.py down DIR                stops it, and removes its control groups and DIR
 
-It has containerd, CoreDNS, a default storage class, and kube-proxy if the kernel supports its rules. No network interface leads out of
+It has containerd, CoreDNS, a default storage class, encrypted Secrets, and kube-proxy if the kernel supports its rules. No network interface leads out of
 it, and it can't write the kernel's global settings. Nothing in it enforces network policies. DIR/pod-logs keeps the logs of all
 containers, also of deleted ones.
 
 The programs come from conda-forge, because compiling them takes very long. They are kept in build/kubernetes."""
 
+import base64
 import contextlib
 import ctypes
 import http.client
@@ -33,6 +34,7 @@ TOOLS = e2e.REPOSITORY / "build/kubernetes"
 
 NODE_IP, POD_NETWORK, SERVICE_NETWORK = "10.88.0.1", "10.88.0.0/16", "10.89.0.0/24"
 TOOLS_IMAGE = "localhost/tools:1"  # busybox, coredns, etcd and etcdctl
+ETCD_URL = "http://127.0.0.1:4001"
 TOKEN = "a-token-for-the-test"
 WAIT_S = 600
 CLONE_NEWNET = 0x40000000
@@ -105,12 +107,14 @@ class RealCluster:
         self.cgroup = "coracle-test" + str(self.directory).replace("/", "-")
         self.process = self.cleaner = None
 
-    def up(self, outlive=False):
-        """Starts the cluster. Unless it is to outlive this process, it is removed when this process exits, even by SIGKILL."""
+    def up(self, outlive=False, etcd=e2e.BINARY):
+        """Starts the cluster, with this program as its etcd. Unless it is to outlive this process, it is removed when this process exits, even by SIGKILL."""
         assert os.geteuid() == 0, "only root can run a kubelet"
         programs = fetch_programs()
         self.directory.mkdir(parents=True)
         shutil.copytree(programs, self.directory / "bin", copy_function=os.symlink)
+        (self.directory / "store").mkdir()
+        (self.directory / "store/etcd").symlink_to(os.path.abspath(etcd))
         log = self.directory / "init.log"
         log.touch()
         if not outlive:  # `read` returns when this process has exited, and thereby closed the pipe
@@ -130,7 +134,6 @@ class RealCluster:
             "PATH": f"{self.directory}/bin:/usr/sbin:/sbin:{os.environ['PATH']}",
             "HOME": str(self.directory),
             "PYTHONPATH": str(e2e.REPOSITORY / "test"),
-            "CORACLE_BINARY": os.path.abspath(e2e.BINARY),
         }
         with open(log, "wb") as output:
             self.process = process = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
@@ -269,11 +272,17 @@ class Init:
         Path("kubeconfig").touch(0o600)
         Path("kubeconfig").write_text(json.dumps(kubeconfig))
 
-        self.start("etcd", e2e.BINARY, "etcd", "--data-dir=etcd", "--listen-client-urls=http://127.0.0.1:4001", "--advertise-client-urls=http://127.0.0.1:4001")
+        key = {"name": "first", "secret": base64.b64encode(os.urandom(32)).decode()}
+        encrypted = {"resources": ["secrets"], "providers": [{"aescbc": {"keys": [key]}}]}
+        encryption = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": [encrypted]}
+        Path("encryption.json").write_text(json.dumps(encryption))
+
+        self.start("etcd", "store/etcd", "--data-dir=etcd", f"--listen-client-urls={ETCD_URL}", f"--advertise-client-urls={ETCD_URL}")
         self.start(
             "kube-apiserver",
             "kube-apiserver",
-            "--etcd-servers=http://127.0.0.1:4001",
+            f"--etcd-servers={ETCD_URL}",
+            "--encryption-provider-config=encryption.json",
             "--cert-dir=certs",
             f"--advertise-address={NODE_IP}",
             f"--service-cluster-ip-range={SERVICE_NETWORK}",
@@ -359,7 +368,7 @@ class Init:
         return any(not node["spec"].get("taints") for node in items("/api/v1/nodes"))
 
     def provision_volumes(self):
-        """Gives each claim a new directory that belongs to root, like a new disk, and deletes it with the claim."""
+        """Gives each claim a new directory that belongs to root, like a new disk, and deletes it with the claim, unless it has the label `retained`."""
         for claim in items("/api/v1/persistentvolumeclaims"):
             path = self.directory / "volumes" / claim["metadata"]["uid"]
             if claim["status"]["phase"] == "Pending":
@@ -374,7 +383,7 @@ class Init:
                 }
                 api("POST", "/api/v1/persistentvolumes", {"metadata": {"name": path.name}, "spec": spec})
         for volume in items("/api/v1/persistentvolumes"):
-            if volume["status"]["phase"] == "Released":
+            if volume["status"]["phase"] == "Released" and "retained" not in volume["metadata"].get("labels", {}):
                 api("DELETE", f"/api/v1/persistentvolumes/{volume['metadata']['name']}")
                 shutil.rmtree(volume["spec"]["local"]["path"], ignore_errors=True)
 

@@ -157,6 +157,22 @@ void client_cancel(struct client_call *call)
     }
 }
 
+void client_pause_call(struct client_call *call, bool paused)
+{
+    CHECK(call->responded);
+    http2_client_pause(call->http2, paused);
+    call->client->due = true;
+}
+
+bool client_outcome_is_oversized(const struct client_outcome *outcome)
+{
+    static const char grpc_go_text[] = "larger than max";
+    struct bytes text = outcome->text;
+    if (outcome->error != ERR_TOO_LARGE || text.size == 0) return false;
+    return bytes_equal(text, bytes_of_string(HTTP2_CLIENT_OVERSIZED_TEXT)) ||
+           memmem(text.data, text.size, grpc_go_text, sizeof grpc_go_text - 1) != NULL;
+}
+
 static void wait_for_connection(struct client_call *call)
 {
     call->connection = NULL;

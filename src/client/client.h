@@ -165,6 +165,12 @@ struct client_call *client_open(struct client *client, const struct client_reque
 void client_send(struct client_call *call, struct bytes message);
 /* Half-closes the call: no further message follows. A unary call is client_open, client_send, client_end. */
 void client_end(struct client_call *call);
+/* Pauses or resumes one call that has received a message. Unlike client_pause, it lets other calls continue. Messages
+   that the server was already allowed to send, up to 1 MiB, still arrive. */
+void client_pause_call(struct client_call *call, bool paused);
+/* Returns true if the call failed because a response was too large for this client, the server or a proxy. Rate limits
+   have the same gRPC status, but another text. */
+bool client_outcome_is_oversized(const struct client_outcome *outcome);
 /* Cancels the call and resets its stream. No more callbacks follow. */
 void client_cancel(struct client_call *call);
 

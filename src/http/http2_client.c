@@ -78,7 +78,7 @@ static void deliver_response_messages(const struct http2 *http2, struct http2_cl
         case GRPC_FRAME_MORE:
             return;
         case GRPC_FRAME_TOO_LARGE:
-            fail_call_locally(call, GRPC_RESOURCE_EXHAUSTED, "the response exceeds this client's size limit");
+            fail_call_locally(call, GRPC_RESOURCE_EXHAUSTED, HTTP2_CLIENT_OVERSIZED_TEXT);
             break;
         default:
             fail_call_locally(call, GRPC_INTERNAL, "the response is compressed or malformed");
@@ -98,7 +98,7 @@ static int client_on_data(nghttp2_session *session, uint8_t flags, int32_t id, c
     if (!call->plain) {
         if (call->http_status == 200) deliver_response_messages(stream->http2, call, bytes_of(data, size));
     } else if (size > stream->http2->limits.message_bytes_max - call->text.size) {
-        fail_call_locally(call, GRPC_RESOURCE_EXHAUSTED, "the response exceeds this client's size limit");
+        fail_call_locally(call, GRPC_RESOURCE_EXHAUSTED, HTTP2_CLIENT_OVERSIZED_TEXT);
     } else {
         buffer_append(&call->text, data, size);
     }
@@ -259,6 +259,13 @@ void http2_client_cancel(struct http2_stream *stream)
 void http2_client_limit_messages(struct http2_stream *stream, size_t bytes_max)
 {
     ((struct http2_client_call *)stream->grpc_state)->message_bytes_max = bytes_max;
+}
+
+void http2_client_pause(struct http2_stream *stream, bool paused)
+{
+    if (stream->closed) return;
+    CHECK(nghttp2_session_set_local_window_size(stream->http2->session, NGHTTP2_FLAG_NONE, stream->id,
+                                                paused ? 0 : STREAM_WINDOW_BYTES) == 0);
 }
 
 /* ---- the connection ---- */

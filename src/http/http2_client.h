@@ -52,5 +52,11 @@ struct http2_stream *http2_client_request(struct http2 *http2, const char *metho
 void http2_client_cancel(struct http2_stream *stream);
 /* Replaces the connection's limit on the size of response messages for this gRPC call, unless `bytes_max` is 0. */
 void http2_client_limit_messages(struct http2_stream *stream, size_t bytes_max);
+/* Closes or reopens the flow-control window of a call whose response has begun. While it is closed, the server may send
+   at most 1 MiB more on this stream. Other calls continue. */
+void http2_client_pause(struct http2_stream *stream, bool paused);
+
+/* The text of a call that fails because a response message exceeds the limit. */
+#define HTTP2_CLIENT_OVERSIZED_TEXT "the response exceeds this client's size limit"
 
 #endif

@@ -143,13 +143,40 @@ static enum error bolt_read_leaf(struct bolt_cursor *cursor, struct bytes page, 
     return (get_u32(header) & BOLT_IS_BUCKET) != 0 ? bolt_read_bucket(cursor, page, out) : ERR_OK;
 }
 
+static enum error bolt_cursor_begin(struct bolt_cursor *cursor)
+{
+    cursor->began = true;
+    struct bytes page = cursor->bucket.leaf;
+    enum error error = cursor->bucket.root == 0 ? ERR_OK : bolt_get_page(cursor->bolt, cursor->bucket.root, &page);
+    return error == ERR_OK ? bolt_cursor_descend(cursor, page) : error;
+}
+
+static enum error bolt_cursor_enter_child(struct bolt_cursor *cursor, struct bytes branch, size_t element)
+{
+    struct bytes child;
+    enum error error = bolt_get_page(cursor->bolt, get_u64(branch.data + element + 8), &child);
+    return error == ERR_OK ? bolt_cursor_descend(cursor, child) : error;
+}
+
+enum error bolt_cursor_last(struct bolt_cursor *cursor, struct bolt_item *out)
+{
+    CHECK(!cursor->began);
+    enum error error = bolt_cursor_begin(cursor);
+    while (error == ERR_OK) {
+        struct bytes page = cursor->path[cursor->depth - 1].page;
+        if (bolt_element_count(page) == 0) return ERR_NOT_FOUND;
+
+        size_t element = BOLT_PAGE_HEADER_BYTES + (bolt_element_count(page) - (size_t)1) * BOLT_ELEMENT_BYTES;
+        if (bolt_page_kind_of(page) == BOLT_LEAF) return bolt_read_leaf(cursor, page, element, out);
+        error = bolt_cursor_enter_child(cursor, page, element);
+    }
+    return error;
+}
+
 enum error bolt_cursor_next(struct bolt_cursor *cursor, struct bolt_item *out)
 {
     if (!cursor->began) {
-        cursor->began = true;
-        struct bytes page = cursor->bucket.leaf;
-        enum error error = cursor->bucket.root == 0 ? ERR_OK : bolt_get_page(cursor->bolt, cursor->bucket.root, &page);
-        if (error == ERR_OK) error = bolt_cursor_descend(cursor, page);
+        enum error error = bolt_cursor_begin(cursor);
         if (error != ERR_OK) return error;
     }
     while (cursor->depth > 0) {
@@ -161,9 +188,7 @@ enum error bolt_cursor_next(struct bolt_cursor *cursor, struct bolt_item *out)
         } else if (bolt_page_kind_of(page) == BOLT_LEAF) {
             return bolt_read_leaf(cursor, page, element, out);
         } else {
-            struct bytes below;
-            enum error error = bolt_get_page(cursor->bolt, get_u64(page.data + element + 8), &below);
-            if (error == ERR_OK) error = bolt_cursor_descend(cursor, below);
+            enum error error = bolt_cursor_enter_child(cursor, page, element);
             if (error != ERR_OK) return error;
         }
     }

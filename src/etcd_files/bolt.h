@@ -99,6 +99,9 @@ struct bolt_item {
 void bolt_cursor_open(struct bolt_cursor *cursor, struct bolt *bolt, const struct bolt_bucket *bucket);
 /* Reads the next item into *out. Errors: ERR_NOT_FOUND if there are no more items; ERR_CORRUPT_FILE. */
 enum error bolt_cursor_next(struct bolt_cursor *cursor, struct bolt_item *out);
+/* Reads a bucket's last item, and only the pages above it. The cursor must be newly opened, and is used up. The errors
+   are those of bolt_cursor_next. */
+enum error bolt_cursor_last(struct bolt_cursor *cursor, struct bolt_item *out);
 /* Returns the key and value of a bolt_item.element that bolt_cursor_next has returned. A caller that remembers many
    items can therefore store just that one pointer for each. */
 void bolt_element_get(const uint8_t *element, struct bytes *key, struct bytes *value);

@@ -36,6 +36,15 @@
 enum error etcd_db_read(struct bytes file, snapshot_chunk_consumer *consume, void *user,
                         char text[static ERROR_TEXT_BYTES]);
 
+/* Like etcd_db_read, but without the scratch store for keys, which would hold a second copy of them. `consume` must
+   validate the keys by loading them into a store. */
+enum error etcd_db_read_unvalidated(struct bytes file, snapshot_chunk_consumer *consume, void *user,
+                                    char text[static ERROR_TEXT_BYTES]);
+
+/* Finds the revision that etcd_db_read would report. Reads only a few pages, and doesn't verify the SHA-256. Errors:
+   ERR_CORRUPT_FILE or ERR_BAD_VERSION, described in `text`. */
+enum error etcd_db_read_revision(struct bytes file, int64_t *revision, char text[static ERROR_TEXT_BYTES]);
+
 /* If `file` ends with a SHA-256 checksum, verifies the checksum and removes it from `file`. An etcd backup has such a
    checksum, but an etcd member's `db` file doesn't. In both cases, stores the database's SHA-256 in `digest` (32
    bytes). Error: ERR_CORRUPT_FILE, described in `text`. */

@@ -50,7 +50,8 @@ struct etcd_db_importer {
     /* A scratch store. Keys and leases are loaded into it before they are passed to `consume`, which verifies that a
        node will be able to load the imported snapshot. */
     struct store *store;
-    struct store_loader *loader;
+    struct store_loader *loader; /* NULL unless validates_keys is set */
+    bool validates_keys;
 
     struct arena unpacked; /* holds the last unpacked message */
 
@@ -221,7 +222,8 @@ static enum error import_version(struct etcd_db_importer *importer, const struct
    chunk. */
 static enum error import_emit_collected(struct etcd_db_importer *importer)
 {
-    enum error error = store_loader_feed(importer->loader, buffer_bytes(&importer->payload));
+    enum error error = ERR_OK;
+    if (importer->validates_keys) error = store_loader_feed(importer->loader, buffer_bytes(&importer->payload));
     return error == ERR_OK ? import_emit_payload(importer, KV_CHUNK_KEYS) : error;
 }
 
@@ -283,7 +285,7 @@ static enum error import_emit_versions(struct etcd_db_importer *importer)
 static enum error import_emit_keys(struct etcd_db_importer *importer)
 {
     enum error error = import_emit_versions(importer);
-    if (error == ERR_IO) return error;
+    if (error == ERR_IO || !importer->validates_keys) return error;
     enum error loaded = store_loader_finish(importer->loader);
     importer->loader = NULL;
     return loaded == ERR_OK ? error : import_set_corrupt(importer, "the key history is inconsistent");
@@ -293,27 +295,28 @@ static enum error import_emit_keys(struct etcd_db_importer *importer)
 
 typedef enum error (*item_handler)(struct etcd_db_importer *importer, const struct bolt_item *item);
 
-/* Calls `consume` for each item. A missing bucket is treated as empty, since old versions of etcd lack some buckets. */
-static enum error import_bucket(struct etcd_db_importer *importer, const char *name, item_handler consume)
+/* Opens a cursor on a bucket. Returns ERR_NOT_FOUND if there is no such bucket. */
+static enum error import_open_bucket(struct etcd_db_importer *importer, const char *name, struct bolt_cursor *cursor)
 {
     struct bolt_bucket root = bolt_root(&importer->bolt);
-    struct bolt_cursor *cursor = mem_alloc(sizeof *cursor);
     struct bolt_item item;
-    bool found = false;
     bolt_cursor_open(cursor, &importer->bolt, &root);
     enum error error;
     while ((error = bolt_cursor_next(cursor, &item)) == ERR_OK) {
-        found = item.is_bucket && bolt_key_equals(item.key, name);
-        if (found) break;
+        if (!item.is_bucket || !bolt_key_equals(item.key, name)) continue;
+        bolt_cursor_open(cursor, &importer->bolt, &item.bucket);
+        break;
     }
-    if (found) {
-        struct bolt_bucket bucket = item.bucket;
-        bolt_cursor_open(cursor, &importer->bolt, &bucket);
-        while ((error = bolt_cursor_next(cursor, &item)) == ERR_OK) {
-            error = consume(importer, &item);
-            if (error != ERR_OK) break;
-        }
-    }
+    return error;
+}
+
+/* Calls `consume` for each item. A missing bucket is treated as empty, since old versions of etcd lack some buckets. */
+static enum error import_bucket(struct etcd_db_importer *importer, const char *name, item_handler consume)
+{
+    struct bolt_cursor *cursor = mem_alloc(sizeof *cursor);
+    struct bolt_item item;
+    enum error error = import_open_bucket(importer, name, cursor);
+    while (error == ERR_OK && (error = bolt_cursor_next(cursor, &item)) == ERR_OK) error = consume(importer, &item);
     mem_free(cursor);
     if (error == ERR_CORRUPT_FILE && importer->text[0] == '\0') return import_report_bolt_error(importer);
     return error == ERR_NOT_FOUND ? ERR_OK : error;
@@ -504,7 +507,7 @@ static enum error import_database(struct etcd_db_importer *importer, struct byte
     if (importer->next_at_floor == 0 && importer->header->floor > 1) buffer_append_u32(&importer->gaps, 0);
     if (importer->header->floor > importer->header->position) importer->header->position = importer->header->floor;
     sort_pointers(importer->versions, importer->version_count, compare_imported_versions, NULL);
-    importer->loader = store_loader_new(importer->store, header->position, header->floor);
+    if (importer->validates_keys) importer->loader = store_loader_new(importer->store, header->position, header->floor);
     error = import_emit_chunk(importer, SNAPSHOT_CHUNK_HEADER, bytes_of(NULL, 0));
     if (error == ERR_OK) error = import_emit_dedup(importer);
     if (error == ERR_OK) error = import_bucket(importer, "lease", import_lease);
@@ -518,10 +521,11 @@ static enum error import_database(struct etcd_db_importer *importer, struct byte
     return error == ERR_OK ? import_emit_chunk(importer, SNAPSHOT_CHUNK_END, bytes_of(NULL, 0)) : error;
 }
 
-enum error etcd_db_read(struct bytes file, snapshot_chunk_consumer *consume, void *user,
-                        char text[static ERROR_TEXT_BYTES])
+static enum error import_file(struct bytes file, bool validates_keys, snapshot_chunk_consumer *consume, void *user,
+                              char *text)
 {
-    struct etcd_db_importer importer = {.consume = consume, .user = user, .text = text};
+    struct etcd_db_importer importer = {
+        .consume = consume, .user = user, .text = text, .validates_keys = validates_keys};
     importer.header = mem_alloc_zero(sizeof *importer.header);
     importer.header->index = importer.header->term = importer.header->position = 1;
     importer.store = store_new();
@@ -536,6 +540,54 @@ enum error etcd_db_read(struct bytes file, snapshot_chunk_consumer *consume, voi
     arena_free(&importer.version_arena);
     mem_free(importer.versions);
     mem_free(importer.header);
+    return error;
+}
+
+enum error etcd_db_read(struct bytes file, snapshot_chunk_consumer *consume, void *user,
+                        char text[static ERROR_TEXT_BYTES])
+{
+    return import_file(file, true, consume, user, text);
+}
+
+enum error etcd_db_read_unvalidated(struct bytes file, snapshot_chunk_consumer *consume, void *user,
+                                    char text[static ERROR_TEXT_BYTES])
+{
+    return import_file(file, false, consume, user, text);
+}
+
+/* ---- the revision ---- */
+
+/* Raises header->position to the revision of the newest change. The bucket "key" is sorted by revision. */
+static enum error import_last_revision(struct etcd_db_importer *importer)
+{
+    struct bolt_cursor *cursor = mem_alloc(sizeof *cursor);
+    struct bolt_item item;
+    enum error error = import_open_bucket(importer, "key", cursor);
+    if (error == ERR_OK) error = bolt_cursor_last(cursor, &item);
+    mem_free(cursor);
+    if (error != ERR_OK) return error == ERR_NOT_FOUND ? ERR_OK : import_report_bolt_error(importer);
+
+    struct snapshot_item version;
+    if (item.is_bucket || !import_read_version(importer, item.element, &version))
+        return import_set_corrupt(importer, "the last record of the key bucket is invalid");
+    importer->header->position = version.mod_revision;
+    return ERR_OK;
+}
+
+enum error etcd_db_read_revision(struct bytes file, int64_t *revision, char text[static ERROR_TEXT_BYTES])
+{
+    struct snapshot_header *header = mem_alloc_zero(sizeof *header);
+    struct etcd_db_importer importer = {.text = text, .header = header};
+    header->position = 1;
+    text[0] = '\0';
+    enum error error = import_open_bolt(&importer, file);
+    if (error == ERR_OK) error = import_bucket(&importer, "meta", import_meta);
+    if (error == ERR_OK) error = import_last_revision(&importer);
+
+    /* If the newest changes were deletions, a compaction may have removed them. */
+    *revision = header->floor > header->position ? header->floor : header->position;
+    arena_free(&importer.unpacked);
+    mem_free(header);
     return error;
 }
 

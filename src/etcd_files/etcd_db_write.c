@@ -425,7 +425,8 @@ static void export_lease(struct etcd_db_writer *writer, const uint8_t *lease)
     message.id = (int64_t)get_u64(lease);
     /* Mask out the flag in the top bit (store/store_leases.h). */
     message.ttl = (int64_t)(get_u64(lease + 8) & INT64_MAX);
-    message.remainingttl = (int64_t)(get_u64(lease + 16) & INT64_MAX);
+    /* The remaining TTL is left out. Unless lease checkpoints are enabled, etcd never clears it, and extends the lease
+       by only that much at each renewal. The lease would then expire although its holder renews it in time. */
     export_put_message(writer, bytes_of(id, sizeof id), &message.base);
 }
 

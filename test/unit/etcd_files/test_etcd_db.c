@@ -113,6 +113,10 @@ static void load(struct bytes db, struct loaded *out)
     if (error != ERR_OK) fail_msg("%s", text);
     assert_true(out->ended);
     store_verify(out->store);
+
+    int64_t revision;
+    assert_int_equal(etcd_db_read_revision(db, &revision, text), ERR_OK);
+    assert_int_equal(revision, store_current_revision(out->store));
 }
 
 static void loaded_free(struct loaded *loaded)
@@ -201,7 +205,7 @@ TEST(test_there_and_back)
         assert_int_equal(store_compacted_revision(loaded.store), model.compacted_revision);
         model_check(&model, loaded.store, &random, seed < 5);
         assert_int_equal(store_lease_count(loaded.store), 9 + MODEL_LEASES - 1);
-        assert_int_equal(store_lease_find(loaded.store, 3ull << 50 | 3)->remaining_s, 17);
+        assert_int_equal(store_lease_find(loaded.store, 3ull << 50 | 3)->remaining_s, 0); /* see export_lease */
         assert_int_equal(loaded.alarms.count, alarms.count);
         assert_memory_equal(&loaded.alarms.items, &alarms.items, alarms.count * sizeof alarms.items[0]);
         check_users(users, buffer_bytes(&loaded.users));

@@ -470,6 +470,10 @@ static const Etcdserverpb__WatchResponse *copy_stream(struct mirror_run_state *m
         if (message != NULL) {
             if (message->canceled) return message;
             ok = mirror_copy_events(mirror, message);
+        } else if (session_stream_ended(stream) && session_error(mirror->source) == ERR_TOO_LARGE) {
+            logger_warn(mirror->options->logger, "the changes that weren't copied yet don't fit into one response", "");
+            mirror->must_copy = true;
+            ok = false;
         } else if (session_stream_ended(stream)) {
             ok = fail_attempt(mirror, mirror->source);
         } else if (mirror->status.position.from != written) {

@@ -3,7 +3,7 @@
     ./dev bench [--quick] [--json FILE] [SECTION ...]
 
 Sections: throughput, grpc, watch, latency, memory, resident, restart, ranges, failover, replace, cables, far, idle, first, witness, steady, archive, tls.
-Without names, all of these run. The sections quotas, archive-etcd, charts, kubernetes, kubernetes-30g and kubernetes-join run only if they are named.
+Without names, all of these run. The sections quotas, archive-etcd, archive-large, charts, kubernetes, kubernetes-30g and kubernetes-join run only if they are named.
 The last four need Go. The section charts rewrites the charts in docs/images, and charts.json beside them.
 Environment: CORACLE_BINARY, BENCH_FLOOR (programs), ETCD_BINARY (etcd; without it, puts, gets, watches and latency measure only
 Coracle, and charts and kubernetes build the etcd of test/compat/etcd/go.mod). Everything runs on loopback, in a directory that is removed
@@ -20,6 +20,7 @@ import sys
 
 from bench import charts, kubernetes
 from bench.archive_etcd import archive_etcd
+from bench.archive_large import archive_large
 from bench.sections import Bench
 
 SECTIONS = {
@@ -45,6 +46,7 @@ SECTIONS = {
 NAMED_ONLY = {
     "quotas": Bench.quotas,
     "archive-etcd": archive_etcd,
+    "archive-large": archive_large,
     "charts": charts.charts,
     "kubernetes": kubernetes.mix,
     "kubernetes-30g": kubernetes.large,

@@ -52,16 +52,18 @@ enum error snapshot_download(struct session *session, struct snapshot_fetch *dow
     struct session_stream *stream = session_stream_open(session, ETCD_SNAPSHOT, &request.base);
     const Etcdserverpb__SnapshotResponse *response;
     bool written = true;
-    uint64_t size_bytes = 0, total_bytes = 0;
-    while (written && (response = next_piece(session, stream, download->observer, size_bytes, total_bytes)) != NULL) {
+    uint64_t size_bytes = 0;
+    download->total_bytes = 0;
+    while (written &&
+           (response = next_piece(session, stream, download->observer, size_bytes, download->total_bytes)) != NULL) {
         struct bytes piece = proto_bytes(response->blob);
         digest_check_add(&check, piece);
-        written = download->write(download->user, piece);
         size_bytes += piece.size;
+        download->total_bytes = size_bytes + response->remaining_bytes;
+        written = download->write(download->user, piece);
         if (response->version[0] != '\0') snprintf(download->version, SNAPSHOT_VERSION_BYTES, "%s", response->version);
         download->omitted_quota_count = response->omitted_quota_count;
         download->is_stale = response->is_stale;
-        total_bytes = size_bytes + response->remaining_bytes;
     }
     observer_progress_end(download->observer);
     bool ended = session_stream_ended(stream);

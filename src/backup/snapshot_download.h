@@ -18,6 +18,7 @@ struct snapshot_fetch {
     void *user;
 
     /* Results. */
+    uint64_t total_bytes;                 /* the size that the node has announced; updated before each `write` */
     bool is_stale;                        /* the node has no quorum */
     uint32_t omitted_quota_count;         /* the prefix quotas that etcd's format can't hold */
     char version[SNAPSHOT_VERSION_BYTES]; /* of the server; "" if it sent none */

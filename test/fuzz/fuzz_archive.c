@@ -82,7 +82,7 @@ static void try_text(const char *text)
 /* Whatever a server sends, the archiver must be able to read the records that it builds from the response. */
 static void try_records(struct bytes input, bool is_response)
 {
-    struct change_feed feed = {0};
+    struct change_feed feed = {.limits.revision_bytes = 1000};
     struct change_header head = {
         .number = 1, .chain = 1, .revision_before = 1, .position.revision = 2, .archive_id = 1, .timeline = 1};
     struct buffer content = {0};
@@ -90,6 +90,7 @@ static void try_records(struct bytes input, bool is_response)
         change_feed_reset(&feed, FEED_RESUME, &(struct archive_position){.cluster_id = 1, .revision = 1});
         change_feed_begin_watch(&feed);
         change_feed_handle_response(&feed, input, 1);
+        change_feed_handle_response(&feed, input, 2); /* continues a revision, if the input is a fragment */
         head.position = feed.status.position;
     }
     change_file_encode(&head, &(struct catalog){0}, is_response ? buffer_bytes(&feed.records) : input, &content);

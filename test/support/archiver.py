@@ -13,6 +13,7 @@ import subprocess
 import time
 
 from support import cluster as e2e
+from support.memory_limits import create_cgroup
 
 UNOBSERVED_S_MAX = 10  # ARCHIVE_UNOBSERVED_MS_MAX
 
@@ -98,10 +99,10 @@ def append_idle_files(target, count):
 
 
 class Archiver:
-    def __init__(self, test, target, endpoints, *flags, environment=None):
+    def __init__(self, test, target, endpoints, *flags, environment=None, prefix=()):
         directory = test.directory()
         self.log_file, self.metrics_file = directory / "log", directory / "metrics"
-        command = [e2e.BINARY, "archive", target, f"--endpoints={endpoints}", f"--metrics-file={self.metrics_file}", *flags]
+        command = [*prefix, e2e.BINARY, "archive", target, f"--endpoints={endpoints}", f"--metrics-file={self.metrics_file}", *flags]
         with open(self.log_file, "w") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=log, env={**e2e.clean_environment(), **(environment or {})})
         test.addCleanup(self.end)
@@ -151,6 +152,15 @@ class TestCase(e2e.TestCase):
         done = e2e.coracle(*arguments, **named)
         self.assertEqual(done.returncode, 0, done)
         return done.stdout
+
+    def cgroup_prefix(self, limit_bytes):
+        """Returns a command that runs its arguments in a new memory cgroup, or skips the test."""
+        limit_file = None if e2e.SANITIZED else create_cgroup()
+        if limit_file is None:
+            self.skipTest("it needs a memory cgroup, and a binary without sanitizers")
+        self.addCleanup(limit_file.parent.rmdir)
+        limit_file.write_text(str(limit_bytes))
+        return ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', limit_file.parent]
 
     def check(self, target, exit_code=0):
         done = e2e.coracle("archive", "check", target, "--json")

@@ -2,6 +2,7 @@
 contents, which are those that the etcd had. An archive also takes the etcd itself back to a point in time."""
 
 import random
+import re
 import shutil
 import subprocess
 
@@ -108,6 +109,94 @@ class ArchiveTest(archiver.TestCase):
         put(etcd, "after")
         writer.wait_until_safe().stop()
         self.assertEqual(contents(self.restored(target)), contents(etcd))
+
+    def watch_count(self):
+        """Returns how many watch streams the etcd has served."""
+        metrics = e2e.run("curl", "--silent", "--noproxy", "*", f"http://{self.etcd.endpoint}/metrics")
+        return int(re.search(r'^grpc_server_started_total{grpc_method="Watch".* (\d+)$', metrics, re.M)[1])
+
+    def test_a_backlog_is_read_in_fragments_although_it_exceeds_the_archivers_memory(self):
+        target, etcd, prefix = self.directory() / "archive", self.etcd, self.cgroup_prefix(64 << 20)
+        put(etcd, "large", e2e.incompressible(1_000_000))
+        Archiver(self, target, etcd.endpoint).wait_until_safe().stop()
+        for _ in range(100):
+            last = put(etcd, "large", "", ignore_value=True)
+
+        watch_count = self.watch_count()
+        Archiver(self, target, etcd.endpoint, prefix=prefix).wait_until_safe().stop()
+        self.assertLessEqual(self.watch_count(), watch_count + 2, "one with fragments, and one afterward")
+        self.assertEqual([span["last_revision"] for span in self.check(target)["spans"]], [last])
+
+    def test_a_revision_in_several_fragments_is_archived(self):
+        target, etcd, prefix = self.directory() / "archive", self.etcd, self.cgroup_prefix(64 << 20)
+        Archiver(self, target, etcd.endpoint).wait_until_safe().stop()
+        for number in range(70):
+            put(etcd, f"large/{number}" + "k" * 50_000)
+        call(etcd, "kv/deleterange", {"key": encoded("large/"), "range_end": encoded("large0")})
+
+        Archiver(self, target, etcd.endpoint, prefix=prefix).wait_until_safe().stop()
+        self.assertEqual(len(self.check(target)["spans"]), 1)
+        self.assertEqual(contents(self.restored(target)), [])
+
+    def put_small_keys(self):
+        """Returns a request that deletes them. etcd needs minutes to split its events into fragments."""
+        for first in range(0, 60_000, 125):
+            call(self.etcd, "kv/txn", {"success": [{"request_put": {"key": encoded(f"small/{key:044}")}} for key in range(first, first + 125)]})
+        return {"key": encoded("small/"), "range_end": encoded("small0")}
+
+    def test_a_delete_of_many_small_keys_is_archived_at_once(self):
+        target, keys = self.directory() / "archive", self.put_small_keys()
+        writer = Archiver(self, target, self.etcd.endpoint).wait_until_safe()
+        watch_count = self.watch_count()
+        call(self.etcd, "kv/deleterange", keys)
+        writer.wait_until_safe().stop()
+        self.assertLessEqual(self.watch_count(), watch_count + 1, "the first watch may have begun after the count")
+        self.assertEqual(len(self.check(target)["spans"]), 1)
+
+    def test_a_delete_of_many_small_keys_in_a_backlog_leaves_no_gap(self):
+        target, keys = self.directory() / "archive", self.put_small_keys()
+        Archiver(self, target, self.etcd.endpoint).wait_until_safe().stop()
+        call(self.etcd, "kv/deleterange", keys)
+        last = max(put(self.etcd, "later") for _ in range(100))
+
+        writer = Archiver(self, target, self.etcd.endpoint)
+        e2e.wait_until(lambda: writer.metric("safe_revision") == last, "it has caught up", 120 + e2e.WAIT_S, 1)
+        writer.stop()
+        self.assertEqual([span["last_revision"] for span in self.check(target)["spans"]], [last])
+
+    def test_the_mirror_copies_all_keys_again_if_its_backlog_is_too_large(self):
+        etcd = self.etcd
+        etcd.end()
+        etcd.command.append("--max-request-bytes=10000000")
+        etcd.start()
+        e2e.wait_until(lambda: self.node.cluster(), "the node serves")
+
+        def mirror_until_equal():
+            command = [e2e.BINARY, "mirror", self.node.endpoint(), f"--endpoints={etcd.endpoint}"]
+            with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as mirror:
+                self.addCleanup(mirror.kill)
+                compare = "compare", self.node.endpoint(), f"--endpoints={etcd.endpoint}", "--values-only"
+                e2e.wait_until(lambda: mirror.poll() is not None or e2e.coracle(*compare).returncode == 0, "the keys are mirrored", 3 * e2e.WAIT_S, 1)
+                self.assertIsNone(mirror.poll())
+                mirror.terminate()
+                return mirror.stderr.read()
+
+        put(etcd, "before")
+        mirror_until_equal()
+        put(etcd, "large", "v" * 9_000_000)
+        for _ in range(120):
+            put(etcd, "large", "", ignore_value=True)
+        put(etcd, "large", "small")
+        self.assertIn("don't fit into one response", mirror_until_equal())
+
+    def test_a_base_backup_has_the_revision_of_a_deletion_that_was_compacted(self):
+        target, etcd = self.directory() / "archive", self.etcd
+        put(etcd, "kept")
+        put(etcd, "deleted")
+        revision = int(call(etcd, "kv/deleterange", {"key": encoded("deleted")})["header"]["revision"])
+        call(etcd, "kv/compaction", {"revision": revision, "physical": True})
+        Archiver(self, target, etcd.endpoint).wait_until_safe().stop()
+        self.assertEqual([span["first_revision"] for span in self.check(target)["spans"]], [revision])
 
     def take_etcd_back(self, target, *flags, etcdutl_flags=()):
         """Returns the revision at which the etcd starts."""

@@ -45,8 +45,11 @@ bool archive_exists_at(const char *location)
 struct archive *archive_new(const char *location, struct target *target, const struct observer *observer)
 {
     struct archive *archive = mem_alloc(sizeof *archive);
-    *archive = (struct archive){
-        .location = location, .observer = observer, .target = target, .cache = mem_alloc_zero(sizeof *archive->cache)};
+    *archive = (struct archive){.location = location,
+                                .observer = observer,
+                                .target = target,
+                                .read_ahead_bytes = READ_AHEAD_BYTES,
+                                .cache = mem_alloc_zero(sizeof *archive->cache)};
     return archive;
 }
 
@@ -74,12 +77,19 @@ static void archive_drop_read_ahead(struct archive_cache *cache)
     while (cache->ahead_count > 0) buffer_free(&cache->ahead[--cache->ahead_count].content);
 }
 
+void archive_drop_cache(struct archive *archive)
+{
+    archive_drop_read_ahead(archive->cache);
+    buffer_free(&archive->cache->content);
+    archive->cache->object = (struct archive_object){0};
+    archive->file = (struct change_file){0};
+}
+
 void archive_close(struct archive *archive)
 {
     if (archive == NULL) return;
     target_close(archive->target);
-    archive_drop_read_ahead(archive->cache);
-    buffer_free(&archive->cache->content);
+    archive_drop_cache(archive);
     buffer_free(&archive->cache->stray_numbers);
     catalog_free(&archive->catalog);
     mem_free(archive->cache);
@@ -214,7 +224,7 @@ static void read_ahead_objects(struct archive *archive, struct archive_object ob
 {
     struct archive_cache *cache = archive->cache;
     archive_drop_read_ahead(cache);
-    for (uint64_t size_bytes = 0; cache->ahead_count < READ_AHEAD_COUNT && size_bytes < READ_AHEAD_BYTES;) {
+    for (uint64_t size_bytes = 0; cache->ahead_count < READ_AHEAD_COUNT && size_bytes < archive->read_ahead_bytes;) {
         struct target_read *read = &cache->ahead[cache->ahead_count++];
         *read = (struct target_read){.bytes_max = object_bytes_max(archive, object)};
         archive_object_name(object, read->name);

@@ -29,7 +29,7 @@ struct listed_object {
     uint64_t size_bytes;
 };
 
-/* Callers may read these fields. They may set only read_ahead_to. */
+/* Callers may read these fields. They may set only read_ahead_to and read_ahead_bytes. */
 struct archive {
     const char *location;            /* borrowed */
     const struct observer *observer; /* borrowed; may be NULL */
@@ -48,10 +48,11 @@ struct archive {
     size_t listing_count;
     bool has_changed; /* an object has been removed or replaced since the scan */
 
-    uint64_t read_ahead_to;  /* archive_read prefetches files up to this number in parallel; 0 for none */
-    uint64_t read_bytes;     /* stored bytes fetched since the scan */
-    uint64_t read_count;     /* objects fetched since the scan */
-    struct change_file file; /* the change file that was read last; valid until another one is read */
+    uint64_t read_ahead_to;    /* archive_read prefetches files up to this number in parallel; 0 for none */
+    uint64_t read_ahead_bytes; /* the limit for the total size of the prefetched objects */
+    uint64_t read_bytes;       /* stored bytes fetched since the scan */
+    uint64_t read_count;       /* objects fetched since the scan */
+    struct change_file file;   /* the change file that was read last; valid until another one is read */
 
     /* After ERR_CORRUPT_FILE, the object that is missing. Its kind is OBJECT_UNKNOWN if the object exists but is
        corrupt. */
@@ -78,6 +79,9 @@ struct archive *archive_open_to_read(const char *location, const char *key_file,
                                      char text[static ERROR_TEXT_BYTES]);
 /* Accepts NULL. */
 void archive_close(struct archive *archive);
+
+/* Frees the objects that were read or prefetched, and with them archive->file. */
+void archive_drop_cache(struct archive *archive);
 
 /* Lists the target, and finds the newest change file. Warns about stray objects. Returns ERR_CORRUPT_FILE if the target
    has objects but no intact change file, or if it mixes the files of two archives. */

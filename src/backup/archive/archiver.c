@@ -7,8 +7,8 @@
 #include "backup/archive/archiver_monitor.h"
 #include "base/mem.h"
 
-/* A change file is written early once this many bytes of changes are buffered. */
-#define EARLY_WRITE_BYTES (16u << 20)
+/* The background jobs prefetch less than a restore does, to save memory. */
+#define JOB_READ_AHEAD_BYTES (4u << 20)
 /* A change file that another archiver should have written counts as overdue once it is this late. */
 #define OVERDUE_MS 2000u
 /* If the cluster is at least this many revisions ahead of its archive, assume that it was restored from a backup with
@@ -43,7 +43,8 @@ static void begin_chain(struct archiver *archiver, enum chain_cause cause)
     archiver->backup_slot.retry.at_ms = 0;
 
     position.complete_until_ms = position.cutoff_ms = 0;
-    bool skips = cause == CHAIN_FIRST || cause == CHAIN_COMPACTED || cause == CHAIN_OTHER_CLUSTER;
+    bool skips =
+        cause == CHAIN_FIRST || cause == CHAIN_COMPACTED || cause == CHAIN_TOO_LARGE || cause == CHAIN_OTHER_CLUSTER;
     archiver_reset_feed(archiver, skips ? FEED_SKIP : FEED_RESUME, &position);
 }
 
@@ -73,6 +74,11 @@ static void record_written_file(struct archiver *archiver)
     if (!archiver->status.is_writer) {
         logger_info(archiver->logger, "writing the archive", "timeline=%" PRIu64 " file=%" PRIu64 " revision=%" PRIu64,
                     head->timeline, head->number, head->position.revision);
+    }
+    if (head->chain == head->number && (head->cause == CHAIN_COMPACTED || head->cause == CHAIN_TOO_LARGE)) {
+        logger_warn(archiver->logger, "the archive has a gap; `coracle archive check` lists what can be restored",
+                    "continues_at_revision=%" PRIu64 " reason=\"%s\"", head->revision_before,
+                    chain_cause_text((enum chain_cause)head->cause));
     }
     if (archiver->write.lists_backup) {
         logger_info(archiver->logger, "base backup completed", "revision=%" PRIu64 " bytes=%" PRIu64, backup->revision,
@@ -209,8 +215,7 @@ static void take_over(struct archiver *archiver)
 static void step_verifying(struct archiver *archiver, const struct feed_status *feed)
 {
     const struct change_header *head = &archiver->archive->newest;
-    if (feed->state == FEED_COMPACTED || feed->state == FEED_OTHER_HISTORY)
-        archiver_state_change(&archiver->status.state, ARCHIVER_DIVERGED);
+    if (feed_state_has_ended(feed->state)) archiver_state_change(&archiver->status.state, ARCHIVER_DIVERGED);
     if (feed->state != FEED_FOLLOWING) return;
 
     archiver_mark_verified(archiver);
@@ -260,10 +265,10 @@ static bool is_revision_bump(const struct archiver *archiver, const struct feed_
     return feed->log_start_revision > position->revision || missed >= REVISION_BUMP_MIN;
 }
 
-/* Handles a cluster whose changes can't be appended to the archive, because its history differs from the archived one
-   or was compacted. In both cases, the archive might really belong to another running cluster with the same id, which
-   has an archiver of its own. To avoid displacing that archiver, this one starts a new chain of change files only if no
-   other archiver is writing. */
+/* Handles a cluster whose changes can't be appended to the archive, because its history differs from the archived one,
+   was compacted, or is too large. In each case, the archive might really belong to another running cluster with the
+   same id, which has an archiver of its own. To avoid displacing that archiver, this one starts a new chain of change
+   files only if no other archiver is writing. */
 static void step_diverged(struct archiver *archiver, const struct feed_status *feed)
 {
     const struct change_header *head = &archiver->archive->newest;
@@ -286,7 +291,8 @@ static void step_diverged(struct archiver *archiver, const struct feed_status *f
     } else if (!is_allowed) {
         reject_cluster(archiver, feed, false);
     } else if (is_idle) {
-        begin_chain(archiver, is_other ? CHAIN_OTHER_CLUSTER : CHAIN_COMPACTED);
+        enum chain_cause gap = feed->state == FEED_TOO_LARGE ? CHAIN_TOO_LARGE : CHAIN_COMPACTED;
+        begin_chain(archiver, is_other ? CHAIN_OTHER_CLUSTER : gap);
     } else {
         if (now_ms < archiver->head_seen_ms + head->interval_ms) {
             logger_info(archiver->logger, "waiting to see whether another archiver is still writing",
@@ -333,7 +339,7 @@ static bool is_almost_elapsed(const struct archiver *archiver, uint64_t since_ms
 
 static bool must_end_chain(const struct archiver *archiver, const struct feed_status *feed)
 {
-    return feed->state == FEED_COMPACTED || feed->state == FEED_OTHER_HISTORY || archiver->has_clock_step;
+    return feed_state_has_ended(feed->state) || archiver->has_clock_step;
 }
 
 static bool is_file_due(const struct archiver *archiver, const struct feed_status *feed)
@@ -350,7 +356,7 @@ static bool is_file_due(const struct archiver *archiver, const struct feed_statu
     if (archiver->has_backup && position->revision >= archiver->backup_slot.job.backup.revision) return true;
     /* An archiver that can't reach the cluster writes no files, which lets a standby archiver take over. */
     if (!has_progress) return false;
-    if (!archiver->status.is_writer || feed->record_bytes >= EARLY_WRITE_BYTES) return true;
+    if (!archiver->status.is_writer || feed->is_full) return true;
 
     /* During a base backup, write a change file in every interval, so that standby archivers see that this archiver is
        active. */
@@ -564,7 +570,7 @@ static void step_writing(struct archiver *archiver, const struct feed_status *fe
         archiver_state_change(&archiver->status.state, ARCHIVER_STOPPED);
     } else if (must_end_chain(archiver, feed) && archive->newest.number == 0) {
         begin_chain(archiver, CHAIN_FIRST);
-    } else if (feed->state == FEED_COMPACTED || feed->state == FEED_OTHER_HISTORY) {
+    } else if (feed_state_has_ended(feed->state)) {
         archiver_state_change(&archiver->status.state, ARCHIVER_DIVERGED);
     } else if (archiver->has_clock_step) {
         begin_chain(archiver, archiver->status.state == ARCHIVER_NEW_CHAIN ? archiver->cause : CHAIN_CLOCK);
@@ -660,12 +666,14 @@ struct archiver *archiver_new(const struct archiver_options *options, struct arc
         jobs[kind]->logger = logger;
         jobs[kind]->archive =
             archive_new(options->location, kind == JOB_BASE_BACKUP ? targets.backups : targets.maintenance, NULL);
+        jobs[kind]->archive->read_ahead_bytes = JOB_READ_AHEAD_BYTES;
     }
     return archiver;
 }
 
 void archiver_free(struct archiver *archiver)
 {
+    archive_job_discard_backup(&archiver->backup_slot.job);
     archive_close(archiver->archive);
     archive_close(archiver->backup_slot.job.archive);
     archive_close(archiver->maintenance_slot.job.archive);

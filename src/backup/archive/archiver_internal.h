@@ -89,7 +89,8 @@ struct archiver {
     uint64_t changed_ms, end_marker_ms;
 
     struct job_slot backup_slot, maintenance_slot;
-    bool has_backup; /* a finished base backup is waiting to be added to the catalog */
+    uint64_t backup_pause_until_ms; /* no base backup starts before this time, unless nothing is restorable */
+    bool has_backup;                /* a finished base backup is waiting to be added to the catalog */
     uint64_t audit_at_ms, scrub_at_ms;
     uint64_t audit_failing_since_ms; /* when the current series of failed audits began; 0 if there is none */
     bool may_expire;                 /* old files may expire, because maintenance has found the archive intact */

@@ -29,6 +29,11 @@
 #define BACKUP_PAUSE_MS_MIN 1000u
 #define BACKUP_PAUSE_FACTOR 4u
 #define JOB_RETRY_MS_MAX 60000u
+/* While nothing is restorable, the pause between attempts at a base backup grows only to this, unless the downloads
+   themselves take long. */
+#define URGENT_RETRY_MS_MAX 10000u
+/* A snapshot that can't be stored keeps its scratch space for this long. After that, a newer one is downloaded. */
+#define UNSTORED_BACKUP_MS_MAX 3600000u
 
 /* ---- time ---- */
 
@@ -89,18 +94,24 @@ bool archiver_error_is_permanent(enum error error)
     return error == ERR_CONFIG || error == ERR_NO_PERMISSION || error == ERR_BAD_VERSION;
 }
 
-static void archiver_record_failure(struct archiver *archiver, struct retry *retry, uint64_t pause_ms_max,
-                                    const char *event, enum error error, const char *text)
+static void schedule_retry(struct archiver *archiver, struct retry *retry, uint64_t pause_ms_max, enum error error,
+                           const char *text)
 {
     uint64_t now_ms = archiver->now.monotonic_ms;
     archiver->status.error_count++;
-    logger_warn(archiver->logger, event, "reason=\"%s\"", text);
     retry->pause_ms = MIN(retry->error == ERR_OK ? RETRY_PAUSE_MS : 2 * retry->pause_ms, pause_ms_max);
     retry->at_ms = now_ms + retry->pause_ms;
     retry->error = error;
     snprintf(retry->text, sizeof retry->text, "%s", text);
     if (!archiver_error_is_permanent(error)) retry->permanent_since_ms = 0;
     if (archiver_error_is_permanent(error) && retry->permanent_since_ms == 0) retry->permanent_since_ms = now_ms;
+}
+
+static void archiver_record_failure(struct archiver *archiver, struct retry *retry, uint64_t pause_ms_max,
+                                    const char *event, enum error error, const char *text)
+{
+    logger_warn(archiver->logger, event, "reason=\"%s\"", text);
+    schedule_retry(archiver, retry, pause_ms_max, error, text);
 }
 
 static void fail_if_permanent(struct archiver *archiver, const struct retry *retry)
@@ -226,13 +237,20 @@ void archiver_update_problem(struct archiver *archiver)
 
 /* ---- scheduling jobs ---- */
 
+/* Returns true if the newest changes can't be restored until a base backup is taken. */
+static bool lacks_base_backup(const struct archiver *archiver)
+{
+    const struct base_backup *backup = catalog_newest(&archiver->archive->catalog);
+    return backup == NULL || backup->chain != archiver->archive->newest.chain ||
+           backup->first_file == archiver->broken_backup;
+}
+
 bool archiver_needs_base_backup(const struct archiver *archiver)
 {
     const struct archive *archive = archiver->archive;
     const struct base_backup *backup = catalog_newest(&archive->catalog);
     if (archive->catalog.count == CATALOG_BACKUPS_MAX) return false;
-    if (backup == NULL || backup->chain != archive->newest.chain || backup->first_file == archiver->broken_backup)
-        return true;
+    if (lacks_base_backup(archiver)) return true;
 
     uint64_t uptime_ms = archiver_archive_uptime_ms(archiver),
              age_ms = uptime_ms - MIN(uptime_ms, backup->listed_uptime_ms);
@@ -243,18 +261,33 @@ bool archiver_needs_base_backup(const struct archiver *archiver)
 static void start_job(struct archiver *archiver, struct job_slot *slot)
 {
     struct archive_job *job = &slot->job;
-    job->identity = archiver->archive->identity;
-    job->head = archiver->archive->newest;
-    catalog_assign(&job->catalog, &archiver->archive->catalog);
-    job->clock_offset_ms = archiver->clock_offset_ms;
+    bool resumes = job->stage != BACKUP_STAGE_NONE;
+    if (!resumes) {
+        job->identity = archiver->archive->identity;
+        job->head = archiver->archive->newest;
+        catalog_assign(&job->catalog, &archiver->archive->catalog);
+        job->clock_offset_ms = archiver->clock_offset_ms;
+        slot->generation = archiver->generation;
+        slot->started_ms = archiver->now.monotonic_ms;
+    }
     job->is_done = false;
-    slot->generation = archiver->generation;
-    slot->started_ms = archiver->now.monotonic_ms;
     slot->is_running = archiver->port->start_job(archiver->port, job);
     if (!slot->is_running) {
         archiver_record_failure(archiver, &slot->retry, JOB_RETRY_MS_MAX, "a background job can't be started",
                                 ERR_OVERLOADED, "can't create a thread; raise TasksMax= or the container's pids limit");
     }
+}
+
+static void start_base_backup_if_due(struct archiver *archiver)
+{
+    struct job_slot *slot = &archiver->backup_slot;
+    uint64_t now_ms = archiver->now.monotonic_ms;
+    if (archiver->status.state != ARCHIVER_WRITING || !archiver->status.is_writer || archiver->has_clock_step) return;
+    if (slot->is_running || archiver->has_backup || !archiver_needs_base_backup(archiver)) return;
+
+    bool may_skip_pause = lacks_base_backup(archiver) || slot->job.stage != BACKUP_STAGE_NONE;
+    if (now_ms >= slot->retry.at_ms && (may_skip_pause || now_ms >= archiver->backup_pause_until_ms))
+        start_job(archiver, slot);
 }
 
 void archiver_start_due_jobs(struct archiver *archiver)
@@ -265,11 +298,7 @@ void archiver_start_due_jobs(struct archiver *archiver)
     if (archiver->status.state == ARCHIVER_OPENING || archive->newest.number == 0 || archiver->is_stopping) return;
 
     struct job_slot *backup_slot = &archiver->backup_slot, *maintenance_slot = &archiver->maintenance_slot;
-    if (archiver->status.state == ARCHIVER_WRITING && archiver->status.is_writer && !archiver->has_clock_step &&
-        !backup_slot->is_running && !archiver->has_backup && now_ms >= backup_slot->retry.at_ms &&
-        archiver_needs_base_backup(archiver)) {
-        start_job(archiver, backup_slot);
-    }
+    start_base_backup_if_due(archiver);
 
     /* Maintenance must run even before the archiver has written a file, so that it can free space on a full target. */
     const struct base_backup *backup = catalog_newest(&archive->catalog);
@@ -289,7 +318,8 @@ void archiver_start_due_jobs(struct archiver *archiver)
     /* Tell the job which uploaded base backups can never enter the catalog; it may remove those. An archiver adds a
        backup to the catalog only if it has written every change file since that backup started. So if this archiver
        wrote the newest change file, no other archiver can still add a backup that started before that file. */
-    bool has_pending_backup = backup_slot->is_running || archiver->has_backup;
+    bool has_pending_backup =
+        backup_slot->is_running || backup_slot->job.stage != BACKUP_STAGE_NONE || archiver->has_backup;
     maintenance_slot->job.maintenance.first_pending_backup =
         !archiver_wrote_head(archiver)
             ? 0
@@ -303,20 +333,42 @@ void archiver_start_due_jobs(struct archiver *archiver)
 static void finish_base_backup(struct archiver *archiver)
 {
     struct job_slot *slot = &archiver->backup_slot;
-    uint64_t now_ms = archiver->now.monotonic_ms;
-    if (slot->job.error == ERR_OK) {
+    const struct archive_job *job = &slot->job;
+    uint64_t now_ms = archiver->now.monotonic_ms, duration_ms = MIN(now_ms - slot->started_ms, JOB_RETRY_MS_MAX);
+    archiver->backup_pause_until_ms = now_ms + BACKUP_PAUSE_MS_MIN + BACKUP_PAUSE_FACTOR * duration_ms;
+    if (job->error == ERR_OK) {
         archiver_reset_retry(&slot->retry);
         archiver->has_backup = slot->generation == archiver->generation;
-        slot->retry.at_ms = 0;
-    } else {
-        archiver_record_failure(archiver, &slot->retry, JOB_RETRY_MS_MAX, "base backup failed; retrying",
-                                slot->job.error, slot->job.archive->text);
-        fail_if_permanent(archiver, &slot->retry);
-        if (slot->job.error == ERR_NO_SPACE) archiver->audit_at_ms = 0;
+        slot->retry.at_ms = now_ms + BACKUP_PAUSE_MS_MIN + duration_ms; /* also if the next one is urgent */
+        return;
     }
-    slot->retry.at_ms =
-        MAX(slot->retry.at_ms,
-            now_ms + BACKUP_PAUSE_MS_MIN + BACKUP_PAUSE_FACTOR * MIN(now_ms - slot->started_ms, JOB_RETRY_MS_MAX));
+
+    /* A new download that keeps failing must not occupy the cluster all the time, even if it is urgent. */
+    bool keeps_download = job->stage != BACKUP_STAGE_NONE, is_urgent = lacks_base_backup(archiver);
+    uint64_t urgent_ms_max =
+        keeps_download ? URGENT_RETRY_MS_MAX : MAX(URGENT_RETRY_MS_MAX, BACKUP_PAUSE_FACTOR * duration_ms);
+    schedule_retry(archiver, &slot->retry, is_urgent ? urgent_ms_max : JOB_RETRY_MS_MAX, job->error,
+                   job->archive->text);
+    slot->retry.at_ms = MAX(slot->retry.at_ms, now_ms + BACKUP_PAUSE_MS_MIN);
+
+    uint64_t next_ms = MAX(slot->retry.at_ms, is_urgent || keeps_download ? 0 : archiver->backup_pause_until_ms);
+    logger_warn(archiver->logger,
+                keeps_download ? "base backup failed; retrying with the same snapshot" : "base backup failed; retrying",
+                "retry_in_seconds=%" PRIu64 " reason=\"%s\"", howmany(next_ms - now_ms, 1000), job->archive->text);
+    fail_if_permanent(archiver, &slot->retry);
+    if (job->error == ERR_NO_SPACE) archiver->audit_at_ms = 0;
+}
+
+/* Drops an unfinished base backup that could no longer enter the catalog, or that is too old. */
+static void discard_outdated_backup(struct archiver *archiver)
+{
+    struct job_slot *slot = &archiver->backup_slot;
+    if (slot->is_running) return;
+
+    bool is_current = archiver->status.state == ARCHIVER_WRITING && slot->generation == archiver->generation &&
+                      slot->job.head.chain == archiver->archive->newest.chain &&
+                      archiver->now.monotonic_ms - slot->started_ms < UNSTORED_BACKUP_MS_MAX;
+    if (!is_current || !archiver_needs_base_backup(archiver)) archive_job_discard_backup(&slot->job);
 }
 
 void archiver_reopen(struct archiver *archiver)
@@ -433,4 +485,5 @@ void archiver_reap_jobs(struct archiver *archiver)
 {
     if (reap_job(&archiver->maintenance_slot)) finish_maintenance(archiver);
     if (reap_job(&archiver->backup_slot)) finish_base_backup(archiver);
+    discard_outdated_backup(archiver);
 }

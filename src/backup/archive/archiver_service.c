@@ -19,6 +19,7 @@
 #include "kv/kv.h"
 #include "kv/lessor.h"
 #include "os/file.h"
+#include "os/limits.h"
 #include "os/loop.h"
 #include "os/notify.h"
 #include "os/thread.h"
@@ -35,9 +36,15 @@
  * feed_client_new, feed_client_free and feed_client_report_now.
  */
 
-/* If more bytes of changes than this are buffered, the watch is closed. Once the buffer has drained, a new watch
-   resumes at the same revision. */
-#define FEED_CLIENT_BYTES_MAX (64u << 20)
+/* While the feed is full, the watch is paused rather than closed, because etcd loads its entire backlog into memory for
+   each new watch. After this long, the target is probably down, and the watch is closed so that etcd can free that
+   memory. Once the feed has drained, a new watch resumes at the same revision. */
+#define WATCH_PAUSE_MAX (120 * TIME_NS_PER_S)
+/* etcd sends nothing while it loads a backlog. So a node may be silent for this much longer while the watch catches up.
+   A node that is down is still detected, by the client's pings. */
+#define CATCH_UP_SILENCE (60 * TIME_NS_PER_S)
+/* A response may exceed the size of its events by this much. */
+#define WATCH_RESPONSE_OVERHEAD_BYTES (1u << 20)
 
 #define TICK_INTERVAL (50 * TIME_NS_PER_MS)
 #define POLL_INTERVAL (500 * TIME_NS_PER_MS)
@@ -90,7 +97,10 @@ struct feed_client {
     uint64_t users;
     bool has_queried_users; /* an AuthStatus request has completed */
     bool is_at_leader;
-    bool watch_is_over;                 /* further messages of the watch are ignored */
+    bool watch_is_over; /* further messages of the watch are ignored */
+    bool watch_has_responded;
+    time_ns watch_paused_since;         /* 0 unless the watch is paused */
+    uint64_t catch_up_revision;         /* the cluster's revision when the watch was last opened or paused */
     time_ns waits_since, silence_limit; /* waits_since is 0 if no response is expected */
 };
 
@@ -126,12 +136,14 @@ static void clear_permanent_error(struct permanent_error *permanent_error)
 static struct client_call *feed_client_send(struct feed_client *feed_client, enum client_method method,
                                             const ProtobufCMessage *request, const struct client_handler *handler)
 {
+    size_t watch_bytes_max = feed_client->feed.limits.revision_bytes + WATCH_RESPONSE_OVERHEAD_BYTES;
     struct client_call *call =
         client_open(feed_client->client, &(struct client_request){
                                              .path = client_method_row(method)->path,
                                              .handler = handler,
                                              .user = feed_client,
                                              .timeout = method == ETCD_WATCH ? TIME_NS_NEVER : REQUEST_TIMEOUT,
+                                             .response_bytes_max = method == ETCD_WATCH ? watch_bytes_max : 0,
                                              .idempotent = true,
                                              .has_leader = true,
                                          });
@@ -217,13 +229,19 @@ static void feed_client_status_closed(void *user, const struct client_outcome *o
     feed_client->status_request = NULL;
 }
 
-/* The leader is the busiest member, so the watch moves to another endpoint if there is one. */
+static bool is_catching_up(const struct feed_client *feed_client)
+{
+    return feed_client->watch != NULL && feed_client->feed.status.position.revision < feed_client->catch_up_revision;
+}
+
+/* The leader is the busiest member, so the watch moves to another endpoint if there is one. It first catches up, or a
+   second member would have to load the backlog. */
 static void avoid_leader(struct feed_client *feed_client, time_ns now)
 {
     static const struct client_handler handler = {.message = feed_client_status_message,
                                                   .closed = feed_client_status_closed};
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    if (feed_client->is_at_leader) {
+    if (feed_client->is_at_leader && !is_catching_up(feed_client)) {
         client_next_endpoint(feed_client->client);
         feed_client->watch_is_over = true;
         feed_client->is_at_leader = false;
@@ -360,14 +378,16 @@ static void request_lease_ttls(struct feed_client *feed_client, time_ns now)
 
 static bool is_backlogged(const struct feed_client *feed_client)
 {
-    return feed_client->feed.records.size + feed_client->leases_to_query.size > FEED_CLIENT_BYTES_MAX;
+    return change_feed_is_full(&feed_client->feed) ||
+           feed_client->leases_to_query.size >= feed_client->feed.limits.buffer_bytes;
 }
 
 static void handle_watch_message(struct feed_client *feed_client, struct bytes message)
 {
     enum feed_outcome outcome = change_feed_handle_response(&feed_client->feed, message, feed_client_monotonic_ms());
     collect_new_leases(feed_client);
-    feed_client->watch_is_over = outcome != FEED_WATCH_CONTINUES || is_backlogged(feed_client);
+    feed_client->watch_is_over = outcome != FEED_WATCH_CONTINUES;
+    feed_client->watch_has_responded = true;
     if (outcome == FEED_WATCH_MALFORMED) {
         feed_client_log_failure(feed_client, "the watch ended", bytes_of_string("the node sent a malformed message"));
     } else if (outcome == FEED_WATCH_REJECTED) {
@@ -397,6 +417,8 @@ static void feed_client_watch_closed(void *user, const struct client_outcome *ou
 {
     struct feed_client *feed_client = user;
     pthread_mutex_lock(&feed_client->lock);
+    if (client_outcome_is_oversized(outcome) && !feed_client->was_reset && !feed_client->watch_is_over)
+        change_feed_handle_oversized_response(&feed_client->feed);
     feed_client->watch = NULL;
     feed_client->watch_is_over = true;
     feed_client->watch_at = session_now(feed_client->session) + REOPEN_PAUSE;
@@ -414,8 +436,24 @@ static void feed_client_open_watch(struct feed_client *feed_client)
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     create.key = create.range_end = proto_binary(bytes_of("", 1));
     create.start_revision = (int64_t)change_feed_begin_watch(&feed_client->feed);
+    create.fragment = feed_client->feed.has_fragments;
     Etcdserverpb__WatchRequest request = client_watch_request(&create);
+    feed_client->catch_up_revision = feed_client->feed.status.cluster.revision;
     feed_client->watch = feed_client_send(feed_client, ETCD_WATCH, &request.base, &handler);
+}
+
+static void pause_watch_while_backlogged(struct feed_client *feed_client, time_ns now)
+{
+    if (feed_client->watch == NULL || !feed_client->watch_has_responded) return;
+    bool must_pause = is_backlogged(feed_client), is_paused = feed_client->watch_paused_since != 0;
+    if (is_paused) feed_client->catch_up_revision = feed_client->feed.status.cluster.revision;
+
+    if (must_pause != is_paused) {
+        client_pause_call(feed_client->watch, must_pause);
+        feed_client->watch_paused_since = must_pause ? now : 0;
+    } else if (is_paused && now - feed_client->watch_paused_since > WATCH_PAUSE_MAX) {
+        feed_client->watch_is_over = true;
+    }
 }
 
 /* ---- ticks ---- */
@@ -435,8 +473,8 @@ static void feed_client_close_watch(struct feed_client *feed_client)
     cancel_call(&feed_client->log_start_request);
     change_feed_end_watch(&feed_client->feed);
     if (feed_client->was_reset) feed_client->known_leases_until = 0;
-    feed_client->was_reset = feed_client->watch_is_over = false;
-    feed_client->waits_since = 0;
+    feed_client->was_reset = feed_client->watch_is_over = feed_client->watch_has_responded = false;
+    feed_client->waits_since = feed_client->watch_paused_since = 0;
     feed_client->poll_at = feed_client->watch_at;
 }
 
@@ -446,17 +484,20 @@ static time_ns feed_client_tick(void *user)
     time_ns now = session_now(feed_client->session);
     pthread_mutex_lock(&feed_client->lock);
     if (is_backlogged(feed_client)) feed_client->waits_since = 0;
-    if (feed_client->waits_since != 0 && now > feed_client->waits_since + feed_client->silence_limit) {
+    pause_watch_while_backlogged(feed_client, now);
+    time_ns silence_limit = feed_client->silence_limit + (is_catching_up(feed_client) ? CATCH_UP_SILENCE : 0);
+    if (feed_client->waits_since != 0 && now > feed_client->waits_since + silence_limit) {
         feed_client_log_failure(feed_client, "the node isn't responding; trying the next endpoint",
                                 bytes_of_string("timeout"));
         if (feed_client->silence_limit < SILENCE_LIMIT_MAX) feed_client->silence_limit *= 2;
+        if (feed_client->feed.has_fragments && is_catching_up(feed_client) && !feed_client->was_reset)
+            change_feed_handle_slow_fragment(&feed_client->feed);
         client_next_endpoint(feed_client->client);
         cancel_call(&feed_client->users_request);
         feed_client->watch_is_over = true;
     }
     avoid_leader(feed_client, now);
-    enum feed_state state = feed_client->feed.status.state;
-    bool has_ended = feed_client->feed.may_watch && (state == FEED_COMPACTED || state == FEED_OTHER_HISTORY);
+    bool has_ended = feed_client->feed.may_watch && feed_state_has_ended(feed_client->feed.status.state);
     if (feed_client->was_reset || feed_client->watch_is_over || has_ended) feed_client_close_watch(feed_client);
 
     if (feed_client->users_request == NULL && now >= feed_client->users_at) request_auth_status(feed_client, now);
@@ -481,6 +522,7 @@ static struct feed_client *feed_client_new(struct session *session, struct logge
         .client = session_connect(session, options->endpoints, options->endpoint_count),
         .status_at = options->endpoint_count > 1 ? 0 : TIME_NS_NEVER,
         .logger = logger,
+        .feed.limits = feed_limits_for_memory(os_memory_limit()),
         .known_leases = store_new(),
         .silence_limit = SILENCE_LIMIT_MIN,
     };
@@ -621,31 +663,55 @@ static enum error check_cluster_id(struct session *session, uint64_t cluster_id,
     return error_format(text, ERR_WRONG_CLUSTER, "%s belongs to another cluster", session_endpoint(session));
 }
 
-struct scratch_writer {
+/* Fails if the node's database wouldn't fit into the scratch file, so that the node isn't asked for a snapshot in vain.
+   If the node doesn't tell its size, the first piece of the snapshot will. */
+static enum error check_scratch_space(struct session *session, struct scratch_file *file, char *text)
+{
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    const Etcdserverpb__StatusResponse *response = session_call(session, ETCD_STATUS, &request.base, 0);
+    return scratch_file_expect(file, response != NULL ? (uint64_t)MAX(response->dbsize, 0) : 0, text);
+}
+
+struct scratch_download {
+    struct snapshot_fetch fetch;
+    struct session *session;
+    uint64_t checked_connection; /* the session_connection_number on which the cluster id was checked */
     struct scratch_file *file;
+    enum error error;
     char *text;
 };
 
 static bool append_to_scratch(void *user, struct bytes piece)
 {
-    struct scratch_writer *writer = user;
-    return scratch_file_append(writer->file, piece, writer->text) == ERR_OK;
+    struct scratch_download *download = user;
+    struct scratch_file *file = download->file;
+
+    /* A stream stays on its connection once it has begun. So if the first piece comes from the node that was checked,
+       the complete download needs no further read, which could fail. */
+    if (file->writer.offset == 0 && session_connection_number(download->session) != download->checked_connection) {
+        download->error = error_format(download->text, ERR_NETWORK, "the connection changed before the snapshot began");
+        return false;
+    }
+    file->writer.expected_bytes = download->fetch.total_bytes;
+    download->error = scratch_file_append(file, piece, download->text);
+    return download->error == ERR_OK;
 }
 
 static enum error service_download_snapshot(struct archiver_port *port, uint64_t cluster_id, struct scratch_file *out,
                                             char text[static ERROR_TEXT_BYTES])
 {
     struct session *session = CONTAINER_OF(port, struct archiver_service, port)->backup_session;
-    struct scratch_writer writer = {out, text};
-    struct snapshot_fetch download = {.write = append_to_scratch, .user = &writer};
     enum error error = check_cluster_id(session, cluster_id, text);
     if (error != ERR_OK) return error;
 
-    if (snapshot_download(session, &download) != ERR_OK) {
-        return download.text[0] != '\0' ? fail_for_session(session, download.text, text) : ERR_IO;
-    }
-    /* Check the cluster id again, because the client may have switched endpoints during the download. */
-    return check_cluster_id(session, cluster_id, text);
+    struct scratch_download download = {.fetch = {.write = append_to_scratch, .user = &download},
+                                        .session = session,
+                                        .checked_connection = session_connection_number(session),
+                                        .file = out,
+                                        .text = text};
+    if ((error = check_scratch_space(session, out, text)) != ERR_OK) return error;
+    if (snapshot_download(session, &download.fetch) == ERR_OK) return ERR_OK;
+    return download.error != ERR_OK ? download.error : fail_for_session(session, download.fetch.text, text);
 }
 
 static uint64_t service_random(struct archiver_port *port)
@@ -897,6 +963,7 @@ void archiver_service_run(const struct archiver_service_options *options, struct
 {
     *out = (struct archiver_outcome){0};
     os_ignore_sighup_as_service();
+    os_keep_heap_small();
     struct archiver_service *service = mem_alloc(sizeof *service);
     *service = (struct archiver_service){
         .port = {.read_clocks = service_read_clocks,

@@ -42,7 +42,7 @@ enum archiver_state {
     ARCHIVER_TAKING_OVER, /* like VERIFYING, but writes afterward */
     ARCHIVER_NEW_CHAIN,   /* writes the first change file of a chain */
     ARCHIVER_WRITING,     /* appends change files to the head's chain */
-    ARCHIVER_DIVERGED,    /* the cluster has other changes than the head, or has compacted the next revision */
+    ARCHIVER_DIVERGED,    /* the cluster has other changes than the head, or the next ones are unavailable */
     ARCHIVER_STOPPED,
     ARCHIVER_FAILED,
 };

@@ -1,9 +1,8 @@
 #include "backup/archive/base_backup.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
-#include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/param.h>
 #include <unistd.h>
 #include <zstd.h>
@@ -11,35 +10,31 @@
 #include "backup/restore/snapshot_file.h"
 #include "backup/storage/storage.h"
 #include "base/check.h"
+#include "base/crc32c.h"
 #include "base/digest.h"
-#include "os/file.h"
+#include "etcd_files/bolt.h"
+#include "etcd_files/etcd_db.h"
 
-#define SCRATCH_ADVICE "set TMPDIR to a directory with enough free space for a base backup"
+/* ---- etcd's snapshots ---- */
 
-enum error scratch_file_open(struct scratch_file *file, char text[static ERROR_TEXT_BYTES])
+static bool is_etcd_snapshot(const struct scratch_file *snapshot)
 {
-    char name[4096];
-    const char *directory = getenv("TMPDIR");
-    if (directory == NULL || directory[0] == '\0') directory = "/var/tmp";
-    snprintf(name, sizeof name, "%s/coracle-copy-XXXXXX", directory);
-    *file = (struct scratch_file){.fd = mkostemp(name, O_CLOEXEC)};
-    if (file->fd < 0) return error_format(text, ERR_IO, "%.300s: %s; " SCRATCH_ADVICE, directory, strerror(errno));
-
-    unlink(name);
-    snprintf(file->path, sizeof file->path, "/proc/self/fd/%d", file->fd);
-    if (access(file->path, R_OK | W_OK) == 0) return ERR_OK;
-    error_format(text, ERR_IO, "%s: %s; base backups need /proc to be mounted", file->path, strerror(errno));
-    close(file->fd);
-    return ERR_IO;
+    uint8_t beginning[BOLT_META_BYTES];
+    ssize_t size = pread(snapshot->writer.fd, beginning, sizeof beginning, 0);
+    return size > 0 && bolt_has_magic(bytes_of(beginning, (size_t)size));
 }
 
-enum error scratch_file_append(struct scratch_file *file, struct bytes data, char text[static ERROR_TEXT_BYTES])
+/* A mapping takes no memory except for the pages that are read, and the kernel may evict those. */
+static enum error map_snapshot(const struct scratch_file *snapshot, struct bytes *out, char *text)
 {
-    if (!os_write_all(file->fd, data)) {
-        return error_format(text, ERR_IO, "can't write a temporary file: %s; " SCRATCH_ADVICE, strerror(errno));
-    }
-    file->size_bytes += data.size;
-    return ERR_OK;
+    void *data = mmap(NULL, snapshot->writer.offset, PROT_READ, MAP_SHARED, snapshot->writer.fd, 0);
+    *out = bytes_of(data, snapshot->writer.offset);
+    return data != MAP_FAILED ? ERR_OK : error_format(text, ERR_IO, "can't map a temporary file: %s", strerror(errno));
+}
+
+static void unmap_snapshot(struct bytes mapped)
+{
+    munmap((void *)mapped.data, mapped.size);
 }
 
 /* ---- fetching ---- */
@@ -61,7 +56,7 @@ static enum error decompress_piece(struct backup_download *download, struct byte
     for (bool is_full = false; in.pos < in.size || is_full;) {
         ZSTD_outBuffer out = {plain, sizeof plain, 0};
         if (ZSTD_isError(ZSTD_decompressStream(download->decompressor, &out, &in)) ||
-            out.pos > download->backup->plain_bytes - download->snapshot->size_bytes) {
+            out.pos > download->backup->plain_bytes - download->snapshot->writer.offset) {
             return error_format(text, ERR_CORRUPT_FILE, "it is corrupt, and can't be decompressed");
         }
         enum error error = scratch_file_append(download->snapshot, bytes_of(plain, out.pos), text);
@@ -134,6 +129,24 @@ static bool forward_backup_chunk(void *user, const struct snapshot_header *heade
     return load->consume == NULL || load->consume(load->user, header, chunk);
 }
 
+/* Returns ERR_CORRUPT_FILE, with the cause in `cause` if it is known, or ERR_IO with a message in archive->text. */
+static enum error read_snapshot(struct archive *archive, const struct scratch_file *snapshot, struct backup_load *load,
+                                char cause[static ERROR_TEXT_BYTES])
+{
+    enum error error;
+    if (is_etcd_snapshot(snapshot)) {
+        struct bytes mapped;
+        if (map_snapshot(snapshot, &mapped, archive->text) != ERR_OK) return ERR_IO;
+        error = load->consume != NULL ? etcd_db_read_unvalidated(mapped, forward_backup_chunk, load, cause)
+                                      : etcd_db_read(mapped, forward_backup_chunk, load, cause);
+        unmap_snapshot(mapped);
+    } else {
+        struct snapshot_summary summary;
+        error = snapshot_file_read(snapshot->path, forward_backup_chunk, load, &summary, cause);
+    }
+    return error == ERR_OK ? ERR_OK : ERR_CORRUPT_FILE;
+}
+
 enum error base_backup_load(struct archive *archive, const struct base_backup *backup, snapshot_chunk_consumer *consume,
                             void *user)
 {
@@ -141,72 +154,123 @@ enum error base_backup_load(struct archive *archive, const struct base_backup *b
     enum error error = scratch_file_open(&snapshot, archive->text);
     if (error != ERR_OK) return error;
 
-    error = download_base_backup(archive, backup, &snapshot);
-    struct backup_load load = {archive->observer, consume, user, 0, snapshot.size_bytes};
-    struct snapshot_summary summary;
-    char text[ERROR_TEXT_BYTES];
-    if (error == ERR_OK && snapshot_file_read(snapshot.path, forward_backup_chunk, &load, &summary, text) != ERR_OK) {
-        error = archive_fail_object(archive, base_backup_object(backup),
-                                    text[0] != '\0' ? text : "its keys or leases can't be loaded");
+    error = scratch_file_expect(&snapshot, backup->plain_bytes != 0 ? backup->plain_bytes : backup->size_bytes,
+                                archive->text);
+    if (error == ERR_OK) error = download_base_backup(archive, backup, &snapshot);
+    if (error == ERR_OK) {
+        struct backup_load load = {archive->observer, consume, user, 0, snapshot.writer.offset};
+        char cause[ERROR_TEXT_BYTES];
+        error = read_snapshot(archive, &snapshot, &load, cause);
+        if (error == ERR_CORRUPT_FILE) {
+            archive_fail_object(archive, base_backup_object(backup),
+                                cause[0] != '\0' ? cause : "its keys or leases can't be loaded");
+        }
     }
-    close(snapshot.fd);
+    scratch_file_close(&snapshot);
     return error;
 }
 
 /* ---- storing ---- */
 
-static enum error compress_snapshot(const struct scratch_file *snapshot, struct scratch_file *compressed,
-                                    uint8_t checksum[static ARCHIVE_CHECKSUM_BYTES], char *text)
+enum error base_backup_inspect(const struct scratch_file *snapshot, struct base_backup *backup, bool *lacks_users,
+                               char text[static ERROR_TEXT_BYTES])
 {
+    struct snapshot_summary summary = {0};
+    char cause[ERROR_TEXT_BYTES];
+    enum error error;
+    if (is_etcd_snapshot(snapshot)) {
+        struct bytes mapped;
+        if (map_snapshot(snapshot, &mapped, text) != ERR_OK) return ERR_IO;
+        error = etcd_db_read_revision(mapped, &summary.header.position, cause);
+        unmap_snapshot(mapped);
+    } else {
+        error = snapshot_file_read(snapshot->path, NULL, NULL, &summary, cause);
+    }
+    backup->revision = (uint64_t)summary.header.position;
+    *lacks_users = summary.lacks_users;
+    return error == ERR_OK ? ERR_OK : error_format(text, ERR_IO, "the node's snapshot can't be read: %.600s", cause);
+}
+
+/* Compresses one piece of the input, and appends the output to `out`. */
+static void compress_piece(ZSTD_CCtx *compressor, struct bytes piece, bool is_last, struct buffer *out)
+{
+    ZSTD_inBuffer in = {piece.data, piece.size, 0};
+    for (size_t unflushed = 1; is_last ? unflushed > 0 : in.pos < in.size;) {
+        uint8_t packed[STORAGE_PIECE_BYTES];
+        ZSTD_outBuffer output = {packed, sizeof packed, 0};
+        unflushed = ZSTD_compressStream2(compressor, &output, &in, is_last ? ZSTD_e_end : ZSTD_e_continue);
+        CHECK(!ZSTD_isError(unflushed));
+        buffer_append(out, packed, output.pos);
+    }
+}
+
+enum error base_backup_compress(struct scratch_file *snapshot, uint64_t archive_id, struct base_backup *backup,
+                                char text[static ERROR_TEXT_BYTES])
+{
+    struct space_writer *writer = &snapshot->writer;
+    backup->plain_bytes = writer->offset;
+    uint32_t written_crc = snapshot->crc, read_crc = 0;
+    writer->offset = writer->expected_bytes = snapshot->crc = 0;
+
     ZSTD_CCtx *compressor = ZSTD_createCCtx();
     CHECK(compressor != NULL);
-    ZSTD_CCtx_setPledgedSrcSize(compressor, snapshot->size_bytes);
+    ZSTD_CCtx_setPledgedSrcSize(compressor, backup->plain_bytes);
     struct digest *sha = digest_new_sha256();
+    struct buffer unwritten = {0};
 
     enum error error = ERR_OK;
-    for (uint64_t offset = 0; error == ERR_OK && offset < snapshot->size_bytes;) {
-        uint8_t plain[STORAGE_PIECE_BYTES], packed[STORAGE_PIECE_BYTES];
-        ssize_t size = pread(snapshot->fd, plain, MIN(sizeof plain, snapshot->size_bytes - offset), (off_t)offset);
+    for (uint64_t read_bytes = 0; error == ERR_OK && read_bytes < backup->plain_bytes;) {
+        uint8_t plain[STORAGE_PIECE_BYTES];
+        ssize_t size = pread(writer->fd, plain, MIN(sizeof plain, backup->plain_bytes - read_bytes), (off_t)read_bytes);
         if (size <= 0) {
-            error = error_format(text, ERR_IO, "can't read a temporary file; check the disk of $TMPDIR or /var/tmp");
+            error = error_format(text, ERR_IO, "can't read a temporary file; check the disk of %.300s",
+                                 scratch_directory());
             break;
         }
-        offset += (uint64_t)size;
-        ZSTD_inBuffer in = {plain, (size_t)size, 0};
-        ZSTD_EndDirective directive = offset == snapshot->size_bytes ? ZSTD_e_end : ZSTD_e_continue;
-        for (size_t unflushed = 1; error == ERR_OK && (directive == ZSTD_e_end ? unflushed > 0 : in.pos < in.size);) {
-            ZSTD_outBuffer out = {packed, sizeof packed, 0};
-            unflushed = ZSTD_compressStream2(compressor, &out, &in, directive);
-            CHECK(!ZSTD_isError(unflushed));
-            digest_add(sha, bytes_of(packed, out.pos));
-            error = scratch_file_append(compressed, bytes_of(packed, out.pos), text);
-        }
+        read_bytes += (uint64_t)size;
+        read_crc = crc32c(read_crc, plain, (size_t)size);
+        bool is_last = read_bytes == backup->plain_bytes;
+        compress_piece(compressor, bytes_of(plain, (size_t)size), is_last, &unwritten);
+
+        /* Random data grows by a few bytes per block. The excess waits, since it would overwrite unread input. */
+        struct bytes packed = buffer_bytes(&unwritten);
+        if (!is_last) packed.size = MIN(packed.size, read_bytes - writer->offset);
+        if (packed.size == 0) continue;
+        digest_add(sha, packed);
+        error = scratch_file_append(snapshot, packed, text);
+        buffer_consume(&unwritten, packed.size);
     }
-    digest_get(sha, checksum, ARCHIVE_CHECKSUM_BYTES);
+    if (error == ERR_OK && read_crc != written_crc)
+        error =
+            error_format(text, ERR_IO, "a temporary file is corrupt; check the disk of %.300s", scratch_directory());
+    if (error == ERR_OK && ftruncate(writer->fd, (off_t)writer->offset) != 0)
+        error = error_format(text, ERR_IO, "can't truncate a temporary file: %s", strerror(errno));
+
+    digest_get(sha, backup->checksum, ARCHIVE_CHECKSUM_BYTES);
+    backup->id = base_backup_id(archive_id, get_u32(backup->checksum));
+    backup->size_bytes = writer->offset;
+    buffer_free(&unwritten);
     digest_free(sha);
     ZSTD_freeCCtx(compressor);
     return error;
 }
 
-enum error base_backup_store(struct archive *archive, const struct scratch_file *snapshot, struct base_backup *backup)
+enum error base_backup_upload(struct archive *archive, const struct scratch_file *compressed,
+                              const struct base_backup *backup)
 {
-    struct scratch_file compressed;
-    enum error error = scratch_file_open(&compressed, archive->text);
-    if (error != ERR_OK) return error;
-
-    error = compress_snapshot(snapshot, &compressed, backup->checksum, archive->text);
-    backup->id = base_backup_id(archive->identity.archive_id, get_u32(backup->checksum));
-    backup->plain_bytes = snapshot->size_bytes;
-    backup->size_bytes = compressed.size_bytes;
-    char name[TARGET_NAME_BYTES], ignored[ERROR_TEXT_BYTES];
+    char name[TARGET_NAME_BYTES];
     archive_object_name(base_backup_object(backup), name);
-    if (error == ERR_OK) error = target_create_from_fd(archive->target, name, compressed.fd, archive->text);
-    close(compressed.fd);
-    if (error != ERR_OK && error != ERR_EXISTS) return error;
+    enum error error = target_create_from_fd(archive->target, name, compressed->writer.fd, archive->text);
+    return error == ERR_EXISTS ? ERR_OK : error;
+}
 
-    /* Read the upload back, and remove it if it is corrupt. Objects can't be overwritten, so it would block a retry
-       that produces the same content and therefore the same name. */
-    error = base_backup_verify(archive, backup);
-    if (error == ERR_CORRUPT_FILE) target_remove(archive->target, name, ignored);
+enum error base_backup_confirm_upload(struct archive *archive, const struct base_backup *backup)
+{
+    enum error error = base_backup_verify(archive, backup);
+    if (error != ERR_CORRUPT_FILE) return error;
+
+    /* Objects can't be overwritten, so this one would block a retry that has the same content, and so the same name. */
+    char name[TARGET_NAME_BYTES], ignored[ERROR_TEXT_BYTES];
+    target_remove(archive->target, archive_object_name(base_backup_object(backup), name), ignored);
     return error;
 }

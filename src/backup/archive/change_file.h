@@ -31,8 +31,8 @@
 #include "backup/archive/layout.h"
 #include "base/bytes.h"
 
-/* The size limit of a change file. It fits the archiver's full buffer of changes, plus one watch response of the
-   maximum size. */
+/* The size limit of a change file. Releases up to 0.8 wrote files of nearly this size. Newer files are bounded by
+   struct feed_limits. */
 #define CHANGE_FILE_BYTES_MAX ((size_t)1280 << 20)
 
 /* The highest valid revision. It is far below INT64_MAX, so that a restore can still bump the revision. */
@@ -51,6 +51,7 @@ enum chain_cause {
     CHAIN_CORRUPTION,
     CHAIN_CLOCK,
     CHAIN_DOWNTIME,
+    CHAIN_TOO_LARGE, /* since 0.9 */
     CHAIN_CAUSE_COUNT
 };
 

@@ -3,16 +3,15 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/param.h>
-#include <unistd.h>
 
-#include "backup/restore/snapshot_file.h"
 #include "backup/storage/storage.h"
 #include "base/mem.h"
 
 /* The newest merge_file_count / UNMERGED_TAIL_DIVISOR change files stay unmerged, so that a standby archiver can still
    find the last file that it has read. */
 #define UNMERGED_TAIL_DIVISOR 8u
-#define MERGED_BYTES_TARGET (32u << 20)
+/* A merge holds several copies of an object in memory. */
+#define MERGED_BYTES_TARGET (8u << 20)
 /* Limits for one run of the maintenance job, so that a backlog of merges or removals doesn't delay audits. */
 #define MERGES_PER_RUN_MAX 32u
 #define REMOVALS_PER_RUN_MAX 4096u
@@ -42,13 +41,12 @@ static enum error fetch_snapshot(struct archive_job *job, struct scratch_file *s
     job->backup.finished_ms = chain_time_ms(job);
     if (error != ERR_OK) return error;
 
-    struct snapshot_summary summary;
-    if (snapshot_file_read(snapshot->path, NULL, NULL, &summary, text) != ERR_OK) return ERR_IO;
-    if (summary.lacks_users) {
+    bool lacks_users;
+    if ((error = base_backup_inspect(snapshot, &job->backup, &lacks_users, text)) != ERR_OK) return error;
+    if (lacks_users) {
         logger_warn(job->logger, "the base backup has no users and roles",
                     "remedy=\"grant the root role to the archiver's user\"");
     }
-    job->backup.revision = (uint64_t)summary.header.position;
     return job->backup.revision < head->position.revision
                ? error_format(text, ERR_NOT_READY, "the node's snapshot is older than the archive's newest change file")
                : ERR_OK;
@@ -77,16 +75,60 @@ static enum error scan_own_archive(struct archive_job *job)
                : error_format(archive->text, ERR_PRECONDITION, "the archive in the target was replaced or rolled back");
 }
 
-static enum error create_base_backup(struct archive_job *job)
+void archive_job_discard_backup(struct archive_job *job)
 {
-    struct scratch_file snapshot;
-    enum error error = scratch_file_open(&snapshot, job->archive->text);
+    if (job->stage == BACKUP_STAGE_DOWNLOADED) scratch_file_close(&job->snapshot);
+    job->stage = BACKUP_STAGE_NONE;
+}
+
+static enum error stage_snapshot(struct archive_job *job)
+{
+    char *text = job->archive->text;
+    enum error error = scratch_file_open(&job->snapshot, text);
     if (error != ERR_OK) return error;
 
-    error = fetch_snapshot(job, &snapshot);
-    if (error == ERR_OK) error = scan_own_archive(job);
-    if (error == ERR_OK) error = base_backup_store(job->archive, &snapshot, &job->backup);
-    close(snapshot.fd);
+    job->snapshot.writer.bypasses_cache = true;
+    error = fetch_snapshot(job, &job->snapshot);
+    if (error == ERR_OK) error = base_backup_compress(&job->snapshot, job->identity.archive_id, &job->backup, text);
+    if (error == ERR_OK) {
+        job->stage = BACKUP_STAGE_DOWNLOADED;
+    } else {
+        scratch_file_close(&job->snapshot);
+    }
+    return error;
+}
+
+static enum error store_snapshot(struct archive_job *job)
+{
+    enum error error = scan_own_archive(job);
+    archive_drop_cache(job->archive);
+    if (error != ERR_OK) return error;
+
+    if (job->stage == BACKUP_STAGE_DOWNLOADED) {
+        if ((error = base_backup_upload(job->archive, &job->snapshot, &job->backup)) != ERR_OK) return error;
+        scratch_file_close(&job->snapshot);
+        job->stage = BACKUP_STAGE_UPLOADED;
+    }
+    return base_backup_confirm_upload(job->archive, &job->backup);
+}
+
+/* Returns true if a later run may continue this base backup after the target has returned `error`. */
+static bool may_resume_backup(const struct archive_job *job, enum error error)
+{
+    if (error == ERR_PRECONDITION || error == ERR_CORRUPT_FILE) return false;
+
+    /* If others have eaten into the reserve of the scratch disk, give the space back. */
+    char ignored[ERROR_TEXT_BYTES];
+    return job->stage == BACKUP_STAGE_UPLOADED || space_writer_check(&job->snapshot.writer, ignored) == ERR_OK;
+}
+
+static enum error create_base_backup(struct archive_job *job)
+{
+    enum error error = job->stage == BACKUP_STAGE_NONE ? stage_snapshot(job) : ERR_OK;
+    if (error != ERR_OK) return error;
+
+    error = store_snapshot(job);
+    if (error == ERR_OK || !may_resume_backup(job, error)) archive_job_discard_backup(job);
     return error;
 }
 
@@ -345,13 +387,14 @@ static enum error merge_file_range(struct archive_job *job, uint64_t first, uint
     *next = MAX(merged.last, first) + 1;
     if (error == ERR_OK && content.size > 0) {
         change_pack_encode(buffer_bytes(&content), &pack);
+        buffer_free(&content);
         error = check_not_merged(archive, merged);
         archive_object_name(merged, name);
         if (error == ERR_OK) error = target_create(archive->target, name, buffer_bytes(&pack), archive->text);
+        buffer_free(&pack);
         if (error == ERR_OK) error = remove_merged_singles(job, merged);
     }
     buffer_free(&content);
-    buffer_free(&pack);
     return error == ERR_EXISTS ? ERR_OK : error;
 }
 
@@ -410,5 +453,6 @@ void archive_job_run(struct archive_job *job)
 {
     job->error = job->kind == JOB_BASE_BACKUP ? create_base_backup(job) : maintain_archive(job);
     target_unpin(job->archive->target);
+    archive_drop_cache(job->archive);
     job->is_done = true;
 }

@@ -26,6 +26,14 @@
 
 enum job_kind { JOB_BASE_BACKUP, JOB_MAINTENANCE };
 
+/* How far a base backup has come. If the target fails, the next run of the job continues from there, so that the
+   cluster doesn't have to send its snapshot again. */
+enum backup_stage {
+    BACKUP_STAGE_NONE,
+    BACKUP_STAGE_DOWNLOADED, /* the compressed snapshot is in the scratch file */
+    BACKUP_STAGE_UPLOADED,   /* but not read back yet; the scratch file is closed */
+};
+
 enum audit_result {
     AUDIT_INCONCLUSIVE, /* a storage request failed, or files expired during the audit */
     AUDIT_OTHER_STATE,  /* the archive isn't as the archiver expects: it was replaced, rolled back or truncated */
@@ -54,6 +62,8 @@ struct archive_job {
     enum error error; /* the first failure, with the reason in archive->text */
 
     struct base_backup backup; /* the result of JOB_BASE_BACKUP */
+    enum backup_stage stage;
+    struct scratch_file snapshot;
 
     struct {
         bool scrubs, is_writer;
@@ -89,5 +99,7 @@ struct archive_job {
 
 /* Blocks until the work is done, and then sets is_done. */
 void archive_job_run(struct archive_job *job);
+/* Drops an unfinished base backup, so that the next run starts with a new download. */
+void archive_job_discard_backup(struct archive_job *job);
 
 #endif

@@ -1,7 +1,6 @@
 #include "backup/restore/drill.h"
 
 #include <dirent.h>
-
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
@@ -20,6 +19,7 @@
 #include <unistd.h>
 
 #include "backup/archive/archive.h"
+#include "backup/archive/scratch_file.h"
 #include "backup/key_pages.h"
 #include "backup/restore/drill_budget.h"
 #include "backup/restore/node_data.h"
@@ -60,13 +60,6 @@ struct drill_directory {
 /* Creation is retried, because another drill's cleanup may remove a new directory before it is locked. */
 #define CREATE_ATTEMPTS 3
 #define WALK_DESCRIPTORS_MAX 8
-
-/* Returns $TMPDIR, or /var/tmp. */
-static const char *drill_directory_parent(void)
-{
-    const char *directory = getenv("TMPDIR");
-    return directory != NULL && directory[0] != '\0' ? directory : "/var/tmp";
-}
 
 /* Returns a descriptor that holds the lock, or -1 if the directory is in use, missing, or owned by another user. */
 static int lock_own_directory(const char *path)
@@ -118,7 +111,7 @@ static bool drill_directory_create(struct drill_directory *out, char text[static
     *out = (struct drill_directory){.lock_fd = -1, .snapshot_fd = -1};
     for (int attempt = 0; attempt < CREATE_ATTEMPTS && out->lock_fd < 0; attempt++) {
         mem_free(out->path);
-        out->path = path_join(drill_directory_parent(), NAME_TEMPLATE);
+        out->path = path_join(scratch_directory(), NAME_TEMPLATE);
         if (mkdtemp(out->path) == NULL) break;
         out->lock_fd = lock_own_directory(out->path);
         if (out->lock_fd < 0) rmdir(out->path);
@@ -129,7 +122,7 @@ static bool drill_directory_create(struct drill_directory *out, char text[static
         return true;
     }
 
-    disk_text_format(text, "can't create a directory in %s: %s; set TMPDIR to another one", drill_directory_parent(),
+    disk_text_format(text, "can't create a directory in %s: %s; set TMPDIR to another one", scratch_directory(),
                      strerror(errno));
     drill_directory_remove(out);
     return false;
@@ -147,12 +140,12 @@ static bool is_drill_directory_name(const char *name)
 /* Removes this user's abandoned drill directories. */
 static void drill_directory_sweep(void)
 {
-    DIR *parent = opendir(drill_directory_parent());
+    DIR *parent = opendir(scratch_directory());
     if (parent == NULL) return;
     for (const struct dirent *entry; (entry = readdir(parent)) != NULL;) {
         if (!is_drill_directory_name(entry->d_name)) continue;
 
-        char *path = path_join(drill_directory_parent(), entry->d_name);
+        char *path = path_join(scratch_directory(), entry->d_name);
         int lock_fd = lock_own_directory(path);
         if (lock_fd >= 0) remove_and_unlock(path, lock_fd);
         mem_free(path);
@@ -440,7 +433,7 @@ static bool worker_claim_resources(struct worker *worker, uint64_t input_bytes)
     struct drill_resources resources;
     struct drill_budget budget = {0};
     char text[ERROR_TEXT_BYTES];
-    bool fits = drill_resources_measure(drill_directory_parent(), &resources, text) &&
+    bool fits = drill_resources_measure(scratch_directory(), &resources, text) &&
                 drill_budget_plan(&resources, input_bytes, &budget, text);
     worker->result.memory_estimate_bytes = budget.memory_needed_bytes;
     if (!fits) return drill_stop(&worker->result, DRILL_INCOMPLETE, ERR_NO_SPACE, "%s", text);
@@ -682,7 +675,7 @@ static bool supervisor_must_abort(struct drill_result *result)
     struct drill_resources resources;
     char text[ERROR_TEXT_BYTES];
     /* If the measurement fails, don't abort: the worker process reports the same error. */
-    if (!drill_resources_measure(drill_directory_parent(), &resources, text)) return false;
+    if (!drill_resources_measure(scratch_directory(), &resources, text)) return false;
     const char *shortage = drill_resources_shortage(&resources);
     if (shortage != NULL) {
         drill_stop(result, DRILL_INCOMPLETE, ERR_NO_SPACE,

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 #include <sys/vfs.h>
 
+#include "backup/storage/free_space.h"
 #include "os/disk.h"
 #include "os/limits.h"
 #include "replog/files/snapshot_format.h"
@@ -48,7 +49,7 @@ bool drill_resources_measure(const char *directory, struct drill_resources *out,
 
 static uint64_t pool_reserve_bytes(struct drill_pool pool, uint64_t input_bytes)
 {
-    return MAX(MIN(pool.capacity_bytes / 8, DRILL_RESERVE_BYTES_MAX), input_bytes);
+    return MAX(free_space_reserve_bytes(pool.capacity_bytes), input_bytes);
 }
 
 static uint64_t pool_usable_bytes(struct drill_pool pool, uint64_t input_bytes)

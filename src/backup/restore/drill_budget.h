@@ -3,16 +3,14 @@
  * may also run a node.
  *
  * The drill doesn't know whether nodes run on its host, or where their data is. So it always leaves a reserve of memory
- * and of space in the temporary directory. The reserve is an eighth of the capacity, up to DRILL_RESERVE_BYTES_MAX. It
- * is never less than the size of the data, because a node needs that much to receive or write a snapshot.
+ * and of space in the temporary directory. The reserve is that of storage/free_space.h, but never less than the size of
+ * the data, because a node needs that much to receive or write a snapshot.
  */
 #ifndef CORACLE_BACKUP_RESTORE_DRILL_BUDGET_H
 #define CORACLE_BACKUP_RESTORE_DRILL_BUDGET_H
 
 #include "base/error.h"
 #include "port/disk.h"
-
-#define DRILL_RESERVE_BYTES_MAX (1000ull * 1000 * 1000)
 
 /* An amount of memory or disk space. Both fields are OS_NO_LIMIT if it is unlimited. */
 struct drill_pool {

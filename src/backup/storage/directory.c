@@ -3,6 +3,8 @@
  *
  * A file is written under a temporary name, fsynced, and then atomically renamed; the rename fails if the name exists.
  * Temporary files left by a crash are removed when a writer opens the directory at least an hour later.
+ *
+ * The directory may share its disk with the cluster, so writes leave a reserve (free_space.h).
  */
 #include "backup/storage/storage.h"
 
@@ -16,6 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "backup/storage/free_space.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "os/disk.h"
@@ -122,14 +125,16 @@ static enum error directory_read(struct storage *storage, const char *name, stru
 
 static enum error write_content(int fd, struct storage_source *source, char *text)
 {
+    struct space_writer writer = {
+        .fd = fd, .expected_bytes = source->size_bytes, .may_use_half_reserve = true, .bypasses_cache = true};
     uint8_t piece[STORAGE_PIECE_BYTES];
-    for (uint64_t offset = 0; offset < source->size_bytes; offset += sizeof piece) {
-        size_t size = MIN(sizeof piece, source->size_bytes - offset);
-        enum error error = source->read(source, offset, piece, size, text);
-        if (error != ERR_OK) return error;
-        if (!os_write_all(fd, bytes_of(piece, size))) return storage_fail_system(text, "write");
+    enum error error = ERR_OK;
+    while (error == ERR_OK && writer.offset < source->size_bytes) {
+        size_t size = MIN(sizeof piece, source->size_bytes - writer.offset);
+        error = source->read(source, writer.offset, piece, size, text);
+        if (error == ERR_OK) error = space_writer_write(&writer, bytes_of(piece, size), text);
     }
-    return ERR_OK;
+    return error;
 }
 
 static enum error create_in(int directory_fd, const char *name, struct storage_source *source, char *text)

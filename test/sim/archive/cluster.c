@@ -11,9 +11,18 @@
 #include "world.h"
 
 #define POLL_INTERVAL_MS 500u
+/* A longer backlog is too large unless the watch asks for fragments. */
+#define RESPONSE_REVISIONS_MAX 3u
 
 /* Fields of etcdserverpb.WatchResponse, mvccpb.Event and mvccpb.KeyValue. */
-enum { WATCH_HEADER = 1, WATCH_CANCELED = 4, WATCH_COMPACTED = 5, WATCH_EVENT = 11, HEADER_CLUSTER = 1 };
+enum {
+    WATCH_HEADER = 1,
+    WATCH_CANCELED = 4,
+    WATCH_COMPACTED = 5,
+    WATCH_FRAGMENT = 7,
+    WATCH_EVENT = 11,
+    HEADER_CLUSTER = 1
+};
 enum { EVENT_TYPE = 1, EVENT_PAIR = 2 };
 enum { PAIR_KEY = 1, PAIR_CREATE_REVISION, PAIR_MOD_REVISION, PAIR_VERSION, PAIR_VALUE };
 
@@ -101,6 +110,26 @@ void cluster_write(struct cluster *cluster, bool must_put)
         }
     }
     append_revision(cluster, &next);
+}
+
+void cluster_write_large(struct cluster *cluster)
+{
+    struct revision next = cluster->revisions[cluster->revision];
+    uint64_t revision = cluster->revision + 1;
+    next.finished_ms = world.now_ms;
+    for (struct key_state *key = next.keys; key < next.keys + CLUSTER_KEY_COUNT; key++) {
+        uint64_t create_revision = key->version == 0 ? revision : key->create_revision;
+        *key = (struct key_state){random_u64(&world.random), create_revision, revision, key->version + 1};
+    }
+    append_revision(cluster, &next);
+}
+
+static bool is_large(const struct cluster *cluster, uint64_t revision)
+{
+    for (size_t key = 0; key < CLUSTER_KEY_COUNT; key++) {
+        if (!has_changed(cluster, revision, key)) return false;
+    }
+    return true;
 }
 
 void cluster_encode_snapshot(struct cluster *cluster, struct buffer *out)
@@ -196,34 +225,90 @@ static void append_events(const struct cluster *cluster, uint64_t revision, bool
     buffer_free(&event);
 }
 
-/* Sends the revisions up to `last`, or reports that they are compacted. */
-static void send_watch_response(struct model_feed_client *feed_client, uint64_t last, uint64_t monotonic_ms)
+/* Adds a header to the other fields of a WatchResponse, and passes it to the feed. */
+static void deliver_response(struct model_feed_client *feed_client, struct buffer *fields, uint64_t monotonic_ms)
+{
+    uint64_t cluster_id = feed_client->connected->id;
+    protobuf_append_message_header(fields, WATCH_HEADER, protobuf_size_number(HEADER_CLUSTER, cluster_id));
+    protobuf_append_number(fields, HEADER_CLUSTER, cluster_id);
+
+    struct change_feed *feed = &feed_client->feed;
+    enum feed_outcome outcome = change_feed_handle_response(feed, buffer_bytes(fields), monotonic_ms);
+    CHECK(outcome == FEED_WATCH_CONTINUES || outcome == FEED_WATCH_ENDS);
+    if (feed->partial.revision != 0) PROBE(REVISION_IN_FRAGMENTS);
+    if (feed->status.state == FEED_TOO_LARGE) feed_client->failed_start_revision = feed->status.position.revision + 1;
+    if (outcome == FEED_WATCH_ENDS) model_feed_client_disconnect(feed_client);
+    buffer_free(fields);
+}
+
+static bool sends_fragments(const struct model_feed_client *feed_client)
+{
+    return feed_client->feed.has_fragments && !sites[feed_client->site].ignores_fragments;
+}
+
+/* Sends the unsent events in fragments that end after any event. If `lags` is set, some wait for a later tick. */
+static void send_fragments(struct model_feed_client *feed_client, uint64_t monotonic_ms, bool lags)
+{
+    struct buffer *unsent = &feed_client->unsent;
+    bool splits = sends_fragments(feed_client);
+    while (unsent->size > 0) {
+        struct protobuf_reader events = protobuf_reader_of(buffer_bytes(unsent));
+        struct protobuf_field event;
+        while (protobuf_next(&events, &event) && !(splits && world_chance(200))) continue;
+
+        struct buffer fragment = {0};
+        buffer_append(&fragment, unsent->data, (size_t)(events.at - unsent->data));
+        buffer_consume(unsent, fragment.size);
+        protobuf_append_number(&fragment, WATCH_FRAGMENT, unsent->size > 0);
+        deliver_response(feed_client, &fragment, monotonic_ms);
+        if (change_feed_is_full(&feed_client->feed) || (lags && world_chance(300))) return;
+    }
+}
+
+/* Prepares a response with the revisions up to `last`, or ends the watch if they can't be sent. */
+static void begin_watch_response(struct model_feed_client *feed_client, uint64_t last, uint64_t monotonic_ms)
 {
     const struct cluster *cluster = feed_client->connected;
-    struct buffer response = {0};
-    protobuf_append_message_header(&response, WATCH_HEADER, protobuf_size_number(HEADER_CLUSTER, cluster->id));
-    protobuf_append_number(&response, HEADER_CLUSTER, cluster->id);
-    if (feed_client->watch_revision <= last && feed_client->watch_revision < cluster->compacted) {
+    if (feed_client->watch_revision < cluster->compacted) {
+        struct buffer response = {0};
         protobuf_append_number(&response, WATCH_CANCELED, 1);
         protobuf_append_number(&response, WATCH_COMPACTED, cluster->compacted);
-        last = 0;
-    }
-    for (; feed_client->watch_revision <= last; feed_client->watch_revision++) {
-        /* A compaction in etcd drops the deletions of its own revision. */
-        uint64_t revision = feed_client->watch_revision;
-        bool is_repeat = revision == feed_client->feed.status.position.revision;
-        append_events(cluster, revision, is_repeat && revision == cluster->compacted, &response);
+        deliver_response(feed_client, &response, monotonic_ms);
+        return;
     }
 
-    enum feed_outcome outcome = change_feed_handle_response(&feed_client->feed, buffer_bytes(&response), monotonic_ms);
-    CHECK(outcome == FEED_WATCH_CONTINUES || outcome == FEED_WATCH_ENDS);
-    if (outcome == FEED_WATCH_ENDS) model_feed_client_disconnect(feed_client);
-    buffer_free(&response);
+    uint64_t first = feed_client->watch_revision;
+    for (; feed_client->watch_revision <= last; feed_client->watch_revision++) {
+        uint64_t revision = feed_client->watch_revision;
+        bool has_fragments = feed_client->feed.has_fragments;
+        bool is_long = !has_fragments && revision > first + RESPONSE_REVISIONS_MAX;
+        if (!sends_fragments(feed_client) && (is_large(cluster, revision) || is_long)) {
+            PROBE(OVERSIZED_RESPONSE);
+            if (has_fragments) feed_client->failed_start_revision = first;
+            change_feed_handle_oversized_response(&feed_client->feed);
+            model_feed_client_disconnect(feed_client);
+            return;
+        }
+        /* A compaction in etcd drops the deletions of its own revision. */
+        bool is_repeat = revision == feed_client->feed.status.position.revision;
+        append_events(cluster, revision, is_repeat && revision == cluster->compacted, &feed_client->unsent);
+    }
+}
+
+static void open_watch(struct model_feed_client *feed_client, uint64_t monotonic_ms)
+{
+    feed_client->watch_revision = change_feed_begin_watch(&feed_client->feed);
+    if (feed_client->watch_revision == feed_client->failed_start_revision) {
+        world_fail("harmless", "a watch asks again for revision %" PRIu64 ", which was too large",
+                   feed_client->watch_revision);
+    }
+    deliver_response(feed_client, &(struct buffer){0}, monotonic_ms);
 }
 
 void model_feed_client_disconnect(struct model_feed_client *feed_client)
 {
     change_feed_end_watch(&feed_client->feed);
+    buffer_free(&feed_client->unsent);
     feed_client->connected = NULL;
     feed_client->has_response = false;
     feed_client->watch_revision = feed_client->poll_at_ms = 0;
@@ -249,22 +334,25 @@ void model_feed_client_tick(struct model_feed_client *feed_client, uint64_t mono
 {
     const struct site *site = &sites[feed_client->site];
     const struct cluster *cluster = world.now_ms < site->unreachable_until_ms ? NULL : site->cluster;
-    enum feed_state state = feed_client->feed.status.state;
-    bool has_ended = feed_client->feed.may_watch && (state == FEED_COMPACTED || state == FEED_OTHER_HISTORY);
+    bool has_ended = feed_client->feed.may_watch && feed_state_has_ended(feed_client->feed.status.state);
     if (feed_client->connected != cluster || has_ended || (lags && world_chance(5)))
         model_feed_client_disconnect(feed_client);
     feed_client->connected = cluster;
     if (cluster == NULL) return;
 
     exchange_poll(feed_client, monotonic_ms, lags);
-    if (feed_client->feed.may_watch && feed_client->watch_revision == 0) {
-        feed_client->watch_revision = change_feed_begin_watch(&feed_client->feed);
-        send_watch_response(feed_client, 0, monotonic_ms);
+    if (change_feed_is_full(&feed_client->feed)) {
+        PROBE(WATCH_PAUSED);
+        return;
     }
-    if (feed_client->watch_revision == 0 || feed_client->watch_revision > cluster->revision) return;
+    if (feed_client->feed.may_watch && feed_client->watch_revision == 0) open_watch(feed_client, monotonic_ms);
+    if (feed_client->watch_revision == 0) return;
 
-    /* Never delay the first response: change_feed.c treats a second of silence as a compaction at its position. */
-    uint64_t first = feed_client->watch_revision - !feed_client->feed.expects_repeat;
-    uint64_t last = lags && world_chance(300) ? world_between(first, cluster->revision) : cluster->revision;
-    if (last >= feed_client->watch_revision) send_watch_response(feed_client, last, monotonic_ms);
+    if (feed_client->unsent.size == 0 && feed_client->watch_revision <= cluster->revision) {
+        /* Never delay the first response: change_feed.c treats a second of silence as a compaction at its position. */
+        uint64_t first = feed_client->watch_revision - !feed_client->feed.expects_repeat;
+        uint64_t last = lags && world_chance(300) ? world_between(first, cluster->revision) : cluster->revision;
+        if (last >= feed_client->watch_revision) begin_watch_response(feed_client, last, monotonic_ms);
+    }
+    send_fragments(feed_client, monotonic_ms, lags);
 }

@@ -12,6 +12,8 @@
 
 #define CLUSTER_KEY_COUNT 6u
 #define CLUSTERS_MAX 8u
+/* The archivers' limit for one revision. Those of cluster_write are smaller, and those of cluster_write_large larger. */
+#define CLUSTER_REVISION_BYTES_MAX 100u
 
 enum site_name { SITE_PRODUCTION, SITE_STAGING, SITE_COUNT };
 
@@ -38,6 +40,9 @@ struct cluster {
 struct site {
     struct cluster *cluster; /* NULL until there is one */
     uint64_t unreachable_until_ms;
+    bool ignores_fragments; /* a proxy in front of the cluster doesn't pass on the request for fragments */
+    bool rejects_snapshots;
+    uint64_t snapshot_count; /* complete downloads */
 };
 
 extern struct site sites[SITE_COUNT];
@@ -52,6 +57,8 @@ void cluster_free_all(void);
 
 /* Commits one revision. */
 void cluster_write(struct cluster *cluster, bool must_put);
+/* Commits a revision that changes all keys, and is too large for an archiver. */
+void cluster_write_large(struct cluster *cluster);
 void cluster_encode_snapshot(struct cluster *cluster, struct buffer *out);
 
 /* Returns true if both clusters have this revision, with the same keys. */
@@ -71,7 +78,9 @@ struct model_feed_client {
     bool has_response; /* the response to the poll is in flight */
     struct feed_poll poll;
     uint64_t polled_revision, polled_users;
-    uint64_t watch_revision; /* the next one to send; 0 if there is no watch */
+    uint64_t watch_revision;        /* the next one to send; 0 if there is no watch */
+    struct buffer unsent;           /* the events of the remaining fragments of a response */
+    uint64_t failed_start_revision; /* the first revision of the last response that was too large; 0 for none */
 };
 
 /* Cancels the watch and the poll. */

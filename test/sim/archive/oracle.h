@@ -16,6 +16,11 @@
  *               requested time according to the clock of one of the archivers.
  *   checked     `archive check` lists each claim, and only restorable ranges. It reports no corruption that the
  *               simulator didn't cause.
+ *
+ * cluster.c and scenario.c check one more invariant:
+ *
+ *   harmless    An archiver doesn't repeat a watch that failed for its size, unless it has to compare the histories
+ *               again. It doesn't download a snapshot twice because the target has failed.
  */
 #ifndef CORACLE_TEST_SIM_ARCHIVE_ORACLE_H
 #define CORACLE_TEST_SIM_ARCHIVE_ORACLE_H

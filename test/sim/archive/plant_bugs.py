@@ -22,7 +22,7 @@ BUGS = [
     Bug("other-cluster-accepted", ["one cluster"], "archiver.c",
         "bool is_allowed = !is_other ||", "bool is_allowed = BUG || !is_other ||"),
     Bug("history-not-compared", ["safe", "one cluster", "exact"], "change_feed.c",
-        "if (is_repeat && position->digest != 0", "if (!BUG && is_repeat && position->digest != 0"),
+        "if (partial->is_repeat && position->digest != 0", "if (!BUG && partial->is_repeat && position->digest != 0"),
     Bug("old-timeline-expires", ["kept"], "retention.c",
         "return backup->timeline != catalog_newest", "return !BUG && backup->timeline != catalog_newest"),
     # Retention never deletes because of one clock reading.
@@ -34,6 +34,17 @@ BUGS = [
         "error = base_backup_verify(job->archive, backup);", "error = BUG ? ERR_OK : base_backup_verify(job->archive, backup);"),
     Bug("merge-not-verified", ["kept", "last copy", "safe"], "jobs.c",
         "error = archive_read_object(archive, merged);", "error = BUG ? ERR_OK : archive_read_object(archive, merged);"),
+    # The archiver doesn't burden the cluster, and recovers soon.
+    Bug("fragment-ends-revision", ["exact", "safe", "recovers"], "change_feed.c",
+        "if (!more && !is_fragment &&", "if (!more && (BUG || !is_fragment) &&"),
+    Bug("fragments-never-requested", ["recovers"], "change_feed.c",
+        "has_fragments = failed->without_fragments ||", "has_fragments = (!BUG && failed->without_fragments) ||"),
+    Bug("large-change-requested-again", ["harmless"], "change_feed.c",
+        "revision != feed->oversized_revision;", "(BUG || revision != feed->oversized_revision);"),
+    Bug("download-discarded", ["harmless"], "jobs.c",
+        "if (error == ERR_OK || !may_resume_backup", "if (BUG || error == ERR_OK || !may_resume_backup"),
+    Bug("missing-backup-not-urgent", ["recovers"], "archiver_monitor.c",
+        "is_urgent = lacks_base_backup(archiver);", "is_urgent = !BUG && lacks_base_backup(archiver);"),
 ]  # fmt: skip
 
 PRELUDE = """#define _GNU_SOURCE 1

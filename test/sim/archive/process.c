@@ -22,9 +22,9 @@ static enum error process_download_snapshot(struct archiver_port *port, uint64_t
                                             char text[static ERROR_TEXT_BYTES])
 {
     struct process *process = (struct process *)port;
-    const struct site *site = &sites[process->feed_client.site];
+    struct site *site = &sites[process->feed_client.site];
     if (!process->client.is_dead) world.block(false);
-    if (process->client.is_dead || world.now_ms < site->unreachable_until_ms) {
+    if (process->client.is_dead || world.now_ms < site->unreachable_until_ms || site->rejects_snapshots) {
         return error_format(text, ERR_NETWORK, "the cluster is unreachable");
     }
     if (site->cluster->id != cluster_id) return error_format(text, ERR_WRONG_CLUSTER, "it is another cluster");
@@ -33,6 +33,11 @@ static enum error process_download_snapshot(struct archiver_port *port, uint64_t
     cluster_encode_snapshot(site->cluster, &snapshot);
     enum error error = scratch_file_append(out, buffer_bytes(&snapshot), text);
     buffer_free(&snapshot);
+    site->snapshot_count++;
+    if (volumes.outage_after_download_ms != 0) {
+        volumes.outage = ERR_IO;
+        volumes.outage_until_ms = world.now_ms + volumes.outage_after_download_ms;
+    }
     world.block(false);
     return error;
 }
@@ -48,6 +53,8 @@ static void process_reset_feed(struct archiver_port *port, enum feed_mode mode, 
     struct model_feed_client *feed_client = &((struct process *)port)->feed_client;
     change_feed_reset(&feed_client->feed, mode, position);
     model_feed_client_disconnect(feed_client);
+    /* To resume, the archiver must compare the histories again: the cluster may have been replaced. */
+    if (mode == FEED_RESUME) feed_client->failed_start_revision = 0;
 }
 
 static void process_set_clock_offset(struct archiver_port *port, int64_t offset_ms)
@@ -97,7 +104,9 @@ struct process *process_start(const char *name, const struct archiver_options *o
         .options = *options,
         .machine = machine,
         .client.timeline_max = options->new_timeline,
-        .feed_client.site = site,
+        .feed_client = {.site = site,
+                        .feed.limits = {.buffer_bytes = world_chance(300) ? 300 : SIZE_MAX,
+                                        .revision_bytes = CLUSTER_REVISION_BYTES_MAX}},
         .started_ms = world.now_ms,
     };
     struct volume_client *client = &process->client;
@@ -110,6 +119,7 @@ struct process *process_start(const char *name, const struct archiver_options *o
 void process_free(struct process *process)
 {
     archiver_free(process->archiver);
+    model_feed_client_disconnect(&process->feed_client);
     change_feed_free(&process->feed_client.feed);
     mem_free(process);
 }

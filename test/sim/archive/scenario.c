@@ -20,6 +20,8 @@
 /* Covers the longest pauses between retries, and the wait for another archiver's heartbeat. */
 #define RECOVERY_MS 600000u
 #define RECOVERY_INTERVALS 100u
+/* While nothing is restorable, a base backup is attempted at least this often. */
+#define URGENT_RETRY_MS 10000u
 
 enum fault {
     FAULT_KILL,
@@ -28,6 +30,7 @@ enum fault {
     FAULT_OPTIONS,
     FAULT_PARTITION,
     FAULT_COMPACTION,
+    FAULT_LARGE_CHANGE,
     FAULT_USERS,
     FAULT_RESTORE,
     FAULT_STAGING,
@@ -321,6 +324,12 @@ static void inject_fault(enum fault fault)
         site->cluster->compacted = site->cluster->revision;
         world_trace("fault", "site %d compacts revision %" PRIu64, host->site, site->cluster->compacted);
         break;
+    case FAULT_LARGE_CHANGE:
+        /* Like a compaction, it leaves a gap, across which histories can't be compared. */
+        if (run.reuses_ids) break;
+        cluster_write_large(site->cluster);
+        world_trace("fault", "revision %" PRIu64 " of site %d is too large", site->cluster->revision, host->site);
+        break;
     case FAULT_USERS:
         site->cluster->users += 2;
         break;
@@ -529,6 +538,38 @@ static void expect_repair(void)
     expect_recovery("after the target was corrupted");
 }
 
+/* Leaves one archiver that has no base backup for the newest changes, and that the cluster gives no snapshot. */
+static void lose_base_backup(void)
+{
+    struct site *site = &sites[SITE_PRODUCTION];
+    hosts[1].start_at_ms = WORLD_NEVER;
+    restart_all(10000 * world.interval_ms, 10000 * world.interval_ms);
+    expect_recovery("after a restart");
+
+    site->rejects_snapshots = true;
+    cluster_write_large(site->cluster);
+    run_for(world_between(5000, 150000));
+}
+
+static void expect_prompt_base_backup(void)
+{
+    struct site *site = &sites[SITE_PRODUCTION];
+    lose_base_backup();
+    site->rejects_snapshots = false;
+    uint64_t snapshot_count = site->snapshot_count;
+    volumes.outage_after_download_ms = world_between(1, 60000);
+    run_for(URGENT_RETRY_MS + 2 * world.interval_ms);
+    if (site->snapshot_count == snapshot_count)
+        world_fail("recovers", "nothing is restorable, but no base backup is attempted");
+    PROBE(PROMPT_RETRY);
+
+    volumes.outage_after_download_ms = 0;
+    expect_recovery("after the target failed at the end of a download");
+    if (site->snapshot_count > snapshot_count + 1)
+        world_fail("harmless", "a complete download was discarded, because the target failed");
+    PROBE(DOWNLOAD_KEPT);
+}
+
 /* ---- a full catalog ---- */
 
 static void put_encoded(const char *name, struct buffer *content)
@@ -614,6 +655,7 @@ static void set_up(void)
         run.has_wrong_clocks |= fault == FAULT_CLOCK;
     }
 
+    sites[SITE_PRODUCTION].ignores_fragments = world_chance(200);
     volumes.is_bucket = world_chance(300);
     volumes.error_rate = world_chance(400) ? (unsigned)world_between(1, 20) : 0;
     volumes.lie_rate = world_chance(200) ? (unsigned)world_between(5, 50) : 0;
@@ -646,6 +688,8 @@ static void run_with_faults(void)
         expect_lower_keep_to_free_space();
     } else if (world_chance(250) && volumes.count < VOLUMES_MAX) {
         expect_repair();
+    } else if (world_chance(200) && world.interval_ms <= 2000 && !run.reuses_ids && !volumes.mounted->is_tampered) {
+        expect_prompt_base_backup();
     }
 }
 

@@ -50,6 +50,7 @@ struct volumes {
     unsigned error_rate, lie_rate;
     enum error outage; /* the error of all calls until the outage ends */
     uint64_t outage_until_ms;
+    uint64_t outage_after_download_ms; /* if set, an outage this long begins when a snapshot has been downloaded */
 
     /* Called when a client's object appears. */
     void (*on_create)(struct volume *volume, const struct stored_object *object, uint64_t timeline_max);

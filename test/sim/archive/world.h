@@ -47,6 +47,12 @@
     X(CHAIN_AFTER_CORRUPTION, "a chain started after a corrupt change file")                                           \
     X(CHAIN_AFTER_CLOCK_STEP, "a chain started after a clock step")                                                    \
     X(CHAIN_AFTER_DOWNTIME, "a chain started after a downtime")                                                        \
+    X(CHAIN_AFTER_LARGE_CHANGE, "a chain started after a change that was too large")                                   \
+    X(REVISION_IN_FRAGMENTS, "a revision was split between two fragments")                                             \
+    X(OVERSIZED_RESPONSE, "a response without fragments was too large")                                                \
+    X(WATCH_PAUSED, "the watch was paused, because the feed was full")                                                 \
+    X(DOWNLOAD_KEPT, "a snapshot was stored after an outage of the target, without a second download")                 \
+    X(PROMPT_RETRY, "a missing base backup was taken soon after many attempts had failed")                             \
     X(PERMANENT_ERROR, "an archiver exited after a permanent error")                                                   \
     X(DAYS, "a run took more than a simulated day")
 

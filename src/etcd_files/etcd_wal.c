@@ -8,7 +8,7 @@
 #define RECORD_HEADER_BYTES 8u
 #define SECTOR_BYTES 512u
 
-enum record_type { ENTRY = 2, CHECKSUM = 4, SNAPSHOT = 5 }; /* other types are ignored */
+enum record_type { METADATA = 1, ENTRY = 2, CHECKSUM = 4, SNAPSHOT = 5 }; /* other types are ignored */
 
 static enum error etcd_wal_set_corrupt(size_t offset, const char *what, char *text)
 {
@@ -26,8 +26,10 @@ static enum error etcd_wal_add_entry(struct etcd_wal *wal, const EtcdFiles__Entr
 {
     if (message == NULL) return etcd_wal_set_corrupt(offset, "invalid entry", text);
     const char *data = arena_copy(&wal->data, message->data.data, message->data.len);
-    struct etcd_wal_entry entry = {
-        .type = message->type, .index = message->index, .data = bytes_of(data, message->data.len)};
+    struct etcd_wal_entry entry = {.type = message->type,
+                                   .index = message->index,
+                                   .term = message->term,
+                                   .data = bytes_of(data, message->data.len)};
 
     while (wal->count > 0 && wal->entries[wal->count - 1].index >= entry.index) wal->count--;
     if (wal->count > 0 && entry.index != wal->entries[wal->count - 1].index + 1) {
@@ -38,14 +40,29 @@ static enum error etcd_wal_add_entry(struct etcd_wal *wal, const EtcdFiles__Entr
 }
 
 /* Handles a snapshot record. etcd writes such a record both for a local snapshot and for one received from the leader.
-   A received snapshot has a higher index than all entries read so far, so those entries are dropped. */
+   A snapshot that the log doesn't contain replaces the entire log (Raft dissertation §5.1). That includes entries with
+   a higher index, which a deposed leader may have appended. */
 static enum error etcd_wal_add_snapshot(struct etcd_wal *wal, const EtcdFiles__Snapshot *message, size_t offset,
                                         char *text)
 {
     if (message == NULL) return etcd_wal_set_corrupt(offset, "invalid snapshot record", text);
     uint64_t index = message->index;
-    if (wal->count > 0 && index > wal->entries[wal->count - 1].index) wal->count = 0;
-    if (index > wal->snapshot_index) wal->snapshot_index = index;
+    if (index <= wal->snapshot_index) return ERR_OK;
+
+    wal->snapshot_index = index;
+    wal->snapshot_term = message->term;
+    if (wal->count == 0 || index < wal->entries[0].index) return ERR_OK;
+
+    uint64_t at = index - wal->entries[0].index;
+    if (at >= wal->count || wal->entries[at].term != message->term) wal->count = 0;
+    return ERR_OK;
+}
+
+static enum error etcd_wal_set_metadata(struct etcd_wal *wal, const EtcdFiles__Metadata *message, size_t offset,
+                                        char *text)
+{
+    if (message == NULL) return etcd_wal_set_corrupt(offset, "invalid metadata record", text);
+    wal->cluster_id = message->clusterid;
     return ERR_OK;
 }
 
@@ -114,6 +131,9 @@ static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, 
     struct bytes data = proto_bytes(record->data);
     if (record->type == ENTRY)
         return etcd_wal_add_entry(wal, etcd_record_unpack(&etcd_files__entry__descriptor, data, scratch), begin, text);
+    if (record->type == METADATA)
+        return etcd_wal_set_metadata(wal, etcd_record_unpack(&etcd_files__metadata__descriptor, data, scratch), begin,
+                                     text);
     if (record->type != SNAPSHOT) return ERR_OK;
     return etcd_wal_add_snapshot(wal, etcd_record_unpack(&etcd_files__snapshot__descriptor, data, scratch), begin,
                                  text);
@@ -129,6 +149,13 @@ enum error etcd_wal_read(struct etcd_wal *wal, struct bytes file, char text[stat
     }
     arena_free(&scratch);
     return error;
+}
+
+struct etcd_wal_entry etcd_wal_last(const struct etcd_wal *wal)
+{
+    if (wal->count > 0 && wal->entries[wal->count - 1].index >= wal->snapshot_index)
+        return wal->entries[wal->count - 1];
+    return (struct etcd_wal_entry){.index = wal->snapshot_index, .term = wal->snapshot_term};
 }
 
 void etcd_wal_free(struct etcd_wal *wal)

@@ -8,11 +8,11 @@
 #include <stdlib.h>
 #include <sys/file.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "api/etcd/kv_codec.h"
-#include "backup/restore/offline_log.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "codec/base64.h"
@@ -21,6 +21,8 @@
 #include "proto/binary.h"
 #include "proto/etcd_files.pb-c.h"
 #include "replog/files/disk_tools.h"
+#include "store/store_leases.h"
+#include "store/txn_cost.h"
 
 /* ---- converting etcd's WAL entries to commands ---- */
 
@@ -179,30 +181,87 @@ static bool convert_etcd_request(struct etcd_data_reader *reading, const EtcdFil
     }
 }
 
-static void apply_etcd_entry(struct etcd_data_reader *reading, const struct etcd_wal_entry *entry)
+/* Returns true if etcd has rejected the command because users or roles had changed since its sender was authenticated.
+   The client has then repeated it, so applying both would shift all later revisions. */
+static bool has_old_auth_revision(const struct kv *kv, const EtcdFiles__RequestHeader *header, const struct user *user,
+                                  const struct command *command)
 {
-    if (entry->type != 0) return;
+    const struct users *users = kv_users(kv);
+    if (!users->enabled || user == NULL || header->auth_revision >= users->revision) return false;
+    if (command->kind != COMMAND_LEASE_REVOKE)
+        return command->kind == COMMAND_PUT || command->kind == COMMAND_DELETE || command->kind == COMMAND_TXN;
+
+    const struct lease *lease = store_lease_find(kv_store(kv), command->revoke);
+    return lease != NULL && lease->key_count > 0 && !user_has_role(user, bytes_of_string("root"));
+}
+
+/* etcd authorizes these commands before it logs them, if at all, and sends some of them itself, without a user. */
+static bool is_applied_for_anyone(const struct command *command)
+{
+    return command->kind == COMMAND_LEASE_GRANT || command->kind == COMMAND_COMPACT || command->kind == COMMAND_ALARM;
+}
+
+/* Returns true if Coracle might reject the command for its size, or split it into several revisions. etcd does
+   neither. */
+static bool exceeds_apply_limits(const struct store *store, const struct command *command)
+{
+    if (command->kind == COMMAND_TXN) return txn_visits(store, &command->txn) > TXN_VISITS_MAX;
+    const struct lease *lease = command->kind == COMMAND_LEASE_REVOKE ? store_lease_find(store, command->revoke) : NULL;
+    return lease != NULL && lease->key_count > LEASE_REVOKED_KEYS_MAX;
+}
+
+static void fail_at_etcd_entry(struct etcd_data_reader *reading, const struct etcd_wal_entry *entry,
+                               const char *problem)
+{
+    snprintf(reading->error_text, ERROR_TEXT_BYTES,
+             "entry %" PRIu64
+             " of its WAL %s. Start this etcd again, so that it applies the entry itself. Then stop it "
+             "and retry, or use a backup from `etcdctl snapshot save`",
+             entry->index, problem);
+}
+
+/* Returns false if the entry changes nothing, or if error_text was set. */
+static bool convert_etcd_entry(struct etcd_data_reader *reading, const struct etcd_wal_entry *entry,
+                               struct command *out)
+{
+    if (entry->type != 0) return false;
     arena_reset(&reading->arena);
     const EtcdFiles__InternalRaftRequest *request =
         etcd_record_unpack(&etcd_files__internal_raft_request__descriptor, entry->data, &reading->arena);
     if (request == NULL) {
         const EtcdFiles__RequestWithHeader *other =
             etcd_record_unpack(&etcd_files__request_with_header__descriptor, entry->data, &reading->arena);
-        if (other != NULL && other->header == NULL) return; /* a request for etcd's separate v2 store */
-        snprintf(reading->error_text, ERROR_TEXT_BYTES,
-                 "entry %" PRIu64 " of its WAL can't be decoded. Start this etcd again, and use a backup from "
-                 "`etcdctl snapshot save`",
-                 entry->index);
-        return;
+        bool is_for_v2_store = other != NULL && other->header == NULL;
+        if (!is_for_v2_store) fail_at_etcd_entry(reading, entry, "can't be decoded");
+        return false;
+    }
+    if (!convert_etcd_request(reading, request, out)) return false;
+
+    offline_log_revision(&reading->log); /* applies all entries so far, so that users and keys are up to date */
+    const struct kv *kv = reading->log.kv;
+    const EtcdFiles__RequestHeader *header = request->header;
+    const struct user *user = header != NULL ? users_find(kv_users(kv), proto_bytes(header->username)) : NULL;
+    if (has_old_auth_revision(kv, header, user, out)) return false;
+    if (exceeds_apply_limits(kv_store(kv), out)) {
+        fail_at_etcd_entry(reading, entry, "involves too many keys to be converted");
+        return false;
     }
 
+    out->user = user == NULL ? 0 : user->id;
+    if (is_applied_for_anyone(out)) out->user = users_root(kv_users(kv));
+    return true;
+}
+
+/* Each of etcd's entries becomes exactly one entry, so that the result has etcd's last term and index. */
+static void apply_etcd_entry(struct etcd_data_reader *reading, const struct etcd_wal_entry *entry)
+{
     struct command command;
-    if (!convert_etcd_request(reading, request, &command)) return;
-    struct bytes sender = request->header != NULL ? proto_bytes(request->header->username) : bytes_of(NULL, 0);
-    offline_log_revision(&reading->log); /* applies all entries so far, so that the users are up to date */
-    const struct user *user = users_find(kv_users(reading->log.kv), sender);
-    command.user = user == NULL ? 0 : user->id;
-    offline_log_apply_command(&reading->log, &command);
+    reading->log.term = MAX(reading->log.term, entry->term);
+    if (convert_etcd_entry(reading, entry, &command)) {
+        offline_log_apply_command(&reading->log, &command);
+    } else {
+        offline_log_apply(&reading->log, entry_new(ENTRY_EMPTY, 0), entry->term);
+    }
 }
 
 /* ---- loading the database, and replaying the WAL ---- */
@@ -317,6 +376,16 @@ char *etcd_data_find(const char *path)
     return NULL;
 }
 
+bool etcd_data_is_directory(const char *path)
+{
+    /* An etcd that is started on a node's data creates an empty database there, before it exits. */
+    char *database = path_join(path, "member/snap/db"), *node_state = path_join(path, "member/state");
+    bool is_etcd = is_database(database) && access(node_state, F_OK) != 0;
+    mem_free(database);
+    mem_free(node_state);
+    return is_etcd;
+}
+
 /* Returns the WAL directory that belongs to a member's database; the caller frees it. Returns NULL if the database
    isn't inside a data directory. Resolves symbolic links first. */
 static char *find_wal_directory(const char *database)
@@ -350,9 +419,19 @@ static int is_wal_file(const struct dirent *entry)
     return dot != NULL && strcmp(dot, ".wal") == 0;
 }
 
-/* Maps and reads the WAL files in `directory`. */
-static enum error read_etcd_wal(const char *directory, struct mapped_file **files, size_t *file_count,
-                                struct etcd_wal *wal, char text[static ERROR_TEXT_BYTES])
+static enum error read_etcd_wal_file(const char *path, struct etcd_wal *wal, char text[static ERROR_TEXT_BYTES])
+{
+    struct mapped_file file;
+    char what[ERROR_TEXT_BYTES] = "";
+    enum error error = map_file(path, &file, text);
+    if (error == ERR_OK) error = etcd_wal_read(wal, file.bytes, what);
+    if (what[0] != '\0') snprintf(text, ERROR_TEXT_BYTES, "%.300s: %.400s", path, what);
+    unmap_file(&file);
+    return error;
+}
+
+/* The caller has locked the database, so no etcd changes these files. */
+static enum error read_etcd_wal(const char *directory, struct etcd_wal *wal, char text[static ERROR_TEXT_BYTES])
 {
     struct dirent **names = NULL;
     int count = scandir(directory, &names, is_wal_file, alphasort);
@@ -365,12 +444,9 @@ static enum error read_etcd_wal(const char *directory, struct mapped_file **file
             "and use that file",
             directory, count < 0 ? strerror(errno) : "there are no WAL files");
     }
-    *files = mem_alloc_zero(((size_t)(count > 0 ? count : 0) + 1) * sizeof **files);
     for (int i = 0; i < count; i++) {
-        char *path = path_join(directory, names[i]->d_name), what[ERROR_TEXT_BYTES] = "";
-        if (error == ERR_OK) error = map_file(path, &(*files)[(*file_count)++], text);
-        if (error == ERR_OK) error = etcd_wal_read(wal, (*files)[i].bytes, what);
-        if (what[0] != '\0') snprintf(text, ERROR_TEXT_BYTES, "%.300s: %.400s", path, what);
+        char *path = path_join(directory, names[i]->d_name);
+        if (error == ERR_OK) error = read_etcd_wal_file(path, wal, text);
         mem_free(path);
         free(names[i]);
     }
@@ -378,11 +454,23 @@ static enum error read_etcd_wal(const char *directory, struct mapped_file **file
     return error;
 }
 
+/* Maps the database that the leader has sent, if the member was stopped before it had renamed that file to `db`. etcd
+   would continue from it, too. Otherwise leaves *out unchanged. */
+static enum error map_received_database(const char *database, const struct etcd_wal *wal, struct mapped_file *out,
+                                        char text[static ERROR_TEXT_BYTES])
+{
+    char *directory = path_directory(database);
+    char *path = mem_format("%s/%016" PRIx64 ".snap.db", directory, wal->snapshot_index);
+    enum error error = is_database(path) ? map_file(path, out, text) : ERR_OK;
+    mem_free(path);
+    mem_free(directory);
+    return error;
+}
+
 enum error etcd_data_read(const char *database, snapshot_chunk_consumer *consume, void *user, uint64_t *size_bytes,
                           char text[static ERROR_TEXT_BYTES])
 {
-    struct mapped_file file, *files = NULL;
-    size_t file_count = 0;
+    struct mapped_file file, received = {.descriptor = -1};
     struct etcd_wal wal = {.entries = NULL};
     char what[ERROR_TEXT_BYTES] = "";
     struct etcd_data_reader reading = {.consume = consume, .user = user, .error_text = what};
@@ -390,10 +478,11 @@ enum error etcd_data_read(const char *database, snapshot_chunk_consumer *consume
     enum error error = map_file(database, &file, text);
     *size_bytes = file.bytes.size;
     char *directory = find_wal_directory(database);
-    if (error == ERR_OK && directory != NULL) error = read_etcd_wal(directory, &files, &file_count, &wal, text);
+    if (error == ERR_OK && directory != NULL) error = read_etcd_wal(directory, &wal, text);
+    if (error == ERR_OK && directory != NULL) error = map_received_database(database, &wal, &received, text);
     if (error == ERR_OK) {
-        error = directory != NULL ? replay_etcd_wal(&reading, file.bytes, &wal)
-                                  : etcd_db_read(file.bytes, consume, user, what);
+        struct bytes newest = received.bytes.size > 0 ? received.bytes : file.bytes;
+        error = directory != NULL ? replay_etcd_wal(&reading, newest, &wal) : etcd_db_read(newest, consume, user, what);
     }
     if (what[0] != '\0') snprintf(text, ERROR_TEXT_BYTES, "%.300s: %.400s", database, what);
     offline_log_close(&reading.log);
@@ -401,9 +490,24 @@ enum error etcd_data_read(const char *database, snapshot_chunk_consumer *consume
     buffer_free(&reading.text);
     mem_free(reading.header);
     etcd_wal_free(&wal);
-    for (size_t i = 0; i < file_count; i++) unmap_file(&files[i]);
+    unmap_file(&received);
     unmap_file(&file);
-    mem_free(files);
+    mem_free(directory);
+    return error;
+}
+
+enum error etcd_data_log_end(const char *data_dir, struct log_end *out, char text[static ERROR_TEXT_BYTES])
+{
+    char *database = path_join(data_dir, "member/snap/db"), *directory = path_join(data_dir, "member/wal");
+    struct mapped_file locked;
+    struct etcd_wal wal = {.entries = NULL};
+    enum error error = map_file(database, &locked, text);
+    if (error == ERR_OK) error = read_etcd_wal(directory, &wal, text);
+    struct etcd_wal_entry last = etcd_wal_last(&wal);
+    *out = (struct log_end){.cluster_id = wal.cluster_id, .term = last.term, .index = last.index};
+    etcd_wal_free(&wal);
+    unmap_file(&locked);
+    mem_free(database);
     mem_free(directory);
     return error;
 }
@@ -421,6 +525,9 @@ enum error etcd_data_describe(const char *database, struct etcd_db_status *out, 
 
 enum error etcd_data_check(const char *path, char text[static ERROR_TEXT_BYTES])
 {
+    struct stat status;
+    if (stat(path, &status) == 0 && S_ISDIR(status.st_mode)) return ERR_OK;
+
     struct mapped_file file;
     uint8_t digest[32];
     enum error error = map_file(path, &file, text);

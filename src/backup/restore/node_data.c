@@ -3,13 +3,13 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "backup/restore/offline_log.h"
 #include "backup/restore/slots_file.h"
 #include "backup/restore/snapshot_file.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "kv/kv.h"
 #include "kv/kv_snapshot.h"
+#include "node/data_dir.h"
 #include "os/disk.h"
 #include "port/disk.h"
 #include "replog/core/dedup.h"
@@ -872,6 +872,14 @@ static enum error replay_and_write(struct node_data_reader *reading, char text[s
     return error;
 }
 
+static void node_data_reader_free(struct node_data_reader *reading)
+{
+    wal_salvage_free(reading->salvage);
+    offline_log_close(&reading->log);
+    for (size_t i = 0; i < reading->segment_count; i++) mem_free(reading->segments[i].path);
+    mem_free(reading->segments);
+}
+
 enum error node_data_read(const struct config *config, snapshot_chunk_consumer *consume, void *user,
                           const struct observer *observer, struct node_data_report *report,
                           char text[static ERROR_TEXT_BYTES])
@@ -893,10 +901,61 @@ enum error node_data_read(const struct config *config, snapshot_chunk_consumer *
         disk_text_copy(text, "these are the files of a witness that has dropped part of its log, so they don't contain "
                              "the data. Use the files of a data member, a backup or an archive");
     }
-    wal_salvage_free(reading.salvage);
-    offline_log_close(&reading.log);
-    for (size_t i = 0; i < reading.segment_count; i++) mem_free(reading.segments[i].path);
-    mem_free(reading.segments);
+    node_data_reader_free(&reading);
+    os_disk_destroy(&disk);
+    return error;
+}
+
+/* Returns false if the log may have had later entries, or if its last entry can't be read. */
+static bool find_log_end(struct node_data_reader *reading, struct log_end *out)
+{
+    struct snapshot_search search = {.disk = reading->disk, .directory = reading->config->snapshot_directory};
+    read_snapshot_metadata(&search);
+    *out = (struct log_end){.cluster_id = reading->identity.cluster_id};
+    if (search.metadata.epoch > 0) {
+        out->term = search.metadata.term;
+        out->index = search.metadata.index;
+    }
+
+    salvage_log(reading, out->index);
+    const struct wal_salvage *salvage = reading->salvage;
+    if (reading->report->missing.size > 0 || reading->lacks_tail || wal_salvage_lost_tail_blocks(salvage) > 0)
+        return false;
+    raft_index last = wal_salvage_last_index(salvage);
+    if (last < wal_salvage_first_index(salvage)) return true;
+
+    const struct wal_salvaged *item = wal_salvage_entry(salvage, last);
+    if (!item->whole) return false;
+    out->term = entry_term(item->entry);
+    out->index = last;
+    return true;
+}
+
+enum error node_data_log_end(const struct config *config, struct log_end *out, char text[static ERROR_TEXT_BYTES])
+{
+    if (data_dir_is_file_locked(config->lock_file))
+        return error_format(text, ERR_LOCKED, "%.500s is in use by a node; stop it first", config->data_dir);
+
+    struct os_disk disk;
+    struct node_data_report report = {0};
+    struct node_data_reader reading = {.disk = &disk.port, .config = config, .report = &report};
+    os_disk_init(&disk);
+    read_node_identity(&reading);
+    find_segments(&reading);
+
+    enum error error = ERR_OK;
+    if (reading.identity.cluster_id == 0) {
+        error = error_format(text, ERR_NO_FILE,
+                             "no data of a member can be read in %.500s; check the path and your permissions",
+                             config->data_dir);
+    } else if (!find_log_end(&reading, out)) {
+        error = error_format(text, ERR_CORRUPT_FILE,
+                             "the log in %.500s is incomplete or corrupt, so its end is unknown; `coracle backup "
+                             "--damaged` lists what is missing",
+                             config->log_directory);
+    }
+    node_data_reader_free(&reading);
+    buffer_free(&report.missing);
     os_disk_destroy(&disk);
     return error;
 }

@@ -14,6 +14,7 @@
 #define CORACLE_BACKUP_RESTORE_NODE_DATA_H
 
 #include "backup/observer.h"
+#include "backup/restore/offline_log.h"
 #include "node/config.h"
 #include "replog/files/raft_state.h"
 #include "replog/files/snapshot_format.h"
@@ -41,6 +42,10 @@ struct node_data_report {
 enum error node_data_read(const struct config *config, snapshot_chunk_consumer *consume, void *user,
                           const struct observer *observer, struct node_data_report *report,
                           char text[static ERROR_TEXT_BYTES]);
+
+/* Finds the end of a stopped node's log without loading its data. Returns ERR_LOCKED if the node is running,
+   ERR_NO_FILE if it has no data, and ERR_CORRUPT_FILE if its newest entries may be lost, with a message in `text`. */
+enum error node_data_log_end(const struct config *config, struct log_end *out, char text[static ERROR_TEXT_BYTES]);
 
 /* Returns true if these are the files of a witness. The node may be running. */
 bool node_data_is_witness(const struct config *config);

@@ -14,6 +14,14 @@
 
 #include "kv/kv.h"
 
+/* Where a stopped member's log ends. Among a majority of a cluster's members, the one with the highest term, and then
+   the highest index, has every committed entry (Raft dissertation §3.6.1). */
+struct log_end {
+    uint64_t cluster_id;
+    raft_term term;
+    raft_index index;
+};
+
 struct offline_log {
     struct kv *kv;
     struct replog *replog; /* the log whose state machine is `kv` */

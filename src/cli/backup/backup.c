@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "api/status/backup_status.h"
+#include "backup/restore/etcd_data.h"
 #include "backup/restore/node_data.h"
 #include "backup/restore/snapshot_file.h"
 #include "backup/timestamp.h"
@@ -332,10 +333,10 @@ static int save_files(struct backup *backup, bool as_etcd)
     return exit_code;
 }
 
-/* ---- from an archive ---- */
+/* ---- chunks that weren't read from a snapshot file ---- */
 
-static void encode_archived_chunk(struct backup *backup, const struct snapshot_header *header,
-                                  const struct snapshot_chunk *chunk)
+static void encode_chunk(struct backup *backup, const struct snapshot_header *header,
+                         const struct snapshot_chunk *chunk)
 {
     if (chunk->type == SNAPSHOT_CHUNK_HEADER) {
         backup->writer.snapshot_id = header->snapshot_id;
@@ -347,26 +348,52 @@ static void encode_archived_chunk(struct backup *backup, const struct snapshot_h
     }
 }
 
-static bool append_archived_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+static bool append_encoded_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
     struct backup *backup = user;
     buffer_clear(&backup->encoded);
-    encode_archived_chunk(backup, header, chunk);
+    encode_chunk(backup, header, chunk);
     return new_file_append(backup->file, buffer_bytes(&backup->encoded));
 }
+
+/* ---- from etcd's files ---- */
+
+static int write_etcd_files(void *user, struct new_file *file)
+{
+    struct backup *backup = user;
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES];
+    backup->file = file;
+    enum error error = snapshot_file_read_observed(backup->paths[DATA_DIR], append_encoded_chunk, backup,
+                                                   cli_observer(), "saving", &summary, text);
+    if (error != ERR_OK) return text[0] == '\0' ? CLI_FAILED : cli_fail_with(file->json, error, "%s", text);
+    if (!summary.lacks_log) return CLI_OK;
+    return cli_fail_with(file->json, ERR_NO_FILE, "%s: member/snap/db is a link to a file without a WAL beside it",
+                         backup->paths[DATA_DIR]);
+}
+
+static int save_etcd_files(struct backup *backup, bool as_etcd)
+{
+    if (backup->is_corrupt) return cli_fail(CLI_USAGE, "--damaged can't read the data of an etcd");
+    bool json = backup->run->remote.json;
+    int exit_code = new_file_create(backup->path, json, write_etcd_files, backup);
+    return exit_code == CLI_OK && as_etcd ? new_file_create(backup->path, json, write_as_etcd, backup) : exit_code;
+}
+
+/* ---- from an archive ---- */
 
 static int write_archived(void *user, struct new_file *file)
 {
     struct backup *backup = user;
     struct snapshot_summary summary;
     backup->file = file;
-    enum error error = archive_state_write(backup->archived, append_archived_chunk, backup, &summary);
+    enum error error = archive_state_write(backup->archived, append_encoded_chunk, backup, &summary);
     return error == ERR_OK ? CLI_OK : CLI_FAILED;
 }
 
 static bool encode_all_but_keys(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
-    if (chunk->type != KV_CHUNK_KEYS) encode_archived_chunk(user, header, chunk);
+    if (chunk->type != KV_CHUNK_KEYS) encode_chunk(user, header, chunk);
     return true;
 }
 
@@ -491,8 +518,14 @@ static int backup_dispatch(struct backup *backup)
     os_overflow_enable(&(struct os_overflow_config){.directory = backup->path});
     if (backup->only_check) return check_backup_file(backup);
     if (backup->archive.location != NULL) return save_archived(backup, as_etcd);
-    if (from_files && !load_node_paths(backup)) return CLI_USAGE;
-    int exit_code = from_files ? save_files(backup, as_etcd) : save_cluster(backup, as_etcd);
+    int exit_code;
+    if (!from_files) {
+        exit_code = save_cluster(backup, as_etcd);
+    } else if (backup->paths[DATA_DIR] != NULL && etcd_data_is_directory(backup->paths[DATA_DIR])) {
+        exit_code = save_etcd_files(backup, as_etcd);
+    } else {
+        exit_code = load_node_paths(backup) ? save_files(backup, as_etcd) : CLI_USAGE;
+    }
     return exit_code == CLI_OK && !to_stdout ? check_backup_file(backup) : exit_code;
 }
 
@@ -513,7 +546,8 @@ static int run_backup(struct call_run *run)
 static const struct option_row backup_flags[] = {
     OPT_TEXT("data-dir", &given.paths[DATA_DIR], "DIR",
              "Back up a local node's files, which works even if the cluster is down. If the node is "
-             "stopped, all its data is saved. If it is running, only its newest snapshot is saved."),
+             "stopped, all its data is saved. If it is running, only its newest snapshot is saved. "
+             "DIR may also be the data directory of a stopped etcd."),
     OPT_TEXT("config-file", &given.paths[SETTINGS_FILE], "PATH",
              "Locate the node's files through its config file, instead of --data-dir."),
     OPT_TEXT("log-entry-path", &given.paths[LOG], "DIR", NULL),

@@ -1,5 +1,6 @@
 /*
- * debug.c - `coracle debug`: dumps a WAL segment, a snapshot or a state file as text.
+ * debug.c - `coracle debug`: dumps a WAL segment, a snapshot or a state file as text, or prints where a
+ * member's log ends.
  */
 #include <fcntl.h>
 #include <inttypes.h>
@@ -7,11 +8,15 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include "backup/restore/etcd_data.h"
+#include "backup/restore/node_data.h"
 #include "backup/restore/snapshot_file.h"
 #include "base/arena.h"
 #include "base/calendar.h"
+#include "base/mem.h"
 #include "base/options.h"
 #include "base/types.h"
 #include "cli/backup/debug.h"
@@ -587,6 +592,40 @@ static int debug_print_file(const struct debug_print_options *options, const cha
     return read_all && good ? CLI_OK : CLI_FAILED;
 }
 
+static enum error read_node_log_end(const char *directory, struct log_end *out, char text[static ERROR_TEXT_BYTES])
+{
+    struct config config;
+    struct buffer problems = {0};
+    char any[] = "--id=any", *arguments[] = {mem_format("--data-dir=%s", directory), any}, *no_environment[] = {NULL};
+    enum error error =
+        config_load(&config, ARRAY_COUNT(arguments), arguments, no_environment, &problems)
+            ? node_data_log_end(&config, out, text)
+            : error_format(text, ERR_NO_FILE, "%.500s has neither a node's data nor etcd's database", directory);
+    buffer_free(&problems);
+    config_free(&config);
+    mem_free(arguments[0]);
+    return error;
+}
+
+static int debug_print_log_end(const struct debug_print_options *options, const char *directory)
+{
+    struct log_end end = {0};
+    char text[ERROR_TEXT_BYTES];
+    enum error error = etcd_data_is_directory(directory) ? etcd_data_log_end(directory, &end, text)
+                                                         : read_node_log_end(directory, &end, text);
+    if (error != ERR_OK) return cli_fail(CLI_FAILED, "%s", text);
+
+    struct buffer out = {0};
+    struct debug_print print = {.options = *options, .out = &out};
+    debug_line_begin(&print, "last_entry");
+    field_hex(&print, "cluster_id", end.cluster_id);
+    field_number(&print, "term", end.term);
+    field_number(&print, "index", end.index);
+    debug_line_end(&print);
+    cli_print_and_free(&out);
+    return CLI_OK;
+}
+
 int debug_command(int argument_count, char **arguments)
 {
     struct debug_print_options options = {0};
@@ -603,14 +642,21 @@ int debug_command(int argument_count, char **arguments)
     };
     const struct option_table table = {
         .usage = "coracle debug log|snapshot|state FILE [flags]",
-        .description = "Dumps a storage file with offsets, and reports corruption. It only reads, so the node may be\n"
-                       "running.\n"
-                       "  log       a segment of the write-ahead log (log-….seg)\n"
-                       "  snapshot  a snapshot or a backup (….snap)\n"
-                       "  state     the Raft state, or the WAL or snapshot metadata\n"
-                       "Exit code 0: the file is intact; 1: it is corrupt or unreadable.\n",
+        .description =
+            "Dumps a storage file with offsets, and reports corruption. It only reads, so the node may be\n"
+            "running.\n"
+            "  log       a segment of the write-ahead log (log-….seg)\n"
+            "  snapshot  a snapshot or a backup (….snap)\n"
+            "  state     the Raft state, or the WAL or snapshot metadata\n"
+            "\n"
+            "If FILE is the data directory of a stopped node or a stopped etcd, `log` prints the term and index\n"
+            "of its last entry. Once all members are stopped, the one with the highest term, and then the\n"
+            "highest index, has every acknowledged write.\n"
+            "\n"
+            "Exit code 0: the file is intact; 1: it is corrupt or unreadable.\n",
         .examples = "  coracle debug state one.coracle/member/state\n"
-                    "  coracle debug log one.coracle/member/log/log-0000000000000001.seg --entries\n",
+                    "  coracle debug log one.coracle/member/log/log-0000000000000001.seg --entries\n"
+                    "  coracle debug log /var/lib/etcd\n",
         OPTION_ROWS(rows),
         .positional_min = 2,
         .positional_max = 2,
@@ -630,6 +676,10 @@ int debug_command(int argument_count, char **arguments)
         if (options.log_id == 0 || *end != '\0')
             return cli_fail(CLI_USAGE, "--log-id: invalid ID \"%s\"; `coracle debug state` prints it", log_id);
     }
+    struct stat status;
+    if (options.kind == DEBUG_PRINT_LOG && stat(positional[1], &status) == 0 && S_ISDIR(status.st_mode))
+        return debug_print_log_end(&options, positional[1]);
+
     const char *name = strrchr(positional[1], '/');
     wal_segment_name_parse(name == NULL ? positional[1] : name + 1, &options.file);
     return debug_print_file(&options, positional[1]);

@@ -841,14 +841,15 @@ int etcd_restore_command(int argument_count, char **arguments)
                                                 .help = etcd_flags[i].effect == READ_HERE ? etcd_flags[i].text
                                                                                           : "the same as for the node"};
     }
-    const struct option_table table = {.usage = "etcdutl snapshot restore FILE [flags]",
-                                       .description =
-                                           "Restores one member's data from a backup, like `coracle restore` but with\n"
-                                           "etcdutl's flags. Start the member with the same flags.\n",
-                                       .rows = rows,
-                                       .row_count = row_count,
-                                       .positional_min = 1,
-                                       .positional_max = 1};
+    const struct option_table table = {
+        .usage = "etcdutl snapshot restore FILE [flags]",
+        .description = "Restores one member's data from a backup, like `coracle restore` but with\n"
+                       "etcdutl's flags. Start the member with the same flags. FILE may also be the\n"
+                       "data directory of a stopped etcd.\n",
+        .rows = rows,
+        .row_count = row_count,
+        .positional_min = 1,
+        .positional_max = 1};
     const char *backup;
     char text[ERROR_TEXT_BYTES];
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &backup, NULL);

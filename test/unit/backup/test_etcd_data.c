@@ -1,17 +1,20 @@
 /* The files of a stopped etcd: a database without data, and a log with one write. The write must never be lost
    unnoticed. */
 #include <stdlib.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 #include <fcntl.h>
 #include <stdio.h>
 
 #include "../unit.h"
+#include "backup/restore/etcd_data.h"
 #include "backup/restore/snapshot_file.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/protobuf_wire.h"
 #include "etcd_files/bolt.h"
+#include "store/store_leases.h"
 
 static char directory[512];
 
@@ -40,17 +43,30 @@ static void write_database(const char *path, bool put)
     buffer_free(&out);
 }
 
+struct log_builder {
+    struct buffer file;
+    uint32_t checksum;
+    uint64_t entry_count;
+};
+
+static void append_record(struct log_builder *log, uint64_t type, struct bytes message)
+{
+    size_t begin = log->file.size;
+    log->checksum = crc32c(log->checksum, message.data, message.size);
+    buffer_append_u64(&log->file, 0);
+    protobuf_append_number(&log->file, 1, type);
+    protobuf_append_number(&log->file, 2, log->checksum);
+    protobuf_append_bytes(&log->file, 3, message);
+    put_u64(log->file.data + begin, log->file.size - begin - 8);
+}
+
 /* Writes a log with one record. */
 static void write_log(const char *path, uint64_t type, struct bytes message)
 {
-    struct buffer record = {.data = NULL};
-    buffer_append_u64(&record, 0);
-    protobuf_append_number(&record, 1, type);
-    protobuf_append_number(&record, 2, crc32c(0, message.data, message.size));
-    protobuf_append_bytes(&record, 3, message);
-    put_u64(record.data, record.size - 8);
-    write_file(path, &record);
-    buffer_free(&record);
+    struct log_builder log = {.checksum = 0};
+    append_record(&log, type, message);
+    write_file(path, &log.file);
+    buffer_free(&log.file);
 }
 
 /* Writes a log with one entry that follows an empty database: a request, as a field of
@@ -155,6 +171,31 @@ TEST(a_database_behind_its_snapshot_is_rejected)
     assert_non_null(strstr(text, "records a snapshot at entry 70"));
 }
 
+/* The same member, but the leader's database had arrived. Its consistent index is 70. */
+TEST(a_received_database_is_used)
+{
+    struct bolt_writer writer = {.out = NULL};
+    struct buffer received = {.data = NULL};
+    for (unsigned pass = 0; pass < 2; pass++) {
+        if (pass == 1) bolt_writer_begin_writing(&writer, &received);
+        uint8_t *at = bolt_writer_put(&writer, bytes_of_string("consistent_index"), 8);
+        if (at != NULL) put_u64(at, __builtin_bswap64(70));
+        bolt_writer_end_bucket(&writer, "meta");
+        bolt_writer_end(&writer);
+    }
+    assert_int_equal(system("mkdir -p sent.etcd/member/snap sent.etcd/member/wal"), 0);
+    write_database("sent.etcd/member/snap/db", false);
+    write_file("sent.etcd/member/snap/0000000000000046.snap.db", &received);
+    write_log("sent.etcd/member/wal/0.wal", 5, bytes_of("\x08\x46", 2));
+
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES];
+    if (read_data("sent.etcd", &summary, text) != ERR_OK) fail_msg("%s", text);
+    assert_int_equal(summary.header.index, 70);
+    bolt_writer_free(&writer);
+    buffer_free(&received);
+}
+
 /* The log of etcd 3.4 contains the password itself. */
 TEST(a_password_without_a_hash_is_rejected)
 {
@@ -201,6 +242,121 @@ TEST(only_requests_of_the_v2_interface_are_skipped)
     static const char truncated_grant[] = "\xa2\x06\x00\x42\x01\x08";
     assert_int_equal(read_with_entry(bytes_of(truncated_grant, sizeof truncated_grant - 1), text), ERR_BAD_VERSION);
     assert_non_null(strstr(text, "entry 2 of its WAL can't be decoded"));
+}
+
+/* Fields of etcdserverpb.InternalRaftRequest. */
+enum {
+    RANGE = 3,
+    PUT = 4,
+    GRANT = 8,
+    REVOKE = 9,
+    AUTH_ENABLE = 1000,
+    ADD_USER = 1100,
+    GRANT_ROLE = 1104,
+    ADD_ROLE = 1200
+};
+
+/* Appends an entry of term 3. Its sender is root, who was authenticated at `auth_revision`, or nobody if that is 0. */
+static void append_request(struct log_builder *log, uint64_t auth_revision, uint32_t field, const char *request)
+{
+    struct buffer header = {.data = NULL}, data = {.data = NULL}, entry = {.data = NULL};
+    protobuf_append_bytes(&header, 2, bytes_of_string(auth_revision != 0 ? "root" : ""));
+    protobuf_append_number(&header, 3, auth_revision);
+    protobuf_append_bytes_present(&data, 100, buffer_bytes(&header));
+    protobuf_append_bytes_present(&data, field, bytes_of_string(request));
+    protobuf_append_number(&entry, 2, 3);
+    protobuf_append_number(&entry, 3, 2 + log->entry_count++);
+    protobuf_append_bytes(&entry, 4, buffer_bytes(&data));
+    append_record(log, 2, buffer_bytes(&entry));
+    buffer_free(&header);
+    buffer_free(&data);
+    buffer_free(&entry);
+}
+
+/* Returns the auth revision after these requests. */
+static uint64_t append_auth_enable(struct log_builder *log)
+{
+    append_request(log, 0, ADD_USER, "\x0a\x04root\x22\x08JDJhJA==");
+    append_request(log, 0, GRANT_ROLE, "\x0a\x04root\x12\x04root");
+    append_request(log, 0, AUTH_ENABLE, "");
+    return 3;
+}
+
+/* Saves the log in built.etcd, beside an empty database, and reads that directory. */
+static enum error read_built_log(struct log_builder *log, struct snapshot_summary *out,
+                                 char text[static ERROR_TEXT_BYTES])
+{
+    assert_int_equal(system("mkdir -p built.etcd/member/snap built.etcd/member/wal"), 0);
+    write_database("built.etcd/member/snap/db", false);
+    write_file("built.etcd/member/wal/0.wal", &log->file);
+    buffer_free(&log->file);
+    return read_data("built.etcd", out, text);
+}
+
+TEST(the_result_has_the_last_term_and_index_of_the_log)
+{
+    struct log_builder log = {.checksum = 0};
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES];
+    append_request(&log, 0, PUT, "\x0a\x01k");
+    append_request(&log, 0, RANGE, "\x0a\x01k");
+    assert_int_equal(read_built_log(&log, &summary, text), ERR_OK);
+    assert_int_equal(summary.header.term, 3);
+    assert_int_equal(summary.header.index, 3);
+
+    struct log_end end;
+    assert_int_equal(etcd_data_log_end("built.etcd", &end, text), ERR_OK);
+    assert_int_equal(end.term, 3);
+    assert_int_equal(end.index, 3);
+
+    int running_etcd = open("built.etcd/member/snap/db", O_RDONLY);
+    assert_int_equal(flock(running_etcd, LOCK_EX), 0);
+    assert_int_equal(etcd_data_log_end("built.etcd", &end, text), ERR_LOCKED);
+    close(running_etcd);
+}
+
+/* etcd rejects the first put, since a role was added after its sender was authenticated. The client repeats it. */
+TEST(a_write_with_an_old_auth_revision_gets_no_revision)
+{
+    struct log_builder log = {.checksum = 0};
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES];
+    uint64_t auth_revision = append_auth_enable(&log);
+    append_request(&log, auth_revision, ADD_ROLE, "\x0a\x01r");
+    append_request(&log, auth_revision, PUT, "\x0a\x01k");
+    append_request(&log, auth_revision + 1, PUT, "\x0a\x01k");
+    assert_int_equal(read_built_log(&log, &summary, text), ERR_OK);
+    assert_int_equal(summary.header.position, 2);
+}
+
+/* Without the lease, the put would be lost. */
+TEST(a_lease_is_granted_without_a_user)
+{
+    struct log_builder log = {.checksum = 0};
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES];
+    uint64_t auth_revision = append_auth_enable(&log);
+    append_request(&log, 0, GRANT, "\x08\x3c\x10\x07");
+    append_request(&log, auth_revision, PUT, "\x0a\x01k\x18\x07");
+    append_request(&log, 0, PUT, "\x0a\x06secret"); /* denied */
+    assert_int_equal(read_built_log(&log, &summary, text), ERR_OK);
+    assert_int_equal(summary.key_count, 1);
+}
+
+/* etcd has deleted all keys of the lease in one revision. Coracle would delete only a part. */
+TEST(a_revocation_that_would_be_split_is_rejected)
+{
+    struct log_builder log = {.checksum = 0};
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES], put[16];
+    append_request(&log, 0, GRANT, "\x08\x3c\x10\x07");
+    for (unsigned i = 0; i <= LEASE_REVOKED_KEYS_MAX; i++) {
+        snprintf(put, sizeof put, "\x0a\x05%05u\x18\x07", i);
+        append_request(&log, 0, PUT, put);
+    }
+    append_request(&log, 0, REVOKE, "\x08\x07");
+    assert_int_equal(read_built_log(&log, &summary, text), ERR_BAD_VERSION);
+    assert_non_null(strstr(text, "involves too many keys"));
 }
 
 int main(void)

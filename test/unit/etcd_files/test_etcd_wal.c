@@ -40,7 +40,7 @@ static void begin_file(struct buffer *file)
 {
     buffer_clear(file);
     append_record(file, CHECKSUM, bytes_of(NULL, 0));
-    append_record(file, METADATA, bytes_of_string("who"));
+    append_record(file, METADATA, bytes_of_string("\x08\x07\x10\x2a")); /* member 7 of cluster 42 */
 }
 
 static void append_zeros(struct buffer *file, size_t count)
@@ -52,6 +52,12 @@ static void assert_entry(const struct etcd_wal *wal, size_t at, uint64_t index, 
 {
     assert_int_equal(wal->entries[at].index, index);
     assert_true(bytes_equal(wal->entries[at].data, bytes_of_string(data)));
+}
+
+static void assert_last(const struct etcd_wal *wal, uint64_t term, uint64_t index)
+{
+    assert_int_equal(etcd_wal_last(wal).term, term);
+    assert_int_equal(etcd_wal_last(wal).index, index);
 }
 
 TEST(test_two_files)
@@ -74,6 +80,8 @@ TEST(test_two_files)
     assert_entry(&wal, 0, 5, "five");
     assert_entry(&wal, 1, 6, "six");
     assert_entry(&wal, 2, 7, "seven");
+    assert_last(&wal, 2, 7);
+    assert_int_equal(wal.cluster_id, 42);
     etcd_wal_free(&wal);
 
     wal = (struct etcd_wal){.count = 0};
@@ -105,6 +113,7 @@ TEST(test_torn_ends)
         assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&torn), text), ERR_OK);
         assert_int_equal(wal.count, 1);
         assert_true(wal.torn);
+        assert_last(&wal, 1, 1);
         assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&file), text), ERR_CORRUPT_FILE);
         etcd_wal_free(&wal);
         buffer_free(&torn);
@@ -112,10 +121,11 @@ TEST(test_torn_ends)
     buffer_free(&file);
 }
 
-static void append_snapshot(struct buffer *file, uint64_t index)
+static void append_snapshot(struct buffer *file, uint64_t term, uint64_t index)
 {
     struct buffer snapshot = {.data = NULL};
     protobuf_append_number(&snapshot, 1, index);
+    protobuf_append_number(&snapshot, 2, term);
     append_record(file, SNAPSHOT, buffer_bytes(&snapshot));
     buffer_free(&snapshot);
 }
@@ -128,20 +138,37 @@ TEST(test_snapshots)
     struct etcd_wal wal = {.count = 0};
     checksum = 0;
     begin_file(&file);
-    append_snapshot(&file, 0);
+    append_snapshot(&file, 0, 0);
     append_entry(&file, 1, 1, "one");
     append_entry(&file, 1, 2, "two");
-    append_snapshot(&file, 1); /* the member's own snapshot */
+    append_snapshot(&file, 1, 1); /* the member's own snapshot */
     assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&file), text), ERR_OK);
     assert_int_equal(wal.count, 2);
     etcd_wal_free(&wal);
     wal = (struct etcd_wal){.count = 0};
-    append_snapshot(&file, 70);
+    append_snapshot(&file, 1, 70);
     append_entry(&file, 1, 71, "seventy-one");
     assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&file), text), ERR_OK);
     assert_int_equal(wal.count, 1);
     assert_int_equal(wal.snapshot_index, 70);
     assert_entry(&wal, 0, 71, "seventy-one");
+    etcd_wal_free(&wal);
+    buffer_free(&file);
+}
+
+/* A deposed leader has a longer log than the snapshot that its successor sends. */
+TEST(test_a_snapshot_replaces_a_longer_log_of_another_term)
+{
+    char text[ERROR_TEXT_BYTES];
+    struct buffer file = {.data = NULL};
+    struct etcd_wal wal = {.count = 0};
+    checksum = 0;
+    begin_file(&file);
+    for (uint64_t index = 1; index <= 9; index++) append_entry(&file, 1, index, "never committed");
+    append_snapshot(&file, 2, 5);
+    assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&file), text), ERR_OK);
+    assert_int_equal(wal.count, 0);
+    assert_last(&wal, 2, 5);
     etcd_wal_free(&wal);
     buffer_free(&file);
 }

@@ -221,6 +221,7 @@ func TestMessagesInFilesAreSubsets(t *testing.T) {
 		"Record":              &walpb.Record{},
 		"Entry":               &raftpb.Entry{},
 		"Snapshot":            &walpb.Snapshot{},
+		"Metadata":            &etcdserverpb.Metadata{},
 		"InternalRaftRequest": &etcdserverpb.InternalRaftRequest{},
 		"RequestWithHeader":   &etcdserverpb.InternalRaftRequest{},
 	} {

@@ -44,7 +44,7 @@ if unit_tests
     python_tests = {
         'unit/layers': ['cycles', 'dependencies', 'imports', 'includes', 'link_maps', 'scripts', 'symbols'],
         'compat/porcupine': ['porcupine'],
-        'compat/etcd': ['archive', 'beside', 'differential', 'drop_in', 'etcdctl', 'fleet', 'migration', 'odd_clients', 'robustness', 'suite', 'users', 'wire'],
+        'compat/etcd': ['archive', 'beside', 'differential', 'drop_in', 'etcdctl', 'fleet', 'migration', 'move_script', 'odd_clients', 'robustness', 'suite', 'users', 'wire'],
         'compat/etcd-releases': ['newest'],
         'explore': ['bounds', 'mutants'],
         'compat/grpc': ['grpc'],

@@ -37,8 +37,8 @@ NIGHTLY_TESTS = (
     "e2e/embed", "e2e/recipes/", "packaging/install/chart", "packaging/install/dev", "packaging/install/image", "packaging/install/package",
     "packaging/install/texts",
     # Tests with much data or load.
-    "compat/etcd/fleet", "e2e/archive_resources", "e2e/budgets", "e2e/endurance", "e2e/full_disk", "e2e/memory", "e2e/overflow", "e2e/progress", "e2e/request_cost",
-    "e2e/retention", "e2e/slow_disks", "e2e/slow_member_reports", "e2e/snapshot",
+    "compat/etcd/fleet", "compat/etcd/move_script", "e2e/archive_resources", "e2e/budgets", "e2e/endurance", "e2e/full_disk", "e2e/memory",
+    "e2e/overflow", "e2e/progress", "e2e/request_cost", "e2e/retention", "e2e/slow_disks", "e2e/slow_member_reports", "e2e/snapshot",
     # Tests that wait for minutes.
     "compat/etcd/odd_clients",
     # Tests that start very many processes.

@@ -9,6 +9,7 @@ import subprocess
 from support import cluster as e2e
 from support import etcd_interface as coracle
 from support.archiver import encoded
+from support.etcd_in_place import Clients, Machines
 from support.guide import Page
 from support.loopback_hosts import Hosts
 from support.real_etcd import Etcd, build_programs
@@ -99,9 +100,54 @@ class Migration(coracle.TestCase):
                 revision = int(reply["header"]["revision"])
 
     def test_the_guides(self):
-        """Replaces an etcd in place. Then moves another one three times: without TLS and users, from its files, and with both. Then moves back."""
-        page = Page(self, "guides/from-etcd")
-        self.replace_in_place(page)
+        page, way_back = Page(self, "guides/from-etcd"), Page(self, "guides/to-etcd")
+        self.replace_in_place(page, way_back)
+        self.move_to_new_clusters(page, way_back)
+
+    def replace_in_place(self, page, way_back):
+        """Replaces an etcd and then Coracle, while clients keep running. Each time, the member that led until a moment ago lacks the newest writes."""
+        machines = Machines(self, page, self.programs)
+        computer, clients = machines.computer, Clients(machines, megabytes=1)
+        list_members, delete_old_data = page.block("member list"), page.block("rm -r")
+        blocks = {"coracle": page.block("bash move.sh"), "etcd": way_back.block("bash move.sh")}
+        machines.save_script(way_back)
+
+        def assert_script_changes_nothing(*programs):
+            for program in programs:
+                done = machines.shell(computer, blocks[program])
+                self.assertEqual((done.returncode, done.stdout), (1, "1. Checking the machines\n"), done.stderr)
+
+        for program, block in blocks.items():
+            computer.paste(list_members)
+            for member in machines.members:
+                assert_script_changes_nothing(*blocks)  # the last machine isn't prepared yet
+                machines.edit_unit(member, program)
+                (member.root / "restarts").touch()
+                running = machines.shell(member, "coracle debug log /var/lib/etcd")
+                self.assertEqual((running.returncode, running.stdout), (1, ""))
+                self.assertIn("is in use by", running.stderr)
+
+            deposed = machines.leader()
+            machines.pause(deposed)
+            clients.wait_for_writes()
+            output = machines.run_script(block)
+            self.assertRegex(output, rf"newest log\nlast_entry .* https://{deposed.address}:")
+            self.assertNotIn(f"Converting the data of https://{deposed.address}:", output)
+            clients.check()
+            self.assertEqual(computer.paste(page.block("endpoint health")).count("is healthy"), 3)
+            assert_script_changes_nothing(*blocks)
+
+            for member in machines.members:
+                machines.shell(member, "coracle debug log /var/lib/etcd/move-*/old").check_returncode()
+                machines.shell(member, delete_old_data).check_returncode()
+                self.assertEqual([path.name for path in (member.root / "var/lib/etcd").iterdir()], ["member"])
+        clients.check()
+        clients.process.kill()
+        for member in machines.members:
+            machines.systemctl(member, "stop")
+
+    def move_to_new_clusters(self, page, way_back):
+        """Moves an etcd three times: without TLS and users, from its files, and with both. Then moves back."""
         self.hosts = Hosts(self)
         self.computer, self.machines = computer, machines = self.hosts.three_machines(users=False)
         old = self.etcd()
@@ -135,38 +181,7 @@ class Migration(coracle.TestCase):
         ann = "--cert=etcd.crt --key=etcd.key --user=ann:word"
         computer.paste(f"coracle put /app/key moved {ann}")
         self.assertIn("permission_denied", computer.paste(f"coracle put /other 1 {ann}", status=1))
-        self.move_back()
-
-    def replace_in_place(self, page):
-        """The test plays systemd: it stops the etcd, which has only one member, and runs the command of the unit."""
-        hosts = Hosts(self)
-        machines = [hosts.add(f"10.0.0.{10 + i}") for i in (1, 2, 3)]
-        for machine in machines:
-            (machine.root / "var/lib/etcd").mkdir(mode=0o700)
-        old = Etcd(self.programs, machines[0].root / "var/lib/etcd", [hosts.port(f"10.0.0.11:{port}") for port in (2379, 2380)])
-        self.addCleanup(old.end)
-        self.fill(old.start(), 2)
-        machines[0].paste(page.block("etcdctl snapshot save"))
-        old.process.terminate()
-        old.process.wait()
-
-        restore = page.block("etcdutl snapshot restore").removeprefix("systemctl stop etcd\n")
-        command = page.block("ExecStart", "ini").partition("ExecStart=/usr/bin/")[2]
-        self.assertEqual(page.block("systemctl start etcd"), "systemctl start etcd\n")
-        outputs = []
-        for i, machine in enumerate(machines, 1):
-            machine.paste(restore.replace("etcd-1", f"etcd-{i}", 1).replace("10.0.0.11", machine.address, 1))
-            outputs.append(machine.start(command.replace("etcd-1", f"etcd-{i}").replace("10.0.0.11", machine.address)))
-        e2e.wait_until(lambda: all("ready to serve client requests" in output() for output, _ in outputs), "all nodes serve")
-        self.assertEqual(machines[0].paste(page.block("endpoint health")).count("is healthy"), 3)
-
-        # The data that was put aside still starts, and the nodes have the same on etcd's port.
-        kept = Etcd(self.programs, machines[0].root / "var/lib/etcd.old")
-        self.addCleanup(kept.end)
-        self.assertIn("equal: ", self.run_text(f"coracle compare {old.endpoint} --endpoints={kept.start().endpoint}"))
-        kept.end()
-        for _, stop in outputs:
-            stop()
+        self.move_back(way_back)
 
     def start_with_tls(self, etcd, certificates):
         etcd.command = [str(word).replace(f"http://{etcd.endpoint}", f"https://{etcd.endpoint}") for word in etcd.command]
@@ -184,16 +199,22 @@ class Migration(coracle.TestCase):
 
     def move(self, page):
         count = int(self.computer.paste(page.block("--count-only")))
-        self.computer.paste(page.block("coracle backup"))
+        self.computer.paste(page.block("coracle backup last.db"))
         self.restore(page, page.block("coracle restore last.db"))
         self.assertRegex(self.computer.paste(page.block("coracle compare")), rf"^equal: {count} keys, .* 5 leases")
 
-    def move_back(self):
-        page = Page(self, "guides/to-etcd")
+    def move_back(self, page):
         hosts = [self.hosts.add(f"10.0.0.{10 + i}") for i in (1, 2, 3)]
         self.computer.paste(page.block("user add"))
-        self.computer.paste(page.block("--format=etcd"))
         file = hosts[0].home / "last.db"
+        convert = page.block("--format=etcd")
+        self.assertIn("is in use", self.machines[0].paste(convert, status=1))
+        self.assertFalse(file.exists())
+
+        def last_entry(machine):
+            return [int(number) for number in re.findall(r"(?:term|index)=(\d+)", machine.paste(page.block("systemctl stop coracle")))]
+
+        revision = re.search(r"revision (\d+)", max(self.machines, key=last_entry).paste(convert))[1]
         self.run_text(f"bbolt check {file}")
         # An etcd doesn't start if the storage version is newer than its own, and 3.5 has none.
         self.assertNotIn("storageVersion", self.run_text(f"bbolt keys {file} meta"))
@@ -204,14 +225,20 @@ class Migration(coracle.TestCase):
         members = []
         for i, host in enumerate(hosts, 1):
             (host.root / "usr/local/bin/etcdutl").symlink_to(self.programs / "etcdutl")
-            own = page.block("etcdutl").replace("etcd-1", f"etcd-{i}", 1).replace("10.0.0.11", host.address, 1)
+            own = page.block("etcdutl snapshot").replace("etcd-1", f"etcd-{i}", 1).replace("10.0.0.11", host.address, 1)
             host.paste(own)
             members.append(Etcd(self.programs, host.root / "var/lib/etcd", [self.hosts.port(f"{host.address}:{port}") for port in (2379, 2380)]))
             self.addCleanup(members[-1].end)
             members[-1].launch()
         for member in members:
             e2e.wait_until(member.serves, "the etcd serves")
-        self.computer.paste(page.block("coracle compare"))
+        self.assertEqual(self.computer.paste(page.block("endpoint status")), f'"Revision" : {revision}\n')
+
+        # Nobody has written to the etcd, so Coracle may start again.
+        for machine in self.machines:
+            machine.paste("systemctl start coracle\n")
+        self.hosts.wait_until_ready()
+        self.assertIn("equal: ", self.computer.paste("coracle compare http://10.0.0.11:2379 --user=admin --password-file=admin.password"))
         # The password was converted in both directions.
         self.assertIn("moved", self.run_text(f"etcdctl --endpoints={members[0].endpoint} --user=ann:word get /app/key"))
 
@@ -228,6 +255,7 @@ class Migration(coracle.TestCase):
         self.assertIn("is in use by an etcd", rejected.stderr)
         old.end()
         self.run_text(f"coracle restore {old.directory} --keep-revisions --id=node-1 --data-dir={node.data_dir}")
+        self.run_text(f"coracle etcdutl snapshot restore {old.directory} --data-dir=as-etcd")
         self.serve(node)
         old.start()
         self.assert_equal(old, node)

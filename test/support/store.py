@@ -135,9 +135,11 @@ class Store(e2e.Cluster):
 
     def replace_etcd(self):
         """Takes the steps of 'Replace etcd in place' in docs/guides/from-etcd.md."""
-        self.paste(f"coracle etcdctl snapshot save last.db --endpoints=https://{self.nodes[0].endpoint()} --cacert=certs/ca.crt --user=root:secret")
         for node in self.nodes:
-            node.stop()
+            node.kill()
+        entries = [json.loads(e2e.run(e2e.BINARY, "debug", "log", node.data_dir, "--json")) for node in self.nodes]
+        _, newest = max(zip(entries, self.nodes), key=lambda pair: (pair[0]["term"], pair[0]["index"]))
+        e2e.run(e2e.BINARY, "backup", self.directory / "last.db", f"--data-dir={newest.data_dir}")
         for node in self.nodes:
             node.data_dir.rename(node.directory / "etcd.old")
             e2e.run(e2e.BINARY, "etcdutl", "snapshot", "restore", self.directory / "last.db", *node.identity())

@@ -1,0 +1,168 @@
+#!/usr/bin/env python3
+"""Tests move.sh of docs/guides/from-etcd.md where something goes wrong, and measures its pause. test_migration.py follows the guide."""
+
+# needs: go
+
+import time
+
+from support import cluster as e2e
+from support.etcd_in_place import Clients, Machines, install_script
+from support.guide import Page
+from support.real_etcd import build_programs
+
+MEGABYTES = 5 if e2e.QUICK else 100
+
+
+class MoveScript(e2e.TestCase):
+    def setUp(self):
+        page, way_back = Page(None, "guides/from-etcd"), Page(None, "guides/to-etcd")
+        self.machines = Machines(self, page, build_programs())
+        self.blocks = {"coracle": page.block("bash move.sh"), "etcd": way_back.block("bash move.sh")}
+        self.delete_old_data = page.block("rm -r")
+        self.machines.computer.paste(page.block("member list"))
+        self.machines.save_script(way_back)
+
+    def prepare(self, program):
+        for member in self.machines.members:
+            self.machines.edit_unit(member, program)
+
+    def assert_script_fails(self, step, reason):
+        done = self.machines.shell(self.machines.computer, self.blocks["coracle"])
+        self.assertNotEqual(done.returncode, 0, done)
+        self.assertIn(f"{step}. ", done.stdout)
+        self.assertNotIn(f"{step + 1}. ", done.stdout)
+        self.assertIn(reason, done.stderr)
+        return done.stdout
+
+    def intercept(self, member, arguments, commands):
+        """Runs the commands before each call of coracle on this machine whose arguments begin like this."""
+        (member.root / "usr/local/bin/coracle").unlink()
+        install_script(member, "coracle", f'#!/bin/bash\nif [[ $* == "{arguments}"* ]]; then {commands}; fi\nexec {e2e.BINARY} "$@"\n')
+
+    def test_the_pause(self):
+        clients = Clients(self.machines, MEGABYTES)
+        for program, block in self.blocks.items():
+            self.prepare(program)
+            clients.check()
+            began = time.monotonic()
+            self.machines.run_script(block)
+            script_s = time.monotonic() - began
+            print(f"\n{MEGABYTES} MB to {program}: {clients.check()}; the script took {script_s:.1f} s", flush=True)
+            print(f"CPU seconds of its steps, on all machines together: {self.machines.cpu_of_steps()}", flush=True)
+
+    def test_the_term_counts_before_the_index(self):
+        self.prepare("coracle")
+        for member, (term, index) in zip(self.machines.members, [(10, 99), (10, 100), (9, 5000)]):
+            self.intercept(member, "", f'[ $1 = debug ] && echo "last_entry cluster_id=1 term={term} index={index}" && exit; echo chosen >&2; exit 1')
+        self.assertIn("Converting the data of https://127.0.0.12:", self.assert_script_fails(4, "chosen"))
+
+    def test_the_clients_notice_if_an_older_log_is_taken(self):
+        """Checks the other tests' judge, with a script that takes the lowest instead of the highest."""
+        machines, clients = self.machines, Clients(self.machines, 1)
+        self.prepare("coracle")
+        machines.computer.paste("sed -i 's/sort --version-sort/& --reverse/' move.sh")
+        machines.pause(machines.leader())
+        clients.wait_for_writes()
+        machines.run_script(self.blocks["coracle"])
+        self.assertRaisesRegex(AssertionError, "the watcher saw|was acknowledged at revision", clients.check)
+
+    def test_a_learner_is_rejected_before_anything_stops(self):
+        self.prepare("coracle")
+        self.machines.computer.paste("sed -i '1s/false$/true/' members")
+        self.assert_script_fails(1, "these members can't be moved")
+
+    def test_members_that_are_started_meanwhile(self):
+        """Their clients write again, so the converted data is outdated. The next run has those writes."""
+        machines, clients = self.machines, Clients(self.machines, 1)
+        self.prepare("coracle")
+        self.intercept(machines.members[0], "etcdutl", "touch ../waiting; until [ -e ../go ]; do sleep 0.1; done")
+        output, _ = machines.computer.start(f"{self.blocks['coracle']}\n".replace(".env", ".env || echo failed") + "sleep infinity")
+        e2e.wait_until((machines.members[0].root / "waiting").exists, "the script restores")
+
+        self.prepare("etcd")
+        for member in machines.members:
+            machines.systemctl(member, "start")
+        clients.wait_for_writes()
+        for member in machines.members:
+            machines.systemctl(member, "stop")
+        (machines.members[0].root / "go").touch()
+        e2e.wait_until(lambda: "\nfailed" in output() or "6. " in output(), "the script ends")
+        self.assertIn("a member was started meanwhile", output())
+
+        self.prepare("coracle")
+        machines.run_script(self.blocks["coracle"])
+        clients.check()
+
+    def test_a_lost_machine(self):
+        machines, clients = self.machines, Clients(self.machines, 1)
+        self.prepare("coracle")
+        lost = machines.leader()
+        machines.systemctl(lost, "stop")
+        lost.home.rmdir()
+        self.addCleanup(lost.home.mkdir)
+        self.assert_script_fails(1, f"failed on {lost.address}")
+
+        machines.computer.paste("cp members all; sed -i '2,$s/^/#/' members")
+        self.assert_script_fails(1, "more than half")
+        machines.computer.paste(f"sed '/{lost.address}:/s/^/#/' all >members")
+        machines.run_script("bash move.sh to-coracle.env")
+        clients.check()
+
+    def test_a_watch_that_requires_a_leader_outlasts_members_that_start_late(self):
+        machines, clients = self.machines, Clients(self.machines, 1)
+        output, _ = machines.computer.start(f"{machines.programs}/etcdctl watch --prefix /app/written/0/")
+        e2e.wait_until(lambda: "PUT" in output(), "the watch has begun")
+        self.prepare("coracle")
+        for member in machines.members[1:]:
+            self.intercept(member, "etcd ", "sleep 5")
+        machines.run_script(self.blocks["coracle"])
+        clients.check()
+        machines.computer.paste("coracle etcdctl put /app/written/0/last 1")
+        e2e.wait_until(lambda: "/app/written/0/last" in output() or "canceled" in output(), "the watch continues")
+        self.assertNotIn("canceled", output())
+
+    def test_members_with_the_wrong_data_directory_start_no_empty_cluster(self):
+        machines = self.machines
+        self.prepare("coracle")
+        for unit in (member.root / "unit" for member in machines.members):
+            unit.write_text(unit.read_text().replace("/var/lib/etcd", "/var/lib/etcd/wrong"))
+        machines.run_script(self.blocks["coracle"])
+        self.assertNotEqual(machines.shell(machines.computer, "ETCDCTL_USER= ETCDCTL_COMMAND_TIMEOUT=5s coracle etcdctl put key value").returncode, 0)
+
+        self.prepare("coracle")
+        for member in machines.members:
+            self.assertNotIn("bootstrapped", (member.root / "log").read_text().rpartition("starting version")[2])
+            machines.systemctl(member, "stop")
+            machines.systemctl(member, "start")
+        self.assertIn("true", machines.computer.paste("coracle etcdctl auth status"))
+
+    def test_an_interrupted_switch_is_completed_with_the_printed_command(self):
+        machines, clients = self.machines, Clients(self.machines, 1)
+        self.prepare("coracle")
+        install_script(machines.members[1], "mv", '#!/bin/bash\n[[ $1 != */new/member ]] && exec /bin/mv "$@"\n')
+        switch = self.assert_script_fails(6, "failed on 127.0.0.12").rpartition("directories: ")[2]
+
+        (machines.members[1].root / "usr/local/bin/mv").unlink()
+        for member in machines.members:
+            machines.shell(member, switch).check_returncode()
+            machines.systemctl(member, "start")
+        clients.check()
+
+    def test_the_way_back_if_coracle_never_starts(self):
+        machines, clients = self.machines, Clients(self.machines, 1)
+        self.prepare("coracle")
+        for member in machines.members:
+            self.intercept(member, "etcd ", "exit 1")
+        machines.run_script(self.blocks["coracle"])
+        for member in machines.members:
+            machines.systemctl(member, "stop")
+            machines.shell(member, self.delete_old_data)
+            machines.shell(member, "coracle debug log /var/lib/etcd/move-*/old").check_returncode()
+
+        self.prepare("etcd")
+        machines.run_script(self.blocks["etcd"])
+        clients.check()
+
+
+if __name__ == "__main__":
+    e2e.main()

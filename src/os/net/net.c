@@ -872,6 +872,13 @@ static uint16_t net_port_listener_port(struct net_listener *listener)
 
 /* ---- the port ---- */
 
+static size_t net_port_queued_bytes(const struct net_stream *stream)
+{
+    size_t bytes = queued_bytes(stream);
+    if (bytes == 0 || stream->state != OPEN) return bytes;
+    return bytes + stream->connection.operations->buffered_bytes(&stream->connection);
+}
+
 static void net_port_limit_unsent(struct net_stream *stream, uint32_t bytes)
 {
     setsockopt(stream->connection.fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){(int)bytes}, sizeof(int));
@@ -899,7 +906,7 @@ static const struct net_operations operations = {
     .lookup = net_port_lookup,
     .attach = net_port_attach,
     .write = net_port_write,
-    .queued_bytes = queued_bytes,
+    .queued_bytes = net_port_queued_bytes,
     .limit_unsent = net_port_limit_unsent,
     .limit_unread = net_port_limit_unread,
     .kernel_bytes = net_port_kernel_bytes,

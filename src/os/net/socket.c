@@ -117,6 +117,12 @@ static ssize_t plain_send(struct os_connection *connection, const struct bytes *
                                               : sendmsg(connection->fd, &message, MSG_NOSIGNAL));
 }
 
+static size_t plain_buffered_bytes(const struct os_connection *connection)
+{
+    (void)connection;
+    return 0;
+}
+
 static bool plain_pending(const struct os_connection *connection)
 {
     (void)connection;
@@ -157,6 +163,7 @@ struct os_connection connection_plain(int fd)
     static const struct connection_operations operations = {
         .receive = plain_receive,
         .send = plain_send,
+        .buffered_bytes = plain_buffered_bytes,
         .pending = plain_pending,
         .end = plain_end,
         .close = plain_close,

@@ -49,6 +49,9 @@ struct connection_operations {
     /* Like sendmsg(2), for 1 to CONNECTION_PARTS_MAX buffers, not all empty. After a short write, the next `send` must
        start with the unsent bytes. */
     ssize_t (*send)(struct os_connection *connection, const struct bytes *parts, size_t part_count);
+    /* Returns how much `send` has taken, but couldn't pass to the kernel yet. While there is any, `send` reports a
+       short write. */
+    size_t (*buffered_bytes)(const struct os_connection *connection);
     /* Returns true if `receive` might return data even though the socket isn't readable. */
     bool (*pending)(const struct os_connection *connection);
     /* Shuts down the sending direction. Returns false if the peer has disconnected. From then on, `receive` may return

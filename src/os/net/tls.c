@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -18,7 +19,8 @@
 #include "os/net/tls_reloader.h"
 
 #define RECORD_BYTES 16384u            /* the largest content of a record (RFC 8446 §5.1) */
-#define BATCH_BYTES (8 * RECORD_BYTES) /* on a peer connection, the most data that is encrypted for one send(2) */
+#define BATCH_BYTES (8 * RECORD_BYTES) /* about this much data is encrypted for one send(2) */
+#define RECORD_OVERHEAD_BYTES 32u      /* a record's header, nonce and tag, with the usual ciphers */
 #define RECORDS_PER_KEY (1u << 23) /* TLS records sent between key updates; AES-GCM allows 2^24.5 (RFC 8446 §5.5) */
 
 #define NO_TLS_TEXT "the server doesn't use TLS; connect without TLS, or give the server a certificate"
@@ -68,7 +70,7 @@ struct tls_session {
     bool is_verified;               /* the peer's certificate passed all configured checks */
     uint64_t received_bytes;        /* application data */
     uint64_t control_message_count; /* key updates and session tickets received after the handshake */
-    /* These fields batch several TLS records into one send(2). Used only between members; see send_batches. */
+    /* These fields batch several TLS records into one send(2); see send_batches. */
     bool is_batching;
     struct buffer batch; /* encrypted records that aren't fully sent yet */
     size_t batch_sent_bytes;
@@ -585,7 +587,7 @@ static ssize_t write_records(struct tls_session *session, const struct bytes *pa
         if (write_next_record(session->ssl, parts, part_count, offset, &sent) == 1) {
             total += sent;
             offset += sent;
-            if (session->is_batching && ++session->sent_record_count % RECORDS_PER_KEY == 0) {
+            if (session->tls->settings.is_peer_port && ++session->sent_record_count % RECORDS_PER_KEY == 0) {
                 SSL_key_update(session->ssl, SSL_KEY_UPDATE_NOT_REQUESTED);
             }
             continue;
@@ -627,14 +629,19 @@ static bool flush_batch(struct tls_session *session)
  * it, so this function reports the last plaintext byte as unsent, although it is already encrypted. When the socket is
  * writable, the caller passes that byte again. This function then skips the byte, and flushes the batch.
  */
-static ssize_t send_batches(struct tls_session *session, const struct bytes *parts, size_t part_count)
+static ssize_t send_batches(struct tls_session *session, const struct bytes *parts, size_t part_count, size_t size)
 {
     size_t total = session->batch.size > 0 ? 1 : 0;
     while (session->batch.size == 0 || flush_batch(session)) {
+        if (total == size) return (ssize_t)total;
+
+        /* A short rest isn't worth a system call of its own. */
+        size_t batch_bytes = size - total <= BATCH_BYTES + RECORD_BYTES ? size - total : BATCH_BYTES;
+        buffer_reserve(&session->batch, batch_bytes + howmany(batch_bytes, RECORD_BYTES) * RECORD_OVERHEAD_BYTES);
         session->is_batching = true;
-        ssize_t encrypted = write_records(session, parts, part_count, total, BATCH_BYTES);
+        ssize_t encrypted = write_records(session, parts, part_count, total, batch_bytes);
         session->is_batching = false;
-        if (encrypted <= 0) return encrypted < 0 ? -1 : (ssize_t)total;
+        if (encrypted < 0) return -1;
         total += (size_t)encrypted;
     }
     return total > 1 && connection_would_block(errno) ? (ssize_t)total - 1 : -1;
@@ -647,9 +654,22 @@ static ssize_t tls_send(struct os_connection *connection, const struct bytes *pa
         errno = session->send_failure;
         return -1;
     }
-    /* Batch records only between members. A batch buffer for every client would take too much memory. */
-    if (!session->tls->settings.is_peer_port) return write_records(session, parts, part_count, 0, SIZE_MAX);
-    return send_batches(session, parts, part_count);
+
+    size_t size = 0;
+    for (size_t i = 0; i < part_count; i++) size += parts[i].size;
+    if (session->tls->settings.is_peer_port) return send_batches(session, parts, part_count, size);
+
+    /* Clients may be many and idle, so they have a batch buffer only while it holds something. */
+    if (size <= RECORD_BYTES && session->batch.size == 0) return write_records(session, parts, part_count, 0, size);
+    ssize_t sent = send_batches(session, parts, part_count, size);
+    if (session->batch.size == 0) buffer_free(&session->batch);
+    return sent;
+}
+
+static size_t tls_buffered_bytes(const struct os_connection *connection)
+{
+    const struct tls_session *session = connection->session;
+    return session->batch.size - session->batch_sent_bytes;
 }
 
 static bool tls_pending(const struct os_connection *connection)
@@ -718,6 +738,7 @@ static struct os_connection tls_secure(struct connection_security *security, int
         .handshake = tls_handshake,
         .receive = tls_receive,
         .send = tls_send,
+        .buffered_bytes = tls_buffered_bytes,
         .pending = tls_pending,
         .end = tls_end,
         .close = tls_close,

@@ -207,6 +207,36 @@ TEST(certificates_are_optional)
     tls_fixture_end();
 }
 
+static size_t sent_bytes;
+
+static bool client_has_received_all(void)
+{
+    return test.clients[0].received_count == sent_bytes;
+}
+
+TEST(encrypted_output_counts_as_queued_and_is_freed_once_sent)
+{
+    static const uint8_t piece[100000]; /* less than one batch of records */
+    struct os_tls_settings server = tls_files_settings("ca", "server"), client = tls_files_settings("ca", "client");
+    tls_fixture_begin(&server, &client);
+    assert_true(can_exchange_data("localhost"));
+    test.clients[0].keep = false;
+    sent_bytes = test.clients[0].received_count;
+    int64_t idle_bytes = mem_thread_bytes();
+
+    /* The client doesn't read while the loop doesn't run. Of the piece that no longer fits, the stream's own queue gets
+       only the last byte. */
+    for (; net_queued_bytes(test.net, test.servers[0].stream) == 0; sent_bytes += sizeof piece)
+        write_bytes(&test.servers[0], piece, sizeof piece);
+    assert_true(net_queued_bytes(test.net, test.servers[0].stream) > 1);
+    assert_true(mem_thread_bytes() - idle_bytes > (int64_t)sizeof piece);
+
+    run_until(client_has_received_all);
+    assert_int_equal(net_queued_bytes(test.net, test.servers[0].stream), 0);
+    assert_true(mem_thread_bytes() - idle_bytes < 1024);
+    tls_fixture_end();
+}
+
 TEST(another_certificate_is_shown_when_connecting)
 {
     struct os_tls_settings server = tls_files_settings("ca", "server"),

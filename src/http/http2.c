@@ -5,13 +5,17 @@
  * flow control doesn't block them. nghttp2 never copies a body: it passes the frame header to http2_on_send_data, which
  * appends header and payload to the caller's output.
  */
+#include <sys/param.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/work.h"
 #include "http/http2_internal.h"
 
-/* Sent bytes are removed from a send buffer once there are this many, and they fill at least half of the buffer. */
+/* Before more is appended, sent bytes are removed from a send buffer if there are this many, and they fill at least half of it. */
 #define COMPACT_BYTES_MIN (64u * 1024)
+/* The most that is reserved in the caller's output, ahead of a large body. */
+#define OUT_RESERVED_BYTES_MAX (256u * 1024)
 /* nghttp2 silently drops outgoing header blocks above this size, so it must exceed the longest grpc-message header. */
 #define SENT_HEADER_BYTES_MAX (1024u * 1024)
 
@@ -321,17 +325,15 @@ static int http2_on_send_data(nghttp2_session *session, nghttp2_frame *frame, co
     (void)session, (void)source;
     struct http2 *http2 = user;
     struct http2_stream *stream = http2_lookup(http2, frame->hd.stream_id);
+    /* A body of several frames would otherwise be copied each time that the output doubles. */
+    size_t reserved_bytes = MIN(http2->out_bytes_max, OUT_RESERVED_BYTES_MAX);
+    if (size < http2_stream_waiting_bytes(stream) && http2->out->size < reserved_bytes)
+        buffer_reserve(http2->out, reserved_bytes - http2->out->size + FRAME_HEADER_BYTES + size);
     buffer_append(http2->out, header, FRAME_HEADER_BYTES);
     if (size > 0) buffer_append(http2->out, stream->out.data + stream->out_sent, size);
 
     stream->out_sent += size;
-    if (http2_stream_waiting_bytes(stream) == 0) {
-        free_send_buffer(stream); /* free it now: thousands of watch streams may be idle */
-    } else if (stream->out_sent >= stream->out.size / 2 && stream->out_sent >= COMPACT_BYTES_MIN) {
-        buffer_consume(&stream->out, stream->out_sent);
-        stream->out_sent = 0;
-        stream->out_committed = stream->out.size;
-    }
+    if (http2_stream_waiting_bytes(stream) == 0) free_send_buffer(stream); /* thousands of watch streams may be idle */
     check_low_water_mark(stream);
     return http2->out->size < http2->out_bytes_max ? 0 : NGHTTP2_ERR_PAUSE;
 }
@@ -378,6 +380,11 @@ int http2_on_frame_send(nghttp2_session *session, const nghttp2_frame *frame, vo
 struct buffer *http2_send_buffer(struct http2_stream *stream)
 {
     CHECK(stream->begun || stream->finished);
+    if (stream->out_sent >= COMPACT_BYTES_MIN && stream->out_sent >= stream->out.size / 2) {
+        buffer_consume(&stream->out, stream->out_sent);
+        stream->out_committed -= stream->out_sent;
+        stream->out_sent = 0;
+    }
     if (stream->out.data == NULL) { /* take a block from the pool, and use its header as buffer space too */
         struct http2_block *block = http2_alloc(stream->http2, SEND_BUFFER_BYTES_MIN - sizeof *block);
         stream->out = (struct buffer){.data = (uint8_t *)(block - 1), .capacity = SEND_BUFFER_BYTES_MIN};

@@ -23,6 +23,8 @@
 
 /* The scratch buffer is freed if a large response has grown it beyond this size. */
 #define SCRATCH_BYTES_KEPT (256u * 1024)
+/* How much output one flush adds to a connection whose socket is full. */
+#define QUEUED_STEP_BYTES 4096u
 /* A pooled call struct keeps its message buffer up to this size. */
 #define SPARE_MESSAGE_BYTES_MAX 256u
 
@@ -884,9 +886,14 @@ void connection_http2_flush(struct client_connection *client)
     bool is_over = !http2_wants_in(http2_of(client));
     if (!http2->preface_sent && !is_over && (client->clients->api->kv == NULL || http2->parked.is_set)) return;
     http2->preface_sent = true;
-    bool more = http2_out(http2_of(client), &client->out, connection_window_bytes(client), connection_now(client));
+
+    /* Output that the socket doesn't take at once is copied once more. So while some is queued, add little to it, and
+       let the `drained` event resume. */
+    bool is_queued = net_queued_bytes(client->clients->ports->net, client->stream) > 0;
+    size_t bytes_max = is_queued ? QUEUED_STEP_BYTES : connection_window_bytes(client) / 2;
+    bool more = http2_out(http2_of(client), &client->out, bytes_max, connection_now(client));
     if (client->dead) return;
-    if (more) connection_mark_dirty(client);
+    if (more && !is_queued) connection_mark_dirty(client);
     if (http2_done(http2_of(client))) client->closing = true;
 }
 

@@ -565,9 +565,11 @@ static bool set_peer_algorithms(SSL_CTX *ssl, char text[static ERROR_TEXT_BYTES]
     SSL_CTX_set_block_padding(ssl, 0);
     SSL_CTX_set_default_read_buffer_len(ssl, PEER_READ_AHEAD_BYTES);
 
-    /* Fall back to P-256 alone if X25519 is unavailable, as with a FIPS provider. */
-    bool good = (SSL_CTX_set1_groups_list(ssl, "X25519:P-256") == 1 || SSL_CTX_set1_groups_list(ssl, "P-256") == 1) &&
-                SSL_CTX_set_ciphersuites(ssl, cpu_has_aes() ? aes_first : chacha_first) == 1 &&
+    /* The first list needs OpenSSL 3.5. A star sends a key share at once, which saves a round trip with an older member.
+       P-256 alone remains if X25519 is unavailable, as with a FIPS provider. */
+    bool has_groups = SSL_CTX_set1_groups_list(ssl, "*X25519MLKEM768/*X25519:P-256") == 1 ||
+                      SSL_CTX_set1_groups_list(ssl, "X25519:P-256") == 1 || SSL_CTX_set1_groups_list(ssl, "P-256") == 1;
+    bool good = has_groups && SSL_CTX_set_ciphersuites(ssl, cpu_has_aes() ? aes_first : chacha_first) == 1 &&
                 SSL_CTX_set1_sigalgs_list(ssl, signatures) == 1 &&
                 SSL_CTX_set1_client_sigalgs_list(ssl, signatures) == 1;
     if (!good) {

@@ -228,7 +228,6 @@ if unit_tests
         'chaos/slow_members': 'binary:coracle',
         'machines': 'binary:coracle package:all',
         'packaging/release': 'binary:coracle dist:all',
-        'packaging/release/baseline': 'binary:coracle',
     }
     # These tests run last, and alone: a request that timed out would abort the comparison with etcd, and the Kubernetes tests
     # would build the same packages at the same time. A fresh system uses all cores. The other tests mostly wait, and have their own

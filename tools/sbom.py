@@ -12,6 +12,7 @@ import hashlib
 import json
 import os
 import pathlib
+import platform
 import re
 import subprocess
 import sys
@@ -37,12 +38,14 @@ PACKAGES = {
     "libssl-dev": (r"lib(ssl|crypto)\.a", "Apache-2.0"),
     "liburing-dev": (r"liburing\.a", "MIT"),
     "libuv1-dev": (r"libuv(_a)?\.a", "MIT"),
+    "libxxhash-dev": (r"libxxhash\.a", "BSD-2-Clause"),
     "libyaml-dev": (r"libyaml\.a", "MIT"),
     "libzstd-dev": (r"libzstd\.a", "BSD-3-Clause"),
+    "zlib1g-dev": (r"libz\.a", "Zlib"),
 }
 
 INTRODUCTION = """\
-Coracle {version} is licensed under the Apache License 2.0. This program also contains these libraries from Debian 12:
+Coracle {version} is licensed under the Apache License 2.0. This program also contains these libraries. They are from Debian 13, except for GCC's own:
 
 {table}
 
@@ -62,9 +65,9 @@ def sha256(path):
 
 
 def linked_packages(architecture):
-    """Returns {package: one of its files}. Coracle's own files have relative paths in the map."""
+    """Returns {package: one of its files}. Coracle's own files have relative paths in the map, or come from link-time optimization."""
     found = {}
-    for path in re.findall(r"^LOAD (/.*)$", (STATIC / architecture / "out/coracle.map").read_text(), re.MULTILINE):
+    for path in re.findall(r"^LOAD (/.*)(?<!\.ltrans\.o)(?<!\.debug\.temp\.o)$", (STATIC / architecture / "out/coracle.map").read_text(), re.MULTILINE):
         path = pathlib.Path(path).resolve()
         package = next((name for name, (pattern, _) in PACKAGES.items() if re.fullmatch(pattern, path.name)), None)
         if package is None or not (package == "libgcc" or path.is_relative_to((STATIC / architecture / "sysroot").resolve())):
@@ -85,7 +88,8 @@ def describe(package, path, architecture):
     else:
         (download,) = STATIC.glob(f"downloads/{package}_*_{architecture}.deb")
         owner, (name, version) = package, output("dpkg-deb", "--show", fields, download).split()
-    url = f"pkg:deb/debian/{name}@{urllib.parse.quote(version)}?arch=source&distro=debian-12"
+    distro = "debian-13" if download else f"debian-{platform.freedesktop_os_release()['VERSION_ID']}"
+    url = f"pkg:deb/debian/{name}@{urllib.parse.quote(version)}?arch=source&distro={distro}"
     component = {"type": "library", "bom-ref": url, "name": name, "version": version, "purl": url}
     component["licenses"] = [{"expression": PACKAGES[package][1]}]
     if download:
@@ -109,7 +113,7 @@ def main(version, architecture, program, directory):
     }
     pathlib.Path(directory, "sbom.cdx.json").write_text(json.dumps(sbom, indent=2) + "\n")
 
-    table = "\n".join(f"  {each['name']:14}{each['version']:24}{its}" for each, its in zip(components, licenses))
+    table = "\n".join(f"  {each['name']:14}{each['version']:35} {its}" for each, its in zip(components, licenses))
     texts = [(each["name"], text) for each, text in zip(components, copyrights)]
     texts += [(name, (COMMON_LICENSES / name).read_text()) for name in ("Apache-2.0", "LGPL-2.1", "GPL-3")]
     notices = INTRODUCTION.format(version=version, architecture=architecture, table=table)

@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
 # static.sh ARCHITECTURE [TARGET]... - builds build/static/ARCHITECTURE/out/coracle, which needs no library, for amd64 or arm64.
 #
-# The libraries are Debian's packages for that architecture. They are unpacked into a sysroot, so nothing is installed on this
-# machine. All downloads stay in build/static/downloads, and the same downloads give the same program.
+# The libraries are Debian 13's packages for that architecture, also on Debian 12. They are unpacked into a sysroot, so nothing is
+# installed on this machine. All downloads stay in build/static/downloads, and the same downloads give the same program.
+#
+# TARGETs are unit tests. They are built in build/static/ARCHITECTURE/tests, without link-time optimization, which is slow.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-readonly LIBRARIES=(libc6 libc6-dev linux-libc-dev libcrypt-dev libexpat1-dev libjansson-dev liblz4-dev libnghttp2-dev
-    libprotobuf-c-dev libseccomp-dev libssl-dev liburing-dev libuv1-dev libyaml-dev libzstd-dev)
+readonly LIBRARIES=(libc6 libc6-dev libcrypt-dev libexpat1-dev libjansson-dev liblz4-dev libnghttp2-dev
+    libprotobuf-c-dev libseccomp-dev libssl-dev liburing-dev libuv1-dev libxxhash-dev libyaml-dev libzstd-dev zlib1g-dev)
 readonly TEST_LIBRARIES=(libcmocka0 libcmocka-dev)
 readonly DOWNLOADS=$PWD/build/static/downloads
 
@@ -26,20 +28,14 @@ libraries=$sysroot/usr/lib/$triple
 flags=("--sysroot=$sysroot" "-B$libraries" "-L$libraries" "-isystem$sysroot/usr/include/$triple" "-isystem$sysroot/usr/include"
     "-ffile-prefix-map=$PWD=.")
 
-# Uses the host's apt sources, but with separate package lists. This doesn't need root.
 download() {
     local apt=$DOWNLOADS.new/apt each
     rm -rf "$DOWNLOADS.new"
-    mkdir -p "$apt/lists/partial"
-    # shellcheck disable=SC2016 # apt expands them
-    apt-get indextargets --no-release-info --format '$(REPO_URI) $(RELEASE) main' | grep -E ' bookworm(-updates|-security)? ' |
-        sort -u | sed 's/.*/deb [arch=amd64,arm64] &\ndeb-src &/' >"$apt/sources.list"
-    local get=(apt-get -qq -o "Dir::Etc::SourceList=$apt/sources.list" -o Dir::Etc::SourceParts=- -o "Dir::State::Lists=$apt/lists"
-        -o Dir::State::Status=/dev/null -o "Dir::Cache=$apt" -o Acquire::Languages=none -o APT::Sandbox::User="$(id -un)"
-        -o APT::Architectures::=amd64 -o APT::Architectures::=arm64)
-    "${get[@]}" update --error-on=any
+    mkdir -p "$DOWNLOADS.new"
+    local get=("$PWD/tools/release_apt.sh" "$apt" apt-get -qq)
     cd "$DOWNLOADS.new"
     for each in amd64 arm64; do "${get[@]}" download "${LIBRARIES[@]/%/:$each}" "${TEST_LIBRARIES[@]/%/:$each}"; done
+    "${get[@]}" download linux-libc-dev # one package for all architectures
     "${get[@]}" source --download-only curl libisal
     cd "$OLDPWD"
     rm -r "$apt"
@@ -48,10 +44,10 @@ download() {
 
 unpack_sysroot() {
     local package link
-    for package in "$DOWNLOADS"/*_"$architecture".deb; do dpkg-deb --extract "$package" "$sysroot"; done
+    for package in "$DOWNLOADS"/*_{"$architecture",all}.deb; do dpkg-deb --extract "$package" "$sysroot"; done
     find "$sysroot" -lname '/*' | while read -r link; do ln -sfn "$sysroot$(readlink "$link")" "$link"; done
     find "$libraries" -xtype l -delete
-    ln -s libuv_a.a "$libraries/libuv.a"
+    ln -s usr/lib usr/lib64 "$sysroot" # a merged /usr, as base-files would set it up
 }
 
 # Debian's libcurl.a needs Kerberos, which has no static library. S3 needs only HTTP and TLS. Without its own CA bundle, libcurl
@@ -63,8 +59,10 @@ build_libcurl() {
         -DCMAKE_INSTALL_PREFIX=/usr -DCMAKE_INSTALL_LIBDIR="lib/$triple" \
         -DOPENSSL_INCLUDE_DIR="$sysroot/usr/include" -DOPENSSL_SSL_LIBRARY="$libraries/libssl.a" \
         -DOPENSSL_CRYPTO_LIBRARY="$libraries/libcrypto.a" -DBUILD_{SHARED_LIBS,CURL_EXE,TESTING}=OFF -DHTTP_ONLY=ON \
-        -DCURL_USE_{LIBPSL,LIBSSH2}=OFF -DUSE_LIBIDN2=OFF -DCURL_ZLIB=OFF -DENABLE_MANUAL=OFF -DPICKY_COMPILER=OFF \
-        -DCURL_DISABLE_{ALTSVC,COOKIES,DOH,HSTS,NETRC,NTLM}=ON -DCURL_CA_{BUNDLE,PATH}=none -DCURL_CA_FALLBACK=ON
+        -DCMAKE_FIND_ROOT_PATH="$sysroot" -DCMAKE_FIND_ROOT_PATH_MODE_{INCLUDE,LIBRARY,PACKAGE}=ONLY \
+        -DCURL_USE_{LIBPSL,LIBSSH2,PKGCONFIG}=OFF -DUSE_{LIBIDN2,NGHTTP2}=OFF -DCURL_{BROTLI,ZLIB,ZSTD}=OFF \
+        -DBUILD_{EXAMPLES,LIBCURL_DOCS,MISC_DOCS}=OFF -DENABLE_CURL_MANUAL=OFF -DPICKY_COMPILER=OFF \
+        -DCURL_DISABLE_{ALTSVC,COOKIES,DOH,HSTS,NETRC,NTLM,WEBSOCKETS}=ON -DCURL_CA_{BUNDLE,PATH}=none -DCURL_CA_FALLBACK=ON
     CCACHE_DISABLE=1 ninja --quiet -C "$place/curl/out" # ccache may rewrite the paths of sources, and two are in the library
     cp "$place/curl/out/lib/libcurl.a" "$libraries/"
     cp -r "$place/curl/include/curl" "$sysroot/usr/include/"
@@ -122,7 +120,8 @@ if [ ! -f "$place/cross.ini" ]; then
     build_libisal
     write_cross_file
 fi
-# Without link-time optimization, the unit tests can link the same objects as the binary.
-[ -f "$place/out/build.ninja" ] ||
-    meson setup "$place/out" --cross-file="$place/cross.ini" --buildtype=release -Doptimization=2 -Dprefer_static=true
-ninja --quiet -C "$place/out" "${@:-coracle}"
+out=$place/out lto=true
+[ $# -eq 0 ] || out=$place/tests lto=false
+[ -f "$out/build.ninja" ] ||
+    meson setup "$out" --cross-file="$place/cross.ini" --buildtype=release -Doptimization=2 -Db_lto=$lto -Dprefer_static=true
+ninja --quiet -C "$out" "${@:-coracle}"

@@ -19,7 +19,7 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    container: debian:12 # the static binaries contain its libraries
+    container: debian:12 # for the compiler; the libraries are Debian 13's
     outputs:
       sha256: ${{ steps.digest.outputs.sha256 }}
     steps:

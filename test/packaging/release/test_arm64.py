@@ -13,7 +13,7 @@ import dist
 from support import cluster as e2e
 from support import images
 
-BUILD = dist.REPOSITORY / "build/static/arm64/out"
+BUILD, TESTS = (dist.REPOSITORY / "build/static/arm64" / name for name in ("out", "tests"))
 os.environ["QEMU_CPU"] = "neoverse-n1"  # qemu's default has pointer authentication, which it emulates very slowly
 
 # Lets the kernel start programs for arm64 through qemu, only in this namespace: the program starts copies of itself.
@@ -27,7 +27,7 @@ class Arm64Test(e2e.TestCase):
         del tests["unit/os/process"]  # qemu-user doesn't support PR_SET_CHILD_SUBREAPER, which this test needs to reap orphans
         del tests["unit/os/growth_limit"]  # qemu-user reports success for setrlimit(RLIMIT_DATA), but ignores it
         e2e.run(dist.REPOSITORY / "tools/static.sh", "arm64", *(os.path.relpath(each["cmd"][0], BUILD) for each in tests.values()))
-        done = subprocess.run(["meson", "test", "-C", BUILD, "--no-rebuild", "--print-errorlogs", *tests], capture_output=True, text=True)
+        done = subprocess.run(["meson", "test", "-C", TESTS, "--no-rebuild", "--print-errorlogs", *tests], capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stdout)
         self.assertEqual(re.findall(r"^Ok: +(\d+)", done.stdout, re.MULTILINE), [str(len(tests))])
         print(f"{len(tests)} programs with unit tests pass")

@@ -90,11 +90,17 @@ class StaticTest(e2e.TestCase):
         certificates, (api, rpc) = self.make_certificates(), e2e.free_ports(2)
         flags = [f"--api-port={api}", f"--rpc-port={rpc}", f"--cert-file={certificates}/node-1.crt", f"--key-file={certificates}/node-1.key"]
         node = e2e.Node("node-1", self.directory(), ("127.0.0.1", api), ("127.0.0.1", rpc), flags, binary=self.program)
-        node.tls = self.context(certificates / "ca.crt")
+        node.tls, self.rpc_port = self.context(certificates / "ca.crt"), rpc
         node.start()
         self.addCleanup(node.end)
         e2e.wait_until_writable(node)
         return api, certificates / "ca.crt"
+
+    def test_both_ports_accept_a_post_quantum_key_exchange(self):
+        """Debian 12's OpenSSL lacks it, so the client is Go's."""
+        api, _ = self.start_with_tls()
+        groups = e2e.run("go", "run", dist.REPOSITORY / "test/packaging/release/key_exchange.go", f"127.0.0.1:{api}", f"127.0.0.1:{self.rpc_port}")
+        self.assertEqual(groups.split(), ["X25519MLKEM768"] * 2)
 
     def test_loads_no_modules(self):
         """The module aborts any process that loads it. The binary in build/release is the control: it shows that the settings have

@@ -3,7 +3,8 @@ name: Nightly
 
 on:
   schedule:
-    - cron: "23 1 * * *"
+    - cron: "23 1 * * 1-6"
+    - cron: "23 1 * * 0" # on Sundays, the job `weekly` runs too
   workflow_dispatch:
 
 permissions:
@@ -67,7 +68,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tests: [--nightly, --long unit/, etcd/robustness, kubernetes/integration, kubernetes/storage, kubernetes/etcd_archive, machines/]
+        tests: [--nightly, --long unit/, --tsan, etcd/robustness, kubernetes/integration, kubernetes/storage, kubernetes/etcd_archive, kubernetes/undo, machines/]
     runs-on: ubuntu-24.04
     container:
       image: debian:12
@@ -82,3 +83,44 @@ jobs:
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - run: ./dev test ${{ matrix.tests }}
         timeout-minutes: 240
+
+  weekly:
+    if: github.event.schedule != '23 1 * * 1-6'
+    strategy:
+      fail-fast: false
+      matrix:
+        command: [test --valgrind, analyze]
+    runs-on: ubuntu-24.04
+    container:
+      image: debian:12
+      options: --privileged --init
+    steps:
+      - name: Install git, without which the checkout has no history
+        run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - name: Trust the checkout, which belongs to another user
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - run: ./dev ${{ matrix.command }}
+        timeout-minutes: 240
+
+  # The static binaries contain their libraries, so a fix in one of these reaches users only with a new release.
+  security-updates:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container: debian:12
+    steps:
+      - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates dpkg-dev gh git python3
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - name: Compare the libraries of the last release with Debian's
+        run: |
+          releases=$(gh release list --exclude-drafts --exclude-pre-releases --limit=1)
+          [ -n "$releases" ] || { echo "There is no release yet." && exit; }
+          gh release download --pattern='*.cdx.json' --dir=sboms
+          tools/security_updates.py sboms/*
+        env:
+          GH_REPO: ${{ github.repository }}
+          GH_TOKEN: ${{ github.token }}

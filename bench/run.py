@@ -3,10 +3,10 @@
     ./dev bench [--quick] [--json FILE] [SECTION ...]
 
 Sections: throughput, grpc, watch, latency, memory, resident, restart, ranges, failover, replace, cables, far, idle, first, witness, steady, archive, tls.
-Without names, all of these run. The sections quotas, archive-etcd, archive-large, charts, kubernetes, kubernetes-30g and kubernetes-join run only if they are named.
-The last four need Go. The section charts rewrites the charts in docs/images, and charts.json beside them.
+Without names, all of these run. The sections quotas, archive-etcd, archive-large, large, charts, kubernetes, kubernetes-30g and kubernetes-join run only if they are named.
+The last five need Go. The section charts rewrites the charts in docs/images, and charts.json beside them.
 Environment: CORACLE_BINARY, BENCH_FLOOR (programs), ETCD_BINARY (etcd; without it, puts, gets, watches and latency measure only
-Coracle, and charts and kubernetes build the etcd of test/compat/etcd/go.mod). Everything runs on loopback, in a directory that is removed
+Coracle, and charts, large and kubernetes build the etcd of test/compat/etcd/go.mod). Everything runs on loopback, in a directory that is removed
 at the end. The sections cables and far need root, for network namespaces, and so does a memory limit, for cgroups.
 """
 
@@ -21,6 +21,7 @@ import sys
 from bench import charts, kubernetes
 from bench.archive_etcd import archive_etcd
 from bench.archive_large import archive_large
+from bench.large import large
 from bench.sections import Bench
 
 SECTIONS = {
@@ -48,6 +49,7 @@ NAMED_ONLY = {
     "archive-etcd": archive_etcd,
     "archive-large": archive_large,
     "charts": charts.charts,
+    "large": large,
     "kubernetes": kubernetes.mix,
     "kubernetes-30g": kubernetes.large,
     "kubernetes-join": kubernetes.join,
@@ -88,7 +90,7 @@ def main():
     bench = Bench(options)
     if options.no_etcd:
         bench.etcd_binary = None
-    elif options.current_etcd or ({"charts", "kubernetes"} & set(sections) and not os.environ.get("ETCD_BINARY")):
+    elif options.current_etcd or ({"charts", "kubernetes", "large"} & set(sections) and not os.environ.get("ETCD_BINARY")):
         bench.etcd_binary = kubernetes.build_etcd()  # Debian's is old, and has no RangeStream
     bench.say(f"machine: {machine()}")
     if bench.etcd_binary:

@@ -116,9 +116,10 @@ def make_loads(bench, names, megabytes):
 
         return load
 
+    watch = "--op=watch", "--keys=1", f"--watchers={WATCHERS}"
     return {
         **{f"list, {name}": lists(name) for name in names},
-        f"watch events of 10 kB, with their puts, to {WATCHERS} watchers": sends(LARGE_VALUE_BYTES, WATCHERS, "--op=watch", "--keys=1", f"--watchers={WATCHERS}"),
+        f"watch events of 10 kB, with their puts, to {WATCHERS} watchers": sends(LARGE_VALUE_BYTES, WATCHERS, *watch),
         "puts of 256 KiB": sends(PUT_VALUE_BYTES, 1, "--op=put", "--keys=16"),
     }
 
@@ -138,7 +139,8 @@ def large(bench):
         wait_until_idle([pid for cluster in clusters for pid in cluster.pids()])
         samples = [[floor_per_mb(certificates, megabytes), *(ms for cluster in clusters for ms in cost_per_mb(cluster, load))] for _ in range(rounds)]
         floor, process, core, *etcd = map(statistics.median, zip(*samples))
-        bench.results[f"large, {name}"] = {"floor_ms": floor, "process_ms": process, "core_thread_ms": core, "etcd_ms": etcd[0] if etcd else None}
-        bench.say(f"| {name} | {floor:.2f} | {process:.2f} | {core:.2f} | {core / floor:.2f} | {1000 / core:,.0f} | {f'{etcd[0]:.2f}' if etcd else ''} |")
+        bench.results[f"large, {name}"] = {"floor_ms": floor, "process_ms": process, "core_thread_ms": core, "etcd_ms": etcd[:1]}
+        peer = f"{etcd[0]:.2f}" if etcd else ""
+        bench.say(f"| {name} | {floor:.2f} | {process:.2f} | {core:.2f} | {core / floor:.2f} | {1000 / core:,.0f} | {peer} |")
     for cluster in clusters:
         cluster.stop()

@@ -3,8 +3,8 @@
     ./dev bench [--quick] [--json FILE] [SECTION ...]
 
 Sections: throughput, grpc, watch, latency, memory, resident, restart, ranges, failover, replace, cables, far, idle, first, witness, steady, archive, tls.
-Without names, all of these run. The sections quotas, archive-etcd, archive-large, large, charts, kubernetes, kubernetes-30g and kubernetes-join run only if they are named.
-The last five need Go. The section charts rewrites the charts in docs/images, and charts.json beside them.
+Without names, all of these run. The sections quotas, archive-etcd, archive-large, large, charts, kubernetes, kubernetes-30g and kubernetes-join
+run only if they are named. The last five need Go. The section charts rewrites the charts in docs/images, and charts.json beside them.
 Environment: CORACLE_BINARY, BENCH_FLOOR (programs), ETCD_BINARY (etcd; without it, puts, gets, watches and latency measure only
 Coracle, and charts, large and kubernetes build the etcd of test/compat/etcd/go.mod). Everything runs on loopback, in a directory that is removed
 at the end. The sections cables and far need root, for network namespaces, and so does a memory limit, for cgroups.

@@ -489,7 +489,9 @@ class NamespaceTest(HistoryCase):
 
         report = json.loads(self.out(*words, "--json", "--dry-run"))
         self.assertEqual({key["k"] for key in report["keys"] if key["action"] == "left_out"}, {*left_out, "/registry/configmaps/shop/newer"})
-        self.assertRegex(self.out(*words), r"(?s)/registry/configmaps/shop/ +\(1 key; didn't exist then.*Done: 6 recreated, 0 overwritten, 0 deleted, 6 skipped")
+        output = self.out(*words)
+        self.assertRegex(output, r"/registry/configmaps/shop/ +\(1 key; didn't exist then")
+        self.assertIn("Done: 6 recreated, 0 overwritten, 0 deleted, 6 skipped.", output)
         changes = [change for change in reversed(self.changes("/registry/", "--prefix")) if change["revision"] > deleted_at]
         self.assertEqual([change["k"] for change in changes], [*self.OBJECTS, self.OWN_KEY])
         self.assertEqual(len({change["revision"] for change in changes}), len(changes))

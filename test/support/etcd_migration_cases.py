@@ -105,7 +105,7 @@ class Migration(coracle.TestCase):
         self.move_to_new_clusters(page, way_back)
 
     def replace_in_place(self, page, way_back):
-        """Replaces an etcd and then Coracle, while clients keep running. Each time, the member that led until a moment ago lacks the newest writes."""
+        """Replaces an etcd and then Coracle, while clients keep running. Each time, the member that has just been deposed lacks the newest writes."""
         machines = Machines(self, page, self.programs)
         computer, clients = machines.computer, Clients(machines, megabytes=1)
         list_members, delete_old_data = page.block("member list"), page.block("rm -r")

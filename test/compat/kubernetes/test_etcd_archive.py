@@ -82,7 +82,8 @@ class GuideTest(e2e.TestCase):
 
     def create_shop(self):
         for name in INFORMERS:
-            self.first.paste(f"systemd-run --unit={name} -p StandardOutput=file:/run/{name} -p StandardError=journal informer /etc/kubernetes/super-admin.conf /v1/namespaces")
+            output = f"-p StandardOutput=file:/run/{name} -p StandardError=journal"
+            self.first.paste(f"systemd-run --unit={name} {output} informer /etc/kubernetes/super-admin.conf /v1/namespaces")
         self.first.paste(f"{KUBECTL} create namespace shop; {KUBECTL} create deployment web --namespace=shop --image=web --replicas=2")
         self.first.paste_until(SHOP, r"Pod .*\nPod ")
         for name in INFORMERS:

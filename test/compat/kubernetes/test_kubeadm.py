@@ -105,9 +105,13 @@ class Machine:
 
     def install_programs(self, machines):
         logins = "".join(
-            f'root@{other.address}) cd {other.root}/root; PATH={other.root}/bin:$PATH exec sh -c "${{2//"{self.root}"/{other.root}}}" ;;\n' for other in machines
+            f'root@{other.address}) cd {other.root}/root; PATH={other.root}/bin:$PATH exec sh -c "${{2//"{self.root}"/{other.root}}}" ;;\n'
+            for other in machines
         )
-        scripts = {"ssh": f"shift $(($# - 2))\ncase $1 in\n{logins}esac\nexit 255", "crictl": f"if [[ $* == ps*etcd* && -e {self.root}/running ]]; then echo container; fi"}
+        scripts = {
+            "ssh": f"shift $(($# - 2))\ncase $1 in\n{logins}esac\nexit 255",
+            "crictl": f"if [[ $* == ps*etcd* && -e {self.root}/running ]]; then echo container; fi",
+        }
         (self.root / "bin").mkdir()
         for name, script in scripts.items():
             (self.root / "bin" / name).write_text(f"#!/bin/bash\n{script}\n")

@@ -55,6 +55,7 @@ if unit_tests
         'e2e': [
             'admission',
             'archive',
+            'archive_resources',
             'archive_s3',
             'archive_safety',
             'as_etcd',

@@ -304,7 +304,7 @@ static void check_archiver(struct source *source, store_revision revision_before
     struct archive_position position = {.cluster_id = response->header->cluster_id,
                                         .revision = (uint64_t)revision_before};
     position.complete_until_ms = draw_number(source) / 2;
-    struct change_feed feed = {.may_watch = false};
+    struct change_feed feed = {.limits.revision_bytes = SIZE_MAX};
     change_feed_reset(&feed, FEED_RESUME, &position);
 
     struct buffer packed = {0};

@@ -318,7 +318,14 @@ static void check_archiver(struct source *source, store_revision revision_before
         CHECK(outcome == FEED_WATCH_REJECTED);
     } else {
         CHECK(outcome == FEED_WATCH_CONTINUES);
-        check_records(source, &feed.records, response);
+        /* The last revision of a fragment may continue in the next one, so it has no records yet. */
+        Etcdserverpb__WatchResponse complete = *response;
+        while (response->fragment && complete.n_events > 0 &&
+               complete.events[complete.n_events - 1]->kv->mod_revision ==
+                   response->events[response->n_events - 1]->kv->mod_revision) {
+            complete.n_events--;
+        }
+        check_records(source, &feed.records, &complete);
     }
     buffer_free(&packed);
     change_feed_free(&feed);

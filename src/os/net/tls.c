@@ -166,6 +166,16 @@ static void free_handshake_state(struct tls_session *session)
     session->host = NULL;
 }
 
+/* OpenSSL keeps the peer's key share as long as the connection, and one for X25519MLKEM768 takes 7 KB. Only a
+   renegotiation would need it, and we allow none. It can't be taken from the SSL, but setting its type empties it. */
+static void forget_key_share(SSL *ssl)
+{
+    EVP_PKEY *share;
+    if (SSL_get_peer_tmp_key(ssl, &share) != 1) return;
+    EVP_PKEY_set_type(share, EVP_PKEY_X25519);
+    EVP_PKEY_free(share);
+}
+
 /* Records why the session failed, and returns CONNECTION_FAILED. */
 __attribute__((format(printf, 2, 3))) static enum connection_step set_session_error(struct tls_session *session,
                                                                                     const char *format, ...)
@@ -473,6 +483,7 @@ static enum connection_step tls_handshake(struct os_connection *connection)
         /* Connections between members are few and busy, so OpenSSL needn't free their buffers between records. */
         if (is_peer_port) SSL_clear_mode(session->ssl, SSL_MODE_RELEASE_BUFFERS);
         record_peer_identity(session);
+        forget_key_share(session->ssl);
         free_handshake_state(session);
         return CONNECTION_READY;
     }

@@ -250,8 +250,11 @@ TEST(test_every_kind_is_survived)
         assert_int_equal(budget.counts[kind], 5);
         do run_for(TIME_NS_PER_S);
         while (budget.nodes[node].lose_armed); /* a sync that can lose data is still to come */
-        sim_cluster_crash(&cluster, node, true, TIME_NS_PER_MS);
-        run_for(10 * TIME_NS_PER_S);
+        /* The budget trusts a node only after a start that follows the fault. But a read may go wrong in the start. */
+        do {
+            sim_cluster_crash(&cluster, node, true, TIME_NS_PER_MS);
+            run_for(10 * TIME_NS_PER_S);
+        } while (kind == SIM_CORRUPTION_MISREAD && budget.nodes[node].starts == cluster.nodes[node].starts);
         struct replog_status status;
         assert_true(sim_cluster_status(&cluster, node, &status) && !status.raft.recovering);
         assert_int_equal(sim_budget_remaining(&budget), 1);

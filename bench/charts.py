@@ -108,6 +108,7 @@ def charts(bench):
     results = bench.results["charts"] = {
         "date": datetime.datetime.now(datetime.UTC).date().isoformat(),
         "commit": commit_of(bench.binary),
+        "static": "INTERP" not in subprocess.check_output(["readelf", "--program-headers", bench.binary], text=True),
         "versions": {"coracle": version_of(bench.binary), "etcd": version_of(bench.etcd_binary)},
         "machine": describe_machine(),
         "quick": quick,

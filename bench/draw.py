@@ -60,7 +60,7 @@ def notes_of(results, load, setup, command):
         (load, SOFT),
         (f"The members and the load generator share {machine['cores']} cores{setup}.", SOFT),
         (f"{machine['cpu']}, {machine['memory_gib']} GiB of memory, Linux {machine['linux']}.", SOFT),
-        (f"Measured on {results['date']} at commit {results['commit']}, by ./dev bench {command}.", SOFT),
+        (f"Measured on {results['date']} at commit {results['commit']}, by ./dev bench {'--static ' if results.get('static') else ''}{command}.", SOFT),
     ]
     if machine["busy_percent"] > BUSY_PERCENT_MAX:
         notes.append((f"Unreliable: other programs used {machine['busy_percent']} % of the cores.", WARNING))

@@ -42,7 +42,7 @@ if unit_tests
 
     # test/DIRECTORY/test_NAME.py. They run the binaries of this build, unless ./dev test selects others.
     python_tests = {
-        'unit/layers': ['cycles', 'dependencies', 'imports', 'includes', 'link_maps', 'scripts', 'symbols'],
+        'unit/layers': ['cycles', 'dependencies', 'imports', 'includes', 'link_maps', 'planted_bugs', 'scripts', 'symbols'],
         'compat/porcupine': ['porcupine'],
         'compat/etcd': ['archive', 'beside', 'differential', 'drop_in', 'etcdctl', 'fleet', 'migration', 'move_script', 'odd_clients', 'robustness', 'suite', 'users', 'wire'],
         'compat/etcd-releases': ['newest'],

@@ -56,7 +56,7 @@ build() {
     coverage) options=("${checked[@]}" -Db_coverage=true) ;;
     fuzz) compiler=clang options=("${checked[@]}" "${fuzz[@]}") ;;
     sim) # adds coverage probes and planted bugs, in a copy of the sources
-        need python3 patch
+        need python3
         python3 -B tools/plant_mutants.py || die "the simulator can't be built: its planted bugs don't fit the sources"
         source=build/mutants options=("${release[@]}" -Dsimulation=true)
         ;;

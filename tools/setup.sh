@@ -8,7 +8,7 @@ readonly TEST_PACKAGES=(libcmocka-dev binutils curl python3 iproute2 sanitizers 
 readonly FUZZ_PACKAGES=(clang lld llvm libclang-rt-dev xz-utils)
 readonly CHAOS_PACKAGES=(libfuse3-dev python3 iproute2 util-linux)
 readonly FAULT_PACKAGES=(e2fsprogs iproute2 mount util-linux)
-readonly LINT_PACKAGES=(clang-format clang-tidy codespell patch python3 python3-venv shellcheck)
+readonly LINT_PACKAGES=(clang-format clang-tidy codespell python3 python3-venv shellcheck)
 readonly STATIC_PACKAGES=(aarch64-linux-gnu-gcc:gcc-aarch64-linux-gnu x86_64-linux-gnu-gcc:gcc-x86-64-linux-gnu cmake dpkg-dev make
     nasm python3 qemu-user)
 readonly RELEASE_PACKAGES=(binutils ca-certificates debhelper lintian rpm)
@@ -53,7 +53,6 @@ lld                  lld                 command -v ld.lld
 llvm                 llvm                command -v llvm-symbolizer
 meson                meson               has_meson >= 1.0.0
 ninja-build          ninja-build         command -v ninja
-patch                patch               command -v patch
 pkg-config           pkgconf-pkg-config  command -v pkg-config
 protobuf-c-compiler  protobuf-c-compiler command -v protoc-c
 python3              python3             command -v python3

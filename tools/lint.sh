@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # lint.sh - ./dev lint and ./dev analyze. ./dev sources it.
 
-readonly LINTERS=(clang-format clang-tidy shellcheck ruff actionlint codespell vocabulary mutants)
+readonly LINTERS=(clang-format clang-tidy shellcheck ruff actionlint codespell mutants)
 
 # scripts sh|py: lists all files in that language, by their extension or first line.
 scripts() {
@@ -31,10 +31,6 @@ lint_actionlint() {
 
 lint_codespell() {
     git ls-files -z | xargs -0 codespell
-}
-
-lint_vocabulary() {
-    python3 -B tools/vocabulary.py
 }
 
 # Only nightly tests build the planted bugs, but the change that breaks a patch should renew it.

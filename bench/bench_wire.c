@@ -98,12 +98,12 @@ static void bench_frames(struct bytes value, uint32_t entry_count, long rounds)
         .from = name_hash("node-1"),
         .to = name_hash("node-2"),
         .term = 7,
-        .index = 123456789,
-        .log_term = 7,
-        .commit = 123456700,
-        .context = 99999,
-        .entries = entries,
-        .entry_count = entry_count,
+        .append = {.previous_index = 123456789,
+                   .previous_term = 7,
+                   .entries = entries,
+                   .entry_count = entry_count,
+                   .commit = 123456700,
+                   .read_round = 99999},
     };
     struct buffer out = {0};
     char what[80];

@@ -47,9 +47,9 @@ struct lease_request {
     uint64_t request; /* for a local client: the request ID to report in struct kv_result */
     uint64_t owner;   /* the user or client host whose request limit is charged; 0 for a forwarded request */
     /* `from` is the member that forwarded the request, or 0 if the client is local. The reply to a forwarding member
-       echoes `context` and `incarnation`. */
+       echoes `peer_sequence` and `incarnation`. */
     member_id from;
-    uint64_t context;
+    uint64_t peer_sequence;
     uint64_t incarnation;
     uint64_t lease;
     /* The requesting user (kv_requester); 0 if the forwarding member has already authorized the request. */

@@ -12,7 +12,7 @@
 #include "base/probe.h"
 #include "kv/kv_internal.h"
 
-/* Indexes into peer_message.machine. */
+/* Indexes into the `values` of struct peer_machine_request, and of struct peer_machine_reply. */
 enum { REQUEST_LEASE, REQUEST_RENEW /* 0 for time-to-live */, REQUEST_TIMEOUT_MS };
 enum { RESPONSE_TTL, RESPONSE_GRANTED_TTL };
 
@@ -94,16 +94,16 @@ static void lease_request_reply_to_peer(struct kv *kv, const struct lease_reques
     struct peer_message message = {.type = PEER_MACHINE_REPLY,
                                    .from = kv->replog_config->raft.self,
                                    .to = request->from,
-                                   .context = request->context,
-                                   .incarnation = request->incarnation,
-                                   .rejected = rejected,
-                                   .reason = error};
+                                   .machine_reply = {.incarnation = request->incarnation,
+                                                     .sequence = request->peer_sequence,
+                                                     .rejected = rejected,
+                                                     .error = error}};
     if (!rejected) {
         message.term = status.term;
-        message.index = kv->time->applied;
-        message.commit = status.commit;
-        message.machine[RESPONSE_TTL] = (uint64_t)request->ttl_s;
-        message.machine[RESPONSE_GRANTED_TTL] = (uint64_t)request->granted_ttl_s;
+        message.machine_reply.applied = kv->time->applied;
+        message.machine_reply.commit = status.commit;
+        message.machine_reply.values[RESPONSE_TTL] = (uint64_t)request->ttl_s;
+        message.machine_reply.values[RESPONSE_GRANTED_TTL] = (uint64_t)request->granted_ttl_s;
     }
     raft_effects_add_message(&effects->raft, &message);
 }
@@ -205,10 +205,11 @@ static void lease_request_forward(struct kv *kv, struct lease_request *request, 
         .type = PEER_MACHINE_REQUEST,
         .from = kv->replog_config->raft.self,
         .to = leader,
-        .context = lease_request_sequence(&kv->lease_requests, request),
-        .incarnation = kv->replog_config->incarnation,
-        .requester = request->requester,
-        .machine = {request->lease, request->renew, left_ms < UINT32_MAX ? (uint32_t)left_ms : UINT32_MAX}};
+        .machine_request = {
+            .incarnation = kv->replog_config->incarnation,
+            .sequence = lease_request_sequence(&kv->lease_requests, request),
+            .requester = request->requester,
+            .values = {request->lease, request->renew, left_ms < UINT32_MAX ? (uint32_t)left_ms : UINT32_MAX}}};
     raft_effects_add_message(&effects->raft, &message);
     lease_request_set_state(&kv->lease_requests, request, LEASE_FORWARDED);
 }
@@ -259,15 +260,16 @@ void lease_requests_add(void *machine, const struct replog_request *submitted, s
 
 void lease_requests_on_message(struct kv *kv, const struct peer_message *message, struct replog_effects *effects)
 {
-    time_ns timeout = (time_ns)(uint32_t)message->machine[REQUEST_TIMEOUT_MS] * TIME_NS_PER_MS;
+    const struct peer_machine_request *received = &message->machine_request;
+    time_ns timeout = (time_ns)(uint32_t)received->values[REQUEST_TIMEOUT_MS] * TIME_NS_PER_MS;
     if (timeout > kv->replog_config->request_timeout) timeout = kv->replog_config->request_timeout;
     struct lease_request request = {.state = LEASE_UNSENT,
-                                    .renew = message->machine[REQUEST_RENEW] != 0,
+                                    .renew = received->values[REQUEST_RENEW] != 0,
                                     .from = message->from,
-                                    .context = message->context,
-                                    .incarnation = message->incarnation,
-                                    .lease = message->machine[REQUEST_LEASE],
-                                    .requester = message->requester,
+                                    .peer_sequence = received->sequence,
+                                    .incarnation = received->incarnation,
+                                    .lease = received->values[REQUEST_LEASE],
+                                    .requester = received->requester,
                                     .deadline = kv->time->now + timeout};
     bool too_many = kv->lease_requests.peer_count >= kv->replog_config->requests_max;
     if (too_many || kv->time->diverged) {
@@ -280,12 +282,13 @@ void lease_requests_on_message(struct kv *kv, const struct peer_message *message
 
 void lease_requests_on_reply(struct kv *kv, const struct peer_message *message, struct replog_effects *effects)
 {
+    const struct peer_machine_reply *reply = &message->machine_reply;
     struct lease_requests *requests = &kv->lease_requests;
-    struct lease_request *request = lease_request_find(requests, message->context);
-    if (request == NULL || request->from != 0 || message->incarnation != kv->replog_config->incarnation) return;
+    struct lease_request *request = lease_request_find(requests, reply->sequence);
+    if (request == NULL || request->from != 0 || reply->incarnation != kv->replog_config->incarnation) return;
     if (request->state != LEASE_FORWARDED && request->state != LEASE_UNSENT) return;
-    enum error reason = message->reason < ERROR_COUNT ? (enum error)message->reason : ERR_INTERNAL;
-    if (message->rejected) {
+    enum error reason = reply->error < ERROR_COUNT ? reply->error : ERR_INTERNAL;
+    if (reply->rejected) {
         /* ERR_NO_LEADER means that the member that received the request isn't the leader. Retry once a leader is
            known. */
         if (reason == ERR_NO_LEADER) {
@@ -296,9 +299,9 @@ void lease_requests_on_reply(struct kv *kv, const struct peer_message *message, 
         return;
     }
     request->error = reason == ERR_OK || reason == ERR_LEASE_NOT_FOUND ? reason : ERR_INTERNAL;
-    request->ttl_s = (int64_t)message->machine[RESPONSE_TTL];
-    request->granted_ttl_s = (int64_t)message->machine[RESPONSE_GRANTED_TTL];
-    request->index = message->index;
+    request->ttl_s = (int64_t)reply->values[RESPONSE_TTL];
+    request->granted_ttl_s = (int64_t)reply->values[RESPONSE_GRANTED_TTL];
+    request->index = reply->applied;
     /* A successful renewal doesn't wait for entries, which may be stuck behind a slow link. */
     if (request->index <= kv->time->applied || (request->renew && request->error == ERR_OK)) {
         lease_request_respond(kv, request, request->error, effects);

@@ -5,7 +5,7 @@
 
 static void remove_question(struct peer_questions *questions, uint32_t index)
 {
-    struct peer_question *question = &questions->items[index];
+    struct pending_question *question = &questions->items[index];
     buffer_free(&question->responses);
     questions->count--;
     memmove(question, question + 1, (questions->count - index) * sizeof *question);
@@ -20,7 +20,7 @@ void peer_questions_free(struct peer_questions *questions)
 void peer_questions_add(struct peer_questions *questions, uint64_t number, struct bytes text, time_ns now)
 {
     CHECK(text.size <= PEER_QUESTION_BYTES_MAX);
-    struct peer_question question = {.number = number};
+    struct pending_question question = {.number = number};
     question.awaited_count = questions->send(questions->user, number, text, question.awaited);
     question.deadline = question.awaited_count > 0 ? now + PEER_QUESTIONS_TIMEOUT : now;
     MEM_APPEND(questions->items, questions->count, questions->capacity, question);
@@ -29,7 +29,7 @@ void peer_questions_add(struct peer_questions *questions, uint64_t number, struc
 void peer_questions_receive(struct peer_questions *questions, uint64_t number, member_id from, struct bytes response)
 {
     for (uint32_t i = 0; i < questions->count; i++) {
-        struct peer_question *question = &questions->items[i];
+        struct pending_question *question = &questions->items[i];
         if (question->number != number) continue;
         for (uint32_t slot = 0; slot < question->awaited_count; slot++) {
             if (question->awaited[slot] != from) continue;
@@ -40,7 +40,7 @@ void peer_questions_receive(struct peer_questions *questions, uint64_t number, m
     }
 }
 
-static struct kv_result result_of_question(const struct peer_question *question)
+static struct kv_result result_of_question(const struct pending_question *question)
 {
     struct kv_outcome *outcome = mem_alloc_zero(sizeof *outcome);
     outcome->response.kind = TXN_NESTED;
@@ -53,7 +53,7 @@ static struct kv_result result_of_question(const struct peer_question *question)
 bool peer_questions_poll(struct peer_questions *questions, time_ns now, struct kv_result *out)
 {
     for (uint32_t i = 0; i < questions->count; i++) {
-        struct peer_question *question = &questions->items[i];
+        struct pending_question *question = &questions->items[i];
         if (question->awaited_count > 0 && now < question->deadline) continue;
         *out = result_of_question(question);
         remove_question(questions, i);

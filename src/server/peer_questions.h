@@ -16,7 +16,7 @@ struct peer_questions {
     void *user;
 
     uint32_t count, capacity;
-    struct peer_question {
+    struct pending_question {
         uint64_t number;
         time_ns deadline;
         member_id awaited[MEMBERS_MAX];

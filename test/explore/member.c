@@ -353,18 +353,20 @@ static void take_input(const struct iteration *iteration, struct raft_effects *e
 static rule_set check_message(const struct member *member, const struct peer_message *message)
 {
     const struct log_disk *disk = &member->disk;
-    if (message->type == PEER_PREVOTE || (message->type == PEER_PREVOTE_REPLY && !message->rejected)) return 0;
+    if (message->type == PEER_PREVOTE || (message->type == PEER_PREVOTE_REPLY && !message->vote_reply.denied)) return 0;
     if (message->unsaved)
         return message->type == PEER_APPEND_REPLY || message->type == PEER_READ ? 0 : RULE(DURABLE_VOTE);
     if (message->term != disk->term) return message->term > disk->term ? RULE(DURABLE_VOTE) : 0;
-    if (message->rejected) return 0;
     if (message->type == PEER_VOTE) return disk->vote == member->id ? 0 : RULE(DURABLE_VOTE);
-    if (message->type == PEER_VOTE_REPLY) return disk->vote == message->to ? 0 : RULE(DURABLE_VOTE);
-    if (message->type != PEER_APPEND_REPLY) return 0;
+    if (message->type == PEER_VOTE_REPLY)
+        return message->vote_reply.denied || disk->vote == message->to ? 0 : RULE(DURABLE_VOTE);
+    if (message->type != PEER_APPEND_REPLY || message->append_reply.rejected) return 0;
+
+    raft_index acknowledged = message->append_reply.match_index;
     /* In a later term, the log in memory may already be another leader's. */
     bool is_current = message->term == raft_current_term(member->raft);
-    bool differs = log_disk_term_at(disk, message->index) != raft_term_at(member->raft, message->index);
-    return message->index > disk->last_index || (is_current && differs) ? RULE(DURABLE_ACK) : 0;
+    bool differs = log_disk_term_at(disk, acknowledged) != raft_term_at(member->raft, acknowledged);
+    return acknowledged > disk->last_index || (is_current && differs) ? RULE(DURABLE_ACK) : 0;
 }
 
 /* Returns true if the iteration confirmed a read barrier, for this member or for another one. */
@@ -373,7 +375,7 @@ static bool confirms_read(const struct raft_effects *effects)
     bool confirms = false;
     for (uint32_t i = 0; i < effects->read_count; i++) confirms |= effects->reads[i].error == ERR_OK;
     for (uint32_t i = 0; i < effects->message_count; i++) {
-        confirms |= effects->messages[i].type == PEER_READ_REPLY && !effects->messages[i].rejected;
+        confirms |= effects->messages[i].type == PEER_READ_REPLY && !effects->messages[i].read_reply.rejected;
     }
     return confirms;
 }
@@ -386,11 +388,13 @@ static bool counts_too_early(const struct iteration *iteration, const struct raf
     const struct raft_uncertainty *lost = &iteration->member->lost;
     if (after->recovering && after->role != RAFT_FOLLOWER) return true;
     if (got == NULL) return false;
-    if (got->type == PEER_APPEND_REPLY && got->recovering) return confirms_read(&iteration->result->effects);
+    if (got->type == PEER_APPEND_REPLY && got->append_reply.recovering)
+        return confirms_read(&iteration->result->effects);
     bool has_voted = after->vote != 0 && (after->vote != before->vote || after->term != before->term);
     if (!has_voted) return false;
     if (after->term < before->no_vote_before_term) return true;
-    bool had_more = incarnation_log_is_newer(lost->known_last_term, lost->known_last_index, got->log_term, got->index);
+    bool had_more = incarnation_log_is_newer(lost->known_last_term, lost->known_last_index, got->vote.last_term,
+                                             got->vote.last_index);
     return after->recovering && (!lost->extent_known || had_more);
 }
 
@@ -438,7 +442,8 @@ static void run_iteration(void *argument)
         const struct peer_message *message = &effects->messages[i];
         result->broken |= check_message(member, message);
         /* A duplicated request would start an endless series of read barriers. */
-        result->beyond_bounds |= message->type == PEER_APPEND && message->context > bounds->reads + bounds->corruptions;
+        result->beyond_bounds |=
+            message->type == PEER_APPEND && message->append.read_round > bounds->reads + bounds->corruptions;
     }
 }
 

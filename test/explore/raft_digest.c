@@ -30,9 +30,10 @@ struct raft *raft_copy(const struct raft *raft)
     for (uint32_t i = 0; i < copy->configuration_count; i++) COPY_ARRAY(copy->configurations[i], 1, 1);
     COPY_ARRAY(copy->waiting, copy->waiting_count, copy->waiting_capacity);
     for (uint32_t i = 0; i < copy->waiting_count; i++) {
-        struct peer_message *message = &copy->waiting[i].message;
-        COPY_ARRAY(message->entries, message->entry_count, message->entry_count);
-        for (uint32_t j = 0; j < message->entry_count; j++) entry_ref(message->entries[j]);
+        if (copy->waiting[i].message.type != PEER_APPEND) continue;
+        struct peer_append *append = &copy->waiting[i].message.append;
+        COPY_ARRAY(append->entries, append->entry_count, append->entry_count);
+        for (uint32_t j = 0; j < append->entry_count; j++) entry_ref(append->entries[j]);
     }
     return copy;
 }
@@ -46,14 +47,42 @@ void raft_limit_timeouts(struct raft *raft)
 
 /* ---- digests: a field is omitted while Raft is certain to overwrite it before reading it ---- */
 
+/* Covers the fields that Raft itself sets. catalog.c checks that messages with the same digest have the same bytes. */
+static uint64_t body_digest(const struct peer_message *message)
+{
+    const struct peer_append *append = &message->append;
+    const struct peer_append_reply *reply = &message->append_reply;
+    switch (message->type) {
+    case PEER_PREVOTE:
+    case PEER_VOTE:
+        return DIGEST(message->vote.last_index, message->vote.last_term, message->vote.is_transfer);
+    case PEER_PREVOTE_REPLY:
+    case PEER_VOTE_REPLY:
+        return DIGEST(message->vote_reply.denied, message->vote_reply.suspected, message->vote_reply.last_index);
+    case PEER_APPEND: {
+        /* The chain value of the last entry stands for all entries. */
+        uint32_t count = append->entry_count, chain = count == 0 ? 0 : entry_chain(append->entries[count - 1]);
+        return DIGEST(append->previous_index, append->previous_term, append->commit, append->read_round,
+                      append->clearing_index, count, chain);
+    }
+    case PEER_APPEND_REPLY:
+        return DIGEST(reply->rejected, reply->match_index, reply->hint_index, reply->hint_term, reply->received_index,
+                      reply->read_round, reply->recovering);
+    case PEER_READ:
+        return DIGEST(message->read.id, message->read.recovering);
+    case PEER_READ_REPLY:
+        return DIGEST(message->read_reply.id, message->read_reply.rejected, message->read_reply.read_index,
+                      message->read_reply.commit);
+    default:
+        CHECK(message->type == PEER_TIMEOUT_NOW);
+        return 0;
+    }
+}
+
 uint64_t raft_message_digest(const struct peer_message *message, const member_id *names)
 {
-    /* The chain value of the last entry stands for all entries. */
-    uint32_t count = message->entry_count, chain = count == 0 ? 0 : entry_chain(message->entries[count - 1]);
-    return DIGEST(message->type, names[message->from], names[message->to], message->term, message->index,
-                  message->log_term, message->commit, message->rejected, message->transfer, message->recovering,
-                  message->hint_index, message->hint_term, message->context, message->received_index, message->unsaved,
-                  count, chain);
+    uint64_t body = body_digest(message);
+    return DIGEST(message->type, names[message->from], names[message->to], message->term, message->unsaved, body);
 }
 
 static uint64_t digest_log(const struct raft_log *log)
@@ -115,8 +144,8 @@ static uint64_t digest_follower(const struct raft *raft)
 {
     bool owes_response = raft->now >= raft->last_ack_at + raft->config.election_timeout / 3;
     uint64_t digest = DIGEST(raft->verified, raft->leader_commit > raft->commit ? raft->leader_commit : 0,
-                             raft->ack_context, raft->last_acked_context, owes_response ? UINT64_MAX : raft->last_acked,
-                             raft->leader_contact_since_resume);
+                             raft->ack_read_round, raft->last_acked_read_round,
+                             owes_response ? UINT64_MAX : raft->last_acked, raft->leader_contact_since_resume);
     for (uint32_t i = 0; i < raft->forwarded_count; i++) digest = DIGEST(digest, raft->forwarded[i].context);
     return digest;
 }

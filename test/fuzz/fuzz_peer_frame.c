@@ -44,16 +44,13 @@ static void check_command(const struct entry *entry, const struct command *comma
     entry_unref(again);
 }
 
-static void check_entries(const struct peer_message *message)
+static void check_entry(const struct entry *entry)
 {
-    for (uint32_t i = 0; i < message->entry_count; i++) {
-        const struct entry *entry = message->entries[i];
-        CHECK(entry->refs == 1);
-        struct arena arena = {.chunks = NULL};
-        struct command command;
-        if (command_decode(entry, &arena, &command) == ERR_OK) check_command(entry, &command);
-        arena_free(&arena);
-    }
+    CHECK(entry->refs == 1);
+    struct arena arena = {.chunks = NULL};
+    struct command command;
+    if (command_decode(entry, &arena, &command) == ERR_OK) check_command(entry, &command);
+    arena_free(&arena);
 }
 
 /* We skip a known field with another wire type, and protobuf-c doesn't. */
@@ -72,42 +69,54 @@ static bool has_other_wire_type(struct bytes message)
     return false;
 }
 
-static void check_values(const struct peer_message *ours, const Coracle__Peer__Message *theirs)
+/* Returns the message as protobuf-c reads it and writes it again, without the fields that it doesn't know. */
+static struct buffer rewritten_by_protobuf_c(struct bytes message)
 {
-    CHECK(ours->type == theirs->type && ours->from == theirs->from);
-    CHECK(ours->to == theirs->to && ours->term == theirs->term);
-    CHECK(ours->index == theirs->index && ours->log_term == theirs->log_term);
-    CHECK(ours->commit == theirs->commit && ours->rejected == theirs->rejected);
-    CHECK(ours->transfer == theirs->transfer && ours->recovering == theirs->recovering);
-    CHECK(ours->reason == theirs->reason && ours->hint_index == theirs->hint_index);
-    CHECK(ours->hint_term == theirs->hint_term && ours->context == theirs->context);
-    CHECK(ours->incarnation == theirs->incarnation && ours->hash_index == theirs->hash_index);
-    CHECK(ours->apply_hash == theirs->apply_hash && ours->offset == theirs->offset);
-    CHECK(ours->total == theirs->total && ours->entry_count == theirs->entry_count);
-    CHECK(ours->disk_full == theirs->disk_full && ours->budget == theirs->budget);
-    CHECK(ours->requester == theirs->requester && ours->held_index == theirs->held_index);
-    CHECK(ours->owner == theirs->owner);
-    CHECK(ours->wanted_index == theirs->wanted_index && ours->urgent == theirs->urgent);
-    CHECK(ours->priority == theirs->priority && ours->open == theirs->open);
-    CHECK(ours->memory_level == theirs->memory_level && ours->compact_to == theirs->compact_to);
-    CHECK(ours->machine[0] == theirs->machine_0 && ours->machine[1] == theirs->machine_1);
-    CHECK(ours->machine[2] == theirs->machine_2);
-}
-
-/* `encoded` is our encoding of `ours`, which was decoded from `received`. */
-static void compare_accepted(struct bytes received, const struct peer_message *ours, struct bytes encoded)
-{
-    if (has_other_wire_type(received)) received = encoded;
-    Coracle__Peer__Message *theirs = coracle__peer__message__unpack(NULL, received.size, received.data);
+    Coracle__Peer__Message *theirs = coracle__peer__message__unpack(NULL, message.size, message.data);
     CHECK(theirs != NULL);
-    check_values(ours, theirs);
-
     Coracle__Peer__Message known = *theirs;
     known.base.n_unknown_fields = 0;
-    uint8_t *packed = mem_alloc(coracle__peer__message__get_packed_size(&known));
-    CHECK(bytes_equal(encoded, bytes_of(packed, coracle__peer__message__pack(&known, packed))));
-    mem_free(packed);
+    struct buffer out = {0};
+    buffer_reserve(&out, coracle__peer__message__get_packed_size(&known));
+    out.size = coracle__peer__message__pack(&known, out.data);
     coracle__peer__message__free_unpacked(theirs, NULL);
+    return out;
+}
+
+static bool has_field(struct bytes message, const struct protobuf_field *wanted)
+{
+    struct protobuf_reader reader = protobuf_reader_of(message);
+    struct protobuf_field field;
+    while (protobuf_next(&reader, &field)) {
+        if (field.tag == wanted->tag && field.value == wanted->value) return true;
+    }
+    return false;
+}
+
+/* `encoded` is the frame that we wrote for what we had read from `received`, and `fields` is its protobuf message. */
+static void compare_accepted(const struct peer_frame *received, struct bytes encoded, struct bytes fields)
+{
+    struct buffer theirs = rewritten_by_protobuf_c(fields);
+    CHECK(bytes_equal(fields, buffer_bytes(&theirs)));
+    buffer_free(&theirs);
+    if (has_other_wire_type(received->message)) return;
+
+    /* Each value that we kept is the one that protobuf-c has read. */
+    theirs = rewritten_by_protobuf_c(received->message);
+    struct protobuf_reader reader = protobuf_reader_of(fields);
+    struct protobuf_field field;
+    while (protobuf_next(&reader, &field)) CHECK(has_field(buffer_bytes(&theirs), &field));
+
+    /* We lost no field of this type, either: protobuf-c's plain form of the input gives the same message. */
+    struct peer_frame plain = {.kind = received->kind, .message = buffer_bytes(&theirs), .trailer = received->trailer};
+    struct peer_message message;
+    struct buffer again = {0};
+    CHECK(peer_message_decode(&plain, &message) == ERR_OK);
+    peer_message_encode(&message, &again);
+    CHECK(bytes_equal(encoded, buffer_bytes(&again)));
+    peer_message_release(&message);
+    buffer_free(&again);
+    buffer_free(&theirs);
 }
 
 /* Well-formed protobuf (see fuzz_protobuf.c) may be rejected only for its type, its reason, or what follows it. */
@@ -134,15 +143,17 @@ static void check_message(const struct peer_frame *frame)
         compare_rejected(frame);
         return;
     }
-    check_entries(&message);
-    CHECK(message.type != PEER_QUESTION || message.data.size <= PEER_QUESTION_BYTES_MAX);
+    if (message.type == PEER_FORWARD) check_entry(message.forward.entry);
+    for (uint32_t i = 0; message.type == PEER_APPEND && i < message.append.entry_count; i++)
+        check_entry(message.append.entries[i]);
+    CHECK(message.type != PEER_QUESTION || message.question.data.size <= PEER_QUESTION_BYTES_MAX);
     struct buffer first = {0}, second = {0};
     peer_message_encode(&message, &first);
     struct peer_frame again;
     size_t frame_bytes;
     struct peer_message decoded;
     CHECK(peer_frame_next(buffer_bytes(&first), &again, &frame_bytes) == ERR_OK && frame_bytes == first.size);
-    compare_accepted(frame->message, &message, again.message);
+    compare_accepted(frame, buffer_bytes(&first), again.message);
     CHECK(peer_message_decode(&again, &decoded) == ERR_OK);
     peer_message_encode(&decoded, &second);
     CHECK(bytes_equal(buffer_bytes(&first), buffer_bytes(&second)));

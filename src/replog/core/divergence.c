@@ -27,13 +27,11 @@
 void divergence_annotate_messages(struct replog *replog, struct replog_effects *effects)
 {
     if (replog->current.applied == 0 || replog->config.raft.witness) return;
+    struct peer_apply_hash applied = {.index = replog->current.applied, .hash = replog->apply_hash};
     for (uint32_t i = 0; i < effects->raft.message_count; i++) {
         struct peer_message *message = &effects->raft.messages[i];
-        bool carries =
-            (message->type == PEER_APPEND && message->entry_count == 0) || message->type == PEER_APPEND_REPLY;
-        if (!carries) continue;
-        message->hash_index = replog->current.applied;
-        message->apply_hash = replog->apply_hash;
+        if (message->type == PEER_APPEND && message->append.entry_count == 0) message->append.applied = applied;
+        if (message->type == PEER_APPEND_REPLY) message->append_reply.applied = applied;
     }
 }
 
@@ -57,7 +55,7 @@ static void divergence_notify(struct replog *replog, struct peer_view *peer_view
                               struct replog_effects *effects)
 {
     struct peer_message message = {
-        .type = PEER_DIVERGED, .from = replog->config.raft.self, .to = peer_view->id, .index = index};
+        .type = PEER_DIVERGED, .from = replog->config.raft.self, .to = peer_view->id, .diverged = {.index = index}};
     raft_effects_add_message(&effects->raft, &message);
     peer_view->state.notified = true;
 }
@@ -158,23 +156,24 @@ static void divergence_decide(struct replog *replog, struct replog_effects *effe
 
 void divergence_compare(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)
 {
+    const struct peer_apply_hash *theirs = &message->append_reply.applied;
     struct raft_status status = raft_status(replog->raft);
     struct peer_view *peer_view = replog_peer_view(replog, message->from);
-    if (status.role != RAFT_LEADER || message->hash_index == 0 || peer_view == NULL) return;
+    if (status.role != RAFT_LEADER || theirs->index == 0 || peer_view == NULL) return;
     if (replog->config.raft.witness) return;
-    const struct hash_point *own = &replog->hashes[message->hash_index % HASH_RING];
+    const struct hash_point *own = &replog->hashes[theirs->index % HASH_RING];
     /* Ignore the report if this member has no hash of its own for that index: the index is too old, or isn't applied
        here yet. */
-    if (own->index != message->hash_index) return;
+    if (own->index != theirs->index) return;
     struct peer_hash *peer = &peer_view->state;
-    if (own->hash == message->apply_hash) {
-        if (message->hash_index > peer->agreed) peer->agreed = message->hash_index;
+    if (own->hash == theirs->hash) {
+        if (theirs->index > peer->agreed) peer->agreed = theirs->index;
     } else {
-        if (peer->differs_since == 0 || message->hash_index < peer->differs_since) {
-            peer->differs_since = message->hash_index;
+        if (peer->differs_since == 0 || theirs->index < peer->differs_since) {
+            peer->differs_since = theirs->index;
         }
-        peer->reports[message->hash_index % PEER_REPORTS_KEPT] =
-            (struct hash_point){.index = message->hash_index, .hash = message->apply_hash};
+        peer->reports[theirs->index % PEER_REPORTS_KEPT] =
+            (struct hash_point){.index = theirs->index, .hash = theirs->hash};
     }
     divergence_decide(replog, effects);
 }
@@ -193,5 +192,6 @@ void divergence_forget_all(struct replog *replog)
 
 void divergence_on_diverged(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)
 {
-    if (message->from == raft_status(replog->raft).leader) divergence_stop_serving(replog, message->index, effects);
+    if (message->from == raft_status(replog->raft).leader)
+        divergence_stop_serving(replog, message->diverged.index, effects);
 }

@@ -385,19 +385,19 @@ static void monitor_send(struct replog *replog, member_set loaded, struct replog
         struct peer_view *peer_view = &replog->peer_views[i];
         if (!monitor_exchanges_with(replog, peer_view->id)) continue;
         struct member_health *peer = &peer_view->health;
-        struct peer_message report = {.type = PEER_HEALTH,
-                                      .from = replog->config.raft.self,
-                                      .to = peer_view->id,
-                                      .context = peer->ping,
-                                      .offset = peer->ping != 0 ? (uint64_t)(now - peer->ping_at) : 0,
-                                      .data = buffer_bytes(&monitor->encoded)};
+        struct peer_message report = {
+            .type = PEER_HEALTH,
+            .from = replog->config.raft.self,
+            .to = peer_view->id,
+            .health = {.ping_sent_at = peer->ping_sent_at,
+                       .ping_held_for = peer->ping_sent_at != 0 ? now - peer->ping_arrived_at : 0,
+                       .report = buffer_bytes(&monitor->encoded)}};
         raft_effects_add_message(&effects->raft, &report);
-        peer->ping = 0;
+        peer->ping_sent_at = 0;
 
-        struct peer_message ping = {
-            .type = PEER_PING, .from = report.from, .to = report.to, .context = (uint64_t)now, .is_bulk = true};
+        struct peer_message ping = {.type = PEER_PING, .from = report.from, .to = report.to, .ping = {.sent_at = now}};
         if ((loaded & configuration_set_of(raft_members(replog->raft), peer_view->id)) != 0)
-            ping.total = monitor_padding_bytes(replog, peer_view);
+            ping.ping.padding_bytes = monitor_padding_bytes(replog, peer_view);
         raft_effects_add_message(&effects->raft, &ping);
     }
     monitor->leader_bytes = 0;
@@ -469,7 +469,7 @@ static void monitor_receive_report(struct replog *replog, struct member_health *
                                    const struct peer_message *message, struct replog_effects *effects)
 {
     struct health_statement statement;
-    if (!health_statement_decode(message->data, &statement)) return;
+    if (!health_statement_decode(message->health.report, &statement)) return;
     peer->statement = statement;
     peer->received_at = replog->current.now;
 
@@ -486,12 +486,11 @@ static void monitor_receive_report(struct replog *replog, struct member_health *
     if (statement.against != 0) monitor_depose_if_agreed(replog, effects);
 }
 
-bool monitor_receive(struct replog *replog, const struct peer_message *message, uint64_t payload_bytes,
-                     struct replog_effects *effects)
+bool monitor_receive(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)
 {
     struct health_monitor *monitor = &replog->health;
     if (message->type == PEER_APPEND || message->type == PEER_SNAPSHOT) {
-        monitor->leader_bytes += payload_bytes;
+        monitor->leader_bytes += peer_message_payload_bytes(message);
         return timer_is_running(monitor->deposed_timer, replog->current.now) &&
                message->term == monitor->deposed_term && message->term == raft_current_term(replog->raft);
     }
@@ -501,9 +500,9 @@ bool monitor_receive(struct replog *replog, const struct peer_message *message, 
     if (peer_view == NULL || !monitor_exchanges_with(replog, message->from)) return true;
     if (message->type == PEER_HEALTH) {
         monitor_receive_report(replog, &peer_view->health, message, effects);
-    } else if (peer_view->health.ping == 0) {
-        peer_view->health.ping = message->context;
-        peer_view->health.ping_at = replog->current.now;
+    } else if (peer_view->health.ping_sent_at == 0) {
+        peer_view->health.ping_sent_at = message->ping.sent_at;
+        peer_view->health.ping_arrived_at = replog->current.now;
     }
     return true;
 }

@@ -133,25 +133,27 @@ void leadership_annotate_messages(const struct replog *replog, struct replog_eff
     for (uint32_t i = 0; i < effects->raft.message_count; i++) {
         struct peer_message *message = &effects->raft.messages[i];
         if (message->type != PEER_APPEND_REPLY) continue;
-        message->disk_full = replog->current.disk_full;
-        message->budget = replog->config.memory_budget;
-        message->memory_level = replog->current.memory.level;
-        message->compact_to = replog->current.memory.compact_to;
-        message->priority = claimed_priority(replog);
+        struct peer_append_reply *reply = &message->append_reply;
+        reply->disk_full = replog->current.disk_full;
+        reply->memory_budget = replog->config.memory_budget;
+        reply->memory_level = replog->current.memory.level;
+        reply->compact_to = replog->current.memory.compact_to;
+        reply->priority = claimed_priority(replog);
     }
 }
 
 void leadership_receive(struct replog *replog, const struct peer_message *message)
 {
+    const struct peer_append_reply *reply = &message->append_reply;
     struct peer_view *peer_view = replog_peer_view(replog, message->from);
     if (peer_view == NULL) return;
-    peer_view->has_space = !message->disk_full;
-    peer_view->is_full = message->disk_full;
-    peer_view->memory_budget = message->budget;
+    peer_view->has_space = !reply->disk_full;
+    peer_view->is_full = reply->disk_full;
+    peer_view->memory_budget = reply->memory_budget;
     peer_view->memory =
-        (struct replog_memory){.level = (enum memory_level)MIN(message->memory_level, (uint32_t)MEMORY_EXCEEDED),
-                               .compact_to = message->compact_to};
-    peer_view->priority = message->priority;
+        (struct replog_memory){.level = (enum memory_level)MIN(reply->memory_level, (uint32_t)MEMORY_EXCEEDED),
+                               .compact_to = reply->compact_to};
+    peer_view->priority = reply->priority;
 }
 
 void leadership_reset(struct replog *replog)

@@ -219,13 +219,11 @@ static void proposal_forward(struct replog *replog, const struct proposal *write
                                    .from = replog->config.raft.self,
                                    .to = write->leader,
                                    .term = write->term,
-                                   .context = write->sequence,
-                                   .incarnation = replog->config.incarnation,
-                                   .requester = write->requester,
-                                   .owner = write->owner};
-    message.entries = mem_alloc(sizeof message.entries[0]);
-    message.entries[0] = entry_ref(write->entry);
-    message.entry_count = 1;
+                                   .forward = {.entry = entry_ref(write->entry),
+                                               .incarnation = replog->config.incarnation,
+                                               .sequence = write->sequence,
+                                               .requester = write->requester,
+                                               .owner = write->owner}};
     raft_effects_add_message(&effects->raft, &message);
 }
 
@@ -382,13 +380,12 @@ static void proposal_send_rejection(struct replog *replog, struct entry_identity
         dedup_reserve_slot(&replog->forwards_rejected, raft_members(replog->raft));
         dedup_record(&replog->forwards_rejected, identity.origin, identity.incarnation, identity.sequence);
     }
-    struct peer_message reply = {.type = PEER_FORWARD_REPLY,
-                                 .from = replog->config.raft.self,
-                                 .to = identity.origin,
-                                 .context = identity.sequence,
-                                 .incarnation = identity.incarnation,
-                                 .rejected = true,
-                                 .reason = reason};
+    struct peer_message reply = {
+        .type = PEER_FORWARD_REPLY,
+        .from = replog->config.raft.self,
+        .to = identity.origin,
+        .forward_reply = {
+            .incarnation = identity.incarnation, .sequence = identity.sequence, .rejected = true, .reason = reason}};
     raft_effects_add_message(&effects->raft, &reply);
 }
 
@@ -396,9 +393,10 @@ static void proposal_send_rejection(struct replog *replog, struct entry_identity
 static void proposal_reject_forward(struct replog *replog, const struct peer_message *message, enum error reason,
                                     struct replog_effects *effects)
 {
-    if (dedup_contains(&replog->forwards_accepted, message->from, message->incarnation, message->context)) return;
+    const struct peer_forward *forward = &message->forward;
+    if (dedup_contains(&replog->forwards_accepted, message->from, forward->incarnation, forward->sequence)) return;
     struct entry_identity identity = {
-        .origin = message->from, .incarnation = message->incarnation, .sequence = message->context};
+        .origin = message->from, .incarnation = forward->incarnation, .sequence = forward->sequence};
     proposal_send_rejection(replog, identity, reason, effects);
 }
 
@@ -406,11 +404,12 @@ static void proposal_reject_forward(struct replog *replog, const struct peer_mes
 static enum error proposal_accept_forward(struct replog *replog, const struct peer_message *message,
                                           struct replog_effects *effects)
 {
-    struct proposal proposal = {.entry = message->entries[0],
-                                .requester = message->requester,
+    const struct peer_forward *forward = &message->forward;
+    struct proposal proposal = {.entry = forward->entry,
+                                .requester = forward->requester,
                                 .deadline = TIME_NS_NEVER,
                                 .expires = replog->current.now + replog->config.request_timeout,
-                                .owner = message->owner != 0 ? message->owner : message->requester,
+                                .owner = forward->owner != 0 ? forward->owner : forward->requester,
                                 .term = message->term};
     struct raft_status status = raft_status(replog->raft);
     bool is_next = replog->write_queue.count == 0 || proposal.owner == 0;
@@ -421,7 +420,7 @@ static enum error proposal_accept_forward(struct replog *replog, const struct pe
     }
 
     /* Only the first copy is queued, and no later one overtakes it. So a queued command can still be rejected. */
-    if (dedup_contains(&replog->forwards_accepted, message->from, message->incarnation, message->context))
+    if (dedup_contains(&replog->forwards_accepted, message->from, forward->incarnation, forward->sequence))
         return ERR_OK;
     write_budgets_weigh(&replog->config, &proposal, 0);
     if (!write_budgets_may_wait(replog, &proposal)) return ERR_OVERLOADED;
@@ -457,16 +456,16 @@ static bool proposal_try_append_forward(struct replog *replog, struct proposal *
 
 void proposals_on_forward(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)
 {
-    struct entry_identity identity = {.origin = 0};
-    if (message->entry_count == 1) identity = entry_identity(message->entries[0]);
+    const struct peer_forward *forward = &message->forward;
+    struct entry_identity identity = entry_identity(forward->entry);
     /* Reject commands from non-members. Duplicates are detected only for members (dedup.h), so such a
        command could be applied twice. */
     if (configuration_find(raft_members(replog->raft), message->from) == NULL) {
         proposal_reject_forward(replog, message, ERR_NO_LEADER, effects);
         return;
     }
-    if (identity.origin == 0 || identity.origin != message->from || identity.sequence != message->context ||
-        identity.incarnation != message->incarnation) {
+    if (identity.origin == 0 || identity.origin != message->from || identity.sequence != forward->sequence ||
+        identity.incarnation != forward->incarnation) {
         logger_error(replog->logger, "rejected an invalid forwarded command", "from=%016" PRIx64, message->from);
         proposal_reject_forward(replog, message, ERR_BAD_REQUEST, effects);
         return;
@@ -494,14 +493,14 @@ void proposals_on_forward(struct replog *replog, const struct peer_message *mess
 
 void proposals_on_forward_reply(struct replog *replog, const struct peer_message *message)
 {
-    if (!message->rejected || message->incarnation != replog->config.incarnation) return;
-    struct proposal *write = proposal_find(replog, message->context);
+    const struct peer_forward_reply *reply = &message->forward_reply;
+    if (!reply->rejected || reply->incarnation != replog->config.incarnation) return;
+    struct proposal *write = proposal_find(replog, reply->sequence);
     if (write == NULL || write->leader == 0) return;
     /* The leader may have appended the first copy, and restarted before it rejected the second. */
     if (write->is_retransmitted) return;
 
-    enum error reason =
-        message->reason > ERR_OK && message->reason < ERROR_COUNT ? (enum error)message->reason : ERR_INTERNAL;
+    enum error reason = reply->reason > ERR_OK && reply->reason < ERROR_COUNT ? reply->reason : ERR_INTERNAL;
     if (reason != ERR_NO_LEADER) {
         proposal_fail(replog, write, reason);
         return;
@@ -618,8 +617,7 @@ void proposals_flush(struct replog *replog, struct replog_effects *effects)
                                          .from = replog->config.raft.self,
                                          .to = peer_view->id,
                                          .term = status.term,
-                                         .context = peer_view->replied,
-                                         .commit = status.commit};
+                                         .forward_reply = {.sequence = peer_view->replied, .commit = status.commit}};
             raft_effects_add_message(&effects->raft, &reply);
         }
         peer_view->replied = 0;

@@ -99,17 +99,10 @@ void replog_set_recovering(struct replog *replog, const struct raft_uncertainty 
 
 /* ---- events ---- */
 
-static uint64_t message_payload_bytes(const struct peer_message *message)
-{
-    uint64_t bytes = message->type == PEER_SNAPSHOT ? message->data.size : 0;
-    for (uint32_t i = 0; i < message->entry_count; i++) bytes += message->entries[i]->record_bytes;
-    return bytes;
-}
-
 static void replog_on_message(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)
 {
     const struct replog_machine *functions = replog->functions;
-    if (monitor_receive(replog, message, message_payload_bytes(message), effects)) return;
+    if (monitor_receive(replog, message, effects)) return;
     if (message->type == PEER_FORWARD) {
         proposals_on_forward(replog, message, effects);
         return;
@@ -118,7 +111,7 @@ static void replog_on_message(struct replog *replog, const struct peer_message *
         divergence_on_diverged(replog, message, effects);
         return;
     }
-    if (message->type == PEER_FORWARD_REPLY && message->rejected) {
+    if (message->type == PEER_FORWARD_REPLY && message->forward_reply.rejected) {
         proposals_on_forward_reply(replog, message);
         return;
     }
@@ -126,7 +119,8 @@ static void replog_on_message(struct replog *replog, const struct peer_message *
         witness_reject_request(replog, message, effects);
         return;
     }
-    if (message->type == PEER_MACHINE_REQUEST || (message->type == PEER_MACHINE_REPLY && message->rejected)) {
+    if (message->type == PEER_MACHINE_REQUEST ||
+        (message->type == PEER_MACHINE_REPLY && message->machine_reply.rejected)) {
         if (functions->requests.receive != NULL) functions->requests.receive(replog->machine, message, effects);
         return;
     }

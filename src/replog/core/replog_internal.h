@@ -123,8 +123,8 @@ struct member_health {
 
     struct health_window link;
     time_ns echoed_at;
-    uint64_t ping; /* the context of its oldest ping that wasn't echoed yet, or 0 */
-    time_ns ping_at;
+    time_ns ping_sent_at; /* of its oldest ping that wasn't echoed yet, by its own clock; 0 if there is none */
+    time_ns ping_arrived_at;
     uint32_t load_count; /* reports in a row at which its link needed load */
 
     struct health_verdict verdict; /* the last one that found it slow; HEALTH_OK again once slow_timer expires */
@@ -490,8 +490,7 @@ void leadership_check(struct replog *replog, struct replog_effects *effects);
 void monitor_flush(struct replog *replog, struct replog_effects *effects);
 time_ns monitor_deadline(const struct replog *replog);
 /* Call it with each message. Returns true if nobody else must see the message. */
-bool monitor_receive(struct replog *replog, const struct peer_message *message, uint64_t payload_bytes,
-                     struct replog_effects *effects);
+bool monitor_receive(struct replog *replog, const struct peer_message *message, struct replog_effects *effects);
 /* Call it when a WAL write has completed, before log_write_began is reset. */
 void monitor_measure_disk(struct replog *replog);
 /* Call it when this member has stepped down. */

@@ -77,10 +77,10 @@ void witness_reject_request(struct replog *replog, const struct peer_message *re
     struct peer_message reply = {.type = PEER_MACHINE_REPLY,
                                  .from = replog->config.raft.self,
                                  .to = request->from,
-                                 .context = request->context,
-                                 .incarnation = request->incarnation,
-                                 .rejected = true,
-                                 .reason = ERR_NO_LEADER};
+                                 .machine_reply = {.incarnation = request->machine_request.incarnation,
+                                                   .sequence = request->machine_request.sequence,
+                                                   .rejected = true,
+                                                   .error = ERR_NO_LEADER}};
     raft_effects_add_message(&effects->raft, &reply);
 }
 
@@ -140,13 +140,14 @@ void witness_annotate_messages(const struct replog *replog, struct replog_effect
     for (uint32_t i = 0; i < effects->raft.message_count; i++) {
         struct peer_message *message = &effects->raft.messages[i];
         if (message->type == PEER_APPEND_REPLY) {
-            message->wanted_index = replog->own_demand.index;
-            message->urgent = replog->own_demand.urgent;
+            message->append_reply.wanted_index = replog->own_demand.index;
+            message->append_reply.snapshot_is_urgent = replog->own_demand.urgent;
         } else if (message->type == PEER_APPEND && !replog->config.raft.witness &&
                    configuration_is_witness(raft_members(replog->raft), message->to)) {
-            message->held_index = held_by_data_members(replog);
-            message->open = replog->functions->authorize_change == NULL ||
-                            replog->functions->authorize_change(replog->machine, REPLOG_ANONYMOUS) == ERR_OK;
+            message->append.held_index = held_by_data_members(replog);
+            message->append.join_is_open =
+                replog->functions->authorize_change == NULL ||
+                replog->functions->authorize_change(replog->machine, REPLOG_ANONYMOUS) == ERR_OK;
         }
     }
 }
@@ -155,11 +156,14 @@ void witness_receive(struct replog *replog, const struct peer_message *message)
 {
     if (message->term != raft_current_term(replog->raft)) return;
     if (message->type == PEER_APPEND) {
-        replog->held_by_data_members = message->held_index;
-        replog->join_is_open = message->open;
+        replog->held_by_data_members = message->append.held_index;
+        replog->join_is_open = message->append.join_is_open;
     }
-    struct peer_view *peer_view = message->type == PEER_APPEND_REPLY ? replog_peer_view(replog, message->from) : NULL;
-    if (peer_view != NULL) peer_view->demand = (struct snapshot_demand){message->wanted_index, message->urgent};
+    if (message->type != PEER_APPEND_REPLY) return;
+
+    const struct peer_append_reply *reply = &message->append_reply;
+    struct peer_view *peer_view = replog_peer_view(replog, message->from);
+    if (peer_view != NULL) peer_view->demand = (struct snapshot_demand){reply->wanted_index, reply->snapshot_is_urgent};
 }
 
 void witness_send_snapshots(struct replog *replog, struct replog_effects *effects)

@@ -440,7 +440,7 @@ static void member_save_state(struct member *member, const struct raft_save *sav
    has no entries and doesn't confirm leadership for a read. */
 static bool message_is_urgent(const struct peer_message *message)
 {
-    return message->type != PEER_APPEND || message->entry_count > 0 || message->context != 0;
+    return message->type != PEER_APPEND || message->append.entry_count > 0 || message->append.read_round != 0;
 }
 
 static void member_execute_effects(struct member *member)

@@ -474,7 +474,7 @@ uint32_t member_ask_peers(struct member *member, uint64_t number, struct bytes q
     if (member->replog == NULL) return 0;
     const struct configuration *members = replog_members(member->replog);
     struct peer_message message = {
-        .type = PEER_QUESTION, .from = member->state.member, .context = number, .data = question};
+        .type = PEER_QUESTION, .from = member->state.member, .question = {.id = number, .data = question}};
     uint32_t count = 0;
     for (uint32_t i = 0; i < members->count; i++) {
         message.to = members->items[i].id;
@@ -485,19 +485,17 @@ uint32_t member_ask_peers(struct member *member, uint64_t number, struct bytes q
     return count;
 }
 
-static void member_respond_to_question(struct member *member, const struct peer_message *question)
+static void member_respond_to_question(struct member *member, const struct peer_message *message)
 {
     if (member->is_witness || member->handler->respond == NULL) return;
-    if (!peers_may_exchange_questions(member->peers, question->from)) return;
+    if (!peers_may_exchange_questions(member->peers, message->from)) return;
 
     struct buffer response = {0};
-    member->handler->respond(member->user, question->data, &response);
+    member->handler->respond(member->user, message->question.data, &response);
     struct peer_message reply = {.type = PEER_QUESTION_REPLY,
-                                 .from = question->to,
-                                 .to = question->from,
-                                 .context = question->context,
-                                 .is_bulk = true,
-                                 .data = buffer_bytes(&response)};
+                                 .from = message->to,
+                                 .to = message->from,
+                                 .question = {.id = message->question.id, .data = buffer_bytes(&response)}};
     if (response.size <= PEER_QUESTION_REPLY_BYTES_MAX) peers_send(member->peers, &reply);
     buffer_free(&response);
 }
@@ -512,7 +510,7 @@ static void member_on_peer_message(void *user, const struct peer_message *messag
     }
     if (message->type == PEER_QUESTION_REPLY) {
         if (member->handler->responded != NULL)
-            member->handler->responded(member->user, message->context, message->from, message->data);
+            member->handler->responded(member->user, message->question.id, message->from, message->question.data);
         return;
     }
 

@@ -28,9 +28,7 @@
 /* These functions append one frame to `out`. `message` is an encoded Handshake of at most PEER_PROTOBUF_BYTES_MAX. */
 void peer_handshake_frame_append(struct bytes message, struct buffer *out);
 void peer_fragment_frame_append(struct bytes fragment, struct buffer *out);
-void peer_message_encode(const struct peer_message *from, struct buffer *out);
-/* Returns the size of the message's entries or data. */
-size_t peer_message_trailer_bytes(const struct peer_message *message);
+void peer_message_encode(const struct peer_message *message, struct buffer *out);
 
 enum peer_frame_kind { PEER_FRAME_HANDSHAKE = 1, PEER_FRAME_MESSAGE = 2, PEER_FRAME_FRAGMENT = 3 };
 
@@ -44,12 +42,13 @@ enum peer_frame_kind { PEER_FRAME_HANDSHAKE = 1, PEER_FRAME_MESSAGE = 2, PEER_FR
 struct peer_frame {
     enum peer_frame_kind kind;
     struct bytes message; /* protobuf */
-    struct bytes trailer; /* entries, peer_message.data, or a fragment */
+    struct bytes trailer; /* a message's entries or data, or a fragment */
 };
 enum error peer_frame_next(struct bytes bytes, struct peer_frame *out, size_t *frame_bytes);
 
 /* Decodes a message frame. Returns ERR_BAD_FRAME if the message is invalid. Each entry is a new allocation, which
-   peer_message_release frees. out->data points into the frame. */
-enum error peer_message_decode(const struct peer_frame *frame, struct peer_message *out);
+   peer_message_release frees. Other data, such as a snapshot's chunk, points into the frame. Fields that the
+   message's type doesn't have are ignored. */
+enum error peer_message_decode(const struct peer_frame *frame, struct peer_message *message);
 
 #endif

@@ -372,10 +372,10 @@ void peers_refresh(struct peers *peers)
 static bool must_queue_as_bulk(const struct peer *peer, const struct peer_message *message)
 {
     const struct peer_connection *connection = peer->connection;
-    if (!message->is_bulk && message->entry_count == 0 && message->type != PEER_SNAPSHOT) return false;
+    if (!peer_message_is_bulk(message)) return false;
     if (connection->bulk.size > 0) return true;
     size_t ahead_bytes = connection->out.size + net_queued_bytes(connection->peers->ports->net, connection->stream);
-    return ahead_bytes + peer_message_trailer_bytes(message) > 2 * PEER_FRAGMENT_BYTES;
+    return ahead_bytes + peer_message_payload_bytes(message) > 2 * PEER_FRAGMENT_BYTES;
 }
 
 void peers_send(struct peers *peers, const struct peer_message *message)

@@ -17,7 +17,7 @@
  * packets stalls again and again, and a new connection needs many round trips. So after one such silence, that member's
  * connections get PEERS_STALL_TIMEOUTS times as long, until there has been none for PEERS_STALL_MEMORY.
  *
- * Bulk messages (peer_message.is_bulk) that the network doesn't take at once wait in a queue of their own, and leave it
+ * Bulk messages (peer_message_is_bulk) that the network doesn't take at once wait in a queue of their own, and leave it
  * in fragments. So heartbeats, votes, read barriers and renewals overtake them, even on a saturated link.
  *
  * Reconnecting continues indefinitely, with exponential backoff up to PEERS_BACKOFF_MAX. This module has no connect

@@ -100,7 +100,8 @@ static enum vote_decision check_candidate(const struct raft *raft, const struct 
     if (election_in_startup_wait(raft)) return VOTE_DENIED_JUST_STARTED;
     if (raft->recovering && !raft->extent_known && !raft->suspected) return VOTE_DENIED_RECOVERING;
     if (request->term < raft->no_vote_before_term) return VOTE_DENIED_MAY_HAVE_VOTED;
-    return log_is_up_to_date(raft, request->index, request->log_term) ? VOTE_GRANTED : VOTE_DENIED_LOG_BEHIND;
+    const struct peer_vote *vote = &request->vote;
+    return log_is_up_to_date(raft, vote->last_index, vote->last_term) ? VOTE_GRANTED : VOTE_DENIED_LOG_BEHIND;
 }
 
 static enum vote_decision decide_prevote(const struct raft *raft, const struct peer_message *request)
@@ -134,17 +135,17 @@ static void election_request_votes(struct raft *raft, enum peer_message_type typ
         if (!progress_is_member(&raft->peers[i])) continue;
         struct peer_message message = raft_message_to(raft, type, raft->peers[i].id);
         message.term = term;
-        message.index = raft->log.last_index;
-        message.log_term = raft_log_last_term(&raft->log);
-        message.transfer = raft->transfer_campaign;
+        message.vote.last_index = raft->log.last_index;
+        message.vote.last_term = raft_log_last_term(&raft->log);
+        message.vote.is_transfer = raft->transfer_campaign;
         raft_send(raft, &message, effects);
     }
 }
 
-static enum ballot ballot_of(const struct peer_message *reply)
+static enum ballot ballot_of(const struct peer_vote_reply *reply)
 {
-    if (reply->rejected) return BALLOT_DENIED;
-    return reply->recovering ? BALLOT_SUSPECTED : BALLOT_GRANTED;
+    if (reply->denied) return BALLOT_DENIED;
+    return reply->suspected ? BALLOT_SUSPECTED : BALLOT_GRANTED;
 }
 
 /* Returns the members, including this one, that have responded to the `request` with this ballot. */
@@ -298,8 +299,8 @@ static void election_reply(struct raft *raft, const struct peer_message *request
 {
     struct peer_message message = raft_message_to(raft, type, request->from);
     message.term = term;
-    message.rejected = decision != VOTE_GRANTED;
-    message.recovering = raft->suspected && !message.rejected;
+    message.vote_reply.denied = decision != VOTE_GRANTED;
+    message.vote_reply.suspected = raft->suspected && !message.vote_reply.denied;
     raft_send(raft, &message, effects);
 }
 
@@ -309,7 +310,7 @@ static void witness_check_candidate(struct raft *raft, const struct peer_message
 {
     if (!raft->config.witness || raft->is_ahead || raft_has_active_leader(raft)) return;
     if (configuration_is_witness(raft_members(raft), message->from)) return;
-    if (log_is_up_to_date(raft, message->index, message->log_term)) return;
+    if (log_is_up_to_date(raft, message->vote.last_index, message->vote.last_term)) return;
     raft->is_ahead = true;
     time_ns soon = raft->now + raft_random_time(raft, QUICK_RETRY, 2 * QUICK_RETRY);
     if (soon < raft->election_timer.at) timer_set(&raft->election_timer, soon);
@@ -338,8 +339,8 @@ void election_on_prevote_reply(struct raft *raft, const struct peer_message *mes
 {
     struct progress *peer = raft_peer(raft, message->from);
     if (raft->role != RAFT_PRE_CANDIDATE || peer == NULL) return;
-    if (!message->rejected && message->term != raft->term + 1) return;
-    peer->prevote = ballot_of(message);
+    if (!message->vote_reply.denied && message->term != raft->term + 1) return;
+    peer->prevote = ballot_of(&message->vote_reply);
     if (is_won_by_quorum(raft, PEER_PREVOTE) || is_won_with_all_voters(raft, PEER_PREVOTE)) {
         election_campaign(raft, false, effects);
     } else if (election_is_lost(raft, PEER_PREVOTE)) {
@@ -371,8 +372,8 @@ void election_on_vote_reply(struct raft *raft, const struct peer_message *messag
 {
     struct progress *peer = raft_peer(raft, message->from);
     if (!raft->is_vote_open || peer == NULL || message->term != raft->term) return;
-    if (raft->role != RAFT_CANDIDATE && !message->rejected) PROBE(LATE_VOTE_COUNTED);
-    peer->vote = ballot_of(message);
+    if (raft->role != RAFT_CANDIDATE && !message->vote_reply.denied) PROBE(LATE_VOTE_COUNTED);
+    peer->vote = ballot_of(&message->vote_reply);
     election_tally_votes(raft, effects);
     if (raft->role == RAFT_CANDIDATE && election_is_lost(raft, PEER_VOTE)) {
         member_id vote = raft->vote;

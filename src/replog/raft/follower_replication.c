@@ -23,29 +23,32 @@ static void follower_record_contradiction(struct raft *raft, raft_index index)
 
 static void follower_reject_append(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
-    bool is_missing = message->index > raft->log.last_index;
+    const struct peer_append *append = &message->append;
+    bool is_missing = append->previous_index > raft->log.last_index;
     raft_trace_append_rejection(raft, message,
                                 is_missing ? APPEND_REJECTED_MISSING_ENTRY : APPEND_REJECTED_TERM_MISMATCH);
 
-    struct peer_message reply = raft_message_to(raft, PEER_APPEND_REPLY, message->from);
-    reply.rejected = true;
-    reply.index = message->index;
-    reply.recovering = raft->recovering;
     /* The hint is the last local entry that can match the leader's log: its index and term are at most the append's
        previous index and term. */
-    reply.hint_index = raft_log_last_at_most(&raft->log, message->index, message->log_term);
-    reply.hint_term = raft_log_term(&raft->log, reply.hint_index);
+    raft_index hint = raft_log_last_at_most(&raft->log, append->previous_index, append->previous_term);
+    struct peer_message reply = raft_message_to(raft, PEER_APPEND_REPLY, message->from);
+    reply.append_reply = (struct peer_append_reply){.rejected = true,
+                                                    .rejected_index = append->previous_index,
+                                                    .hint_index = hint,
+                                                    .hint_term = raft_log_term(&raft->log, hint),
+                                                    .recovering = raft->recovering};
     raft->last_ack_at = ACK_AT_ONCE;
     raft_send_to_leader(raft, &reply, effects);
 }
 
-/* Appends the entries that follow index `previous`. Returns false if they are inconsistent with this log. */
-static bool follower_append_entries(struct raft *raft, raft_index previous, const struct peer_message *message)
+/* Appends the message's entries. Returns false if they are inconsistent with this log. */
+static bool follower_append_entries(struct raft *raft, const struct peer_message *message)
 {
+    const struct peer_append *append = &message->append;
     struct raft_log *log = &raft->log;
-    for (uint32_t i = 0; i < message->entry_count; i++) {
-        struct entry *entry = message->entries[i];
-        raft_index index = previous + 1 + i;
+    for (uint32_t i = 0; i < append->entry_count; i++) {
+        struct entry *entry = append->entries[i];
+        raft_index index = append->previous_index + 1 + i;
         if (entry_index(entry) != index || entry_term(entry) > message->term) return false;
         if (index < log->first_index) continue;
         if (index <= log->last_index) {
@@ -83,13 +86,13 @@ static bool follower_apply_is_backlogged(const struct raft *raft)
 static bool follower_ack_is_needed(const struct raft *raft)
 {
     time_ns interval = raft->config.election_timeout / 3;
-    return raft_acknowledged(raft) != raft->last_acked || raft->ack_context > raft->last_acked_context ||
+    return raft_acknowledged(raft) != raft->last_acked || raft->ack_read_round > raft->last_acked_read_round ||
            raft->now >= raft->last_ack_at + interval;
 }
 
 /* Counts an append with entries. Returns true if a quarter of the leader's window has arrived since the last
    acknowledgment. That happens only if the disk is slow, since each WAL write is acknowledged. */
-static bool follower_count_append(struct raft *raft, const struct peer_message *append)
+static bool follower_count_append(struct raft *raft, const struct peer_append *append)
 {
     for (uint32_t i = 0; i < append->entry_count; i++) raft->unacked_bytes += append->entries[i]->record_bytes;
     return ++raft->unacked_count >= PROGRESS_INFLIGHT_MAX / 4 ||
@@ -105,40 +108,41 @@ static bool follower_has_memory(const struct raft *raft)
 
 void follower_on_append(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
+    const struct peer_append *append = &message->append;
     struct raft_log *log = &raft->log;
-    raft_index previous = message->index;
-    if (raft->suspected && message->hint_index != 0) raft->clearing_index = message->hint_index;
+    raft_index previous = append->previous_index;
+    if (raft->suspected && append->clearing_index != 0) raft->clearing_index = append->clearing_index;
     if (raft->installing) {
         /* While a snapshot is being installed, accept no entries, but still acknowledge. Installing a large snapshot
            takes longer than an election timeout, and the leader would consider a silent follower to be down. */
-        if (message->context > raft->ack_context) raft->ack_context = message->context;
+        if (append->read_round > raft->ack_read_round) raft->ack_read_round = append->read_round;
         raft->ack_due = true;
         return;
     }
     /* Entries that were compacted away (before first_index) can't be compared. They are committed, so they match the
        leader's anyway. */
     bool compared = previous + 1 >= log->first_index;
-    if (previous > log->last_index || (compared && raft_log_term(log, previous) != message->log_term)) {
+    if (previous > log->last_index || (compared && raft_log_term(log, previous) != append->previous_term)) {
         if (previous <= raft->commit) follower_record_contradiction(raft, previous);
         follower_reject_append(raft, message, effects);
         return;
     }
-    if (!follower_append_entries(raft, previous, message)) {
+    if (!follower_append_entries(raft, message)) {
         if (raft->contradicted_index != 0) return;
         logger_error(raft->logger, "ignored an append that is inconsistent with this log",
                      "from=%016" PRIx64 " term=%" PRIu64 " index=%" PRIu64 " entries=%u", message->from, message->term,
-                     previous, message->entry_count);
+                     previous, append->entry_count);
         return;
     }
-    raft_index verified = previous + message->entry_count;
+    raft_index verified = previous + append->entry_count;
     if (verified > raft->verified) raft->verified = verified;
-    raft_update_commit(raft, message->commit);
-    if (message->context > raft->ack_context) raft->ack_context = message->context;
+    raft_update_commit(raft, append->commit);
+    if (append->read_round > raft->ack_read_round) raft->ack_read_round = append->read_round;
     /* Acknowledge now only if the entries are already durable. Otherwise the acknowledgment is sent when their WAL
        write completes. */
-    if (message->entry_count > 0 && raft->verified <= log->durable_index) raft->ack_due = true;
-    if (message->entry_count > 0 && follower_count_append(raft, message)) raft->ack_due = true;
-    if (message->entry_count == 0 && follower_ack_is_needed(raft)) raft->ack_due = true;
+    if (append->entry_count > 0 && raft->verified <= log->durable_index) raft->ack_due = true;
+    if (append->entry_count > 0 && follower_count_append(raft, append)) raft->ack_due = true;
+    if (append->entry_count == 0 && follower_ack_is_needed(raft)) raft->ack_due = true;
     recovering_continue(raft, effects);
 }
 
@@ -147,18 +151,20 @@ void follower_acknowledge(struct raft *raft, struct raft_effects *effects)
     bool waits = follower_apply_is_backlogged(raft);
     raft->ack_due = waits; /* while applying is backlogged, a later flush acknowledges the remaining entries */
     if (raft->role != RAFT_FOLLOWER || raft->leader == 0) return;
-    struct peer_message reply = raft_message_to(raft, PEER_APPEND_REPLY, raft->leader);
-    reply.index = raft_acknowledged(raft);
-    if (waits && raft->last_acked < reply.index) reply.index = raft->last_acked;
-    if (!waits && follower_has_memory(raft) && raft->verified > reply.index) reply.received_index = raft->verified;
-    reply.context = raft->ack_context;
-    reply.recovering = raft->recovering;
-    raft->last_acked = reply.index;
-    raft->last_acked_context = reply.context;
+    struct peer_message message = raft_message_to(raft, PEER_APPEND_REPLY, raft->leader);
+    struct peer_append_reply *reply = &message.append_reply;
+    reply->match_index = raft_acknowledged(raft);
+    if (waits && raft->last_acked < reply->match_index) reply->match_index = raft->last_acked;
+    if (!waits && follower_has_memory(raft) && raft->verified > reply->match_index)
+        reply->received_index = raft->verified;
+    reply->read_round = raft->ack_read_round;
+    reply->recovering = raft->recovering;
+    raft->last_acked = reply->match_index;
+    raft->last_acked_read_round = reply->read_round;
     raft->last_ack_at = raft->now;
     raft->unacked_count = 0;
     raft->unacked_bytes = 0;
-    raft_send_to_leader(raft, &reply, effects);
+    raft_send_to_leader(raft, &message, effects);
 }
 
 /* ---- recovery of lost entries and votes (raft.h, 'Recovering') ---- */

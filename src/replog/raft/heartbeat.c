@@ -7,13 +7,14 @@
 void heartbeat_send(struct raft *raft, struct progress *peer, uint64_t read_round, struct raft_effects *effects)
 {
     struct peer_message message = raft_message_to(raft, PEER_APPEND, peer->id);
+    struct peer_append *append = &message.append;
     /* Refer to an entry that the follower has acknowledged, or to index 0 if that entry was compacted away. Either way,
        the follower never rejects the heartbeat. */
-    message.index = peer->match + 1 < raft->log.first_index ? 0 : peer->match;
-    message.log_term = message.index == 0 ? 0 : raft_log_term(&raft->log, message.index);
-    message.commit = raft->commit;
-    message.context = read_round;
-    message.hint_index = raft_clearing_index(raft, peer);
+    append->previous_index = peer->match + 1 < raft->log.first_index ? 0 : peer->match;
+    append->previous_term = append->previous_index == 0 ? 0 : raft_log_term(&raft->log, append->previous_index);
+    append->commit = raft->commit;
+    append->read_round = read_round;
+    append->clearing_index = raft_clearing_index(raft, peer);
     raft_send(raft, &message, effects);
     if (peer->state == PROGRESS_REPLICATE) progress_record_sent_commit(raft, peer, peer->next - 1);
 }

@@ -88,15 +88,16 @@ static void send_append(struct raft *raft, struct progress *peer, struct entry *
         bytes -= entries[--count]->record_bytes;
 
     struct peer_message message = raft_message_to(raft, PEER_APPEND, peer->id);
-    message.index = peer->next - 1;
-    message.log_term = raft_log_term(&raft->log, peer->next - 1);
-    message.commit = raft->commit;
-    message.hint_index = raft_clearing_index(raft, peer);
-    message.is_bulk = true;
+    struct peer_append *append = &message.append;
+    append->previous_index = peer->next - 1;
+    append->previous_term = raft_log_term(&raft->log, peer->next - 1);
+    append->commit = raft->commit;
+    append->clearing_index = raft_clearing_index(raft, peer);
+    append->is_bulk = true;
     if (count > 0) {
-        message.entries = mem_alloc(count * sizeof message.entries[0]);
-        message.entry_count = count;
-        for (uint32_t i = 0; i < count; i++) message.entries[i] = entry_ref(entries[i]);
+        append->entries = mem_alloc(count * sizeof append->entries[0]);
+        append->entry_count = count;
+        for (uint32_t i = 0; i < count; i++) append->entries[i] = entry_ref(entries[i]);
     }
     raft_send(raft, &message, effects);
     progress_record_sent_commit(raft, peer, peer->next - 1 + count);
@@ -321,9 +322,9 @@ raft_index leader_held_by_all(const struct raft *raft)
     return index;
 }
 
-static void leader_on_rejection(struct raft *raft, struct progress *peer, const struct peer_message *message)
+static void leader_on_rejection(struct raft *raft, struct progress *peer, const struct peer_append_reply *reply)
 {
-    if (message->index <= peer->match) return; /* a late reply */
+    if (reply->rejected_index <= peer->match) return; /* a late reply */
     if (peer->state == PROGRESS_SNAPSHOT) return;
     /*
      * When one append is lost, the follower rejects every append that was sent after it. Reacting to each of these
@@ -331,16 +332,16 @@ static void leader_on_rejection(struct raft *raft, struct progress *peer, const 
      * While searching for the point where the logs match, ignore all rejections but that of the last try. At any
      * time, ignore those that predate the follower's last acknowledgment.
      */
-    if (peer->state == PROGRESS_SEARCH && message->index != peer->next - 1) return;
-    if (message->hint_index < peer->match) return;
+    if (peer->state == PROGRESS_SEARCH && reply->rejected_index != peer->next - 1) return;
+    if (reply->hint_index < peer->match) return;
     PROBE(APPEND_REJECTED);
-    raft_index hint = raft_log_last_at_most(&raft->log, message->hint_index, message->hint_term);
+    raft_index hint = raft_log_last_at_most(&raft->log, reply->hint_index, reply->hint_term);
     raft_index next = hint + 1;
-    if (next > message->index) next = message->index;
+    if (next > reply->rejected_index) next = reply->rejected_index;
     /* If the follower's hint is before first_index - 1, the leader no longer has that entry to compare. Setting `next`
        below first_index causes a snapshot to be sent. */
-    if (message->hint_index + 1 < raft->log.first_index) next = message->hint_index + 1;
-    if (raft_log_term(&raft->log, hint) > message->hint_term) next = hint;
+    if (reply->hint_index + 1 < raft->log.first_index) next = reply->hint_index + 1;
+    if (raft_log_term(&raft->log, hint) > reply->hint_term) next = hint;
     if (next <= peer->match) next = peer->match + 1;
     progress_search(peer);
     peer->next = next;
@@ -366,19 +367,20 @@ static void leader_on_received(struct raft *raft, struct progress *peer, raft_in
 
 void leader_on_append_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
+    const struct peer_append_reply *reply = &message->append_reply;
     struct progress *peer = raft_peer(raft, message->from);
     if (raft->role != RAFT_LEADER || peer == NULL) return;
     bool was_recovering = peer->recovering;
-    if (message->recovering && !message->rejected) PROBE(ACK_OF_RECOVERING);
+    if (reply->recovering && !reply->rejected) PROBE(ACK_OF_RECOVERING);
     if (!message->unsaved) {
         peer->last_contact = raft->now;
-        peer->recovering = message->recovering;
+        peer->recovering = reply->recovering;
     }
-    if (message->rejected) {
-        leader_on_rejection(raft, peer, message);
+    if (reply->rejected) {
+        leader_on_rejection(raft, peer, reply);
         return;
     }
-    raft_index received = MAX(message->index, message->received_index);
+    raft_index received = MAX(reply->match_index, reply->received_index);
     if (received > raft->log.last_index) {
         logger_error(raft->logger, "ignored an acknowledgment beyond the end of the log",
                      "index=%" PRIu64 " last_index=%" PRIu64, received, raft->log.last_index);
@@ -387,14 +389,14 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
     leader_on_received(raft, peer, received);
     if (message->unsaved) return;
 
-    /* A recovering follower's reply doesn't confirm this member's leadership for reads. The heartbeat round (`context`)
+    /* A recovering follower's reply doesn't confirm this member's leadership for reads. The round of heartbeats
        can still be confirmed later, because the follower acknowledges it again once it has recovered. */
-    if (!message->recovering && message->context > peer->read_round && message->context <= raft->read_round) {
-        peer->read_round = message->context;
+    if (!reply->recovering && reply->read_round > peer->read_round && reply->read_round <= raft->read_round) {
+        peer->read_round = reply->read_round;
         read_index_acked(raft, effects);
     }
-    bool advanced = message->index > peer->match;
-    if (advanced) peer->match = message->index;
+    bool advanced = reply->match_index > peer->match;
+    if (advanced) peer->match = reply->match_index;
     peer->caught_up |= progress_has_caught_up(raft, peer);
     if (advanced || was_recovering != peer->recovering) {
         leader_advance_commit(raft);

@@ -55,6 +55,11 @@ void raft_recover_commit(struct raft *raft, raft_index commit)
 
 /* ---- messages ---- */
 
+static void raft_learn_commit(struct raft *raft, member_id from, raft_index commit)
+{
+    if (raft->role == RAFT_FOLLOWER && raft->leader == from) raft_update_commit(raft, commit);
+}
+
 static void raft_on_message(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
     if (raft_peer(raft, message->from) == NULL || raft_term_is_implausible(raft, message->from, message->term)) return;
@@ -88,23 +93,23 @@ static void raft_on_message(struct raft *raft, const struct peer_message *messag
         break;
     case PEER_READ:
         /* Exclude the follower from quorums until an acknowledgment shows that it has recovered. */
-        if (message->recovering) raft_peer(raft, message->from)->recovering = true;
-        read_index_request(raft, message->from, message->context, effects);
+        if (message->read.recovering) raft_peer(raft, message->from)->recovering = true;
+        read_index_request(raft, message->from, message->read.id, effects);
         break;
     case PEER_READ_REPLY:
         if (!read_index_on_reply(raft, message, effects)) {
             /* The reply shows that its sender is no longer the leader. Clear raft->leader, or the read would be retried
                with the same member and rejected again. */
             raft_become_follower(raft, raft->term, 0, effects);
-        } else if (message->context == READ_CONTEXT_RECOVERY && raft->recovery_read_index != 0) {
+        } else if (message->read_reply.id == READ_CONTEXT_RECOVERY && raft->recovery_read_index != 0) {
             recovering_continue(raft, effects);
         }
         break;
     case PEER_FORWARD_REPLY:
+        if (!message->forward_reply.rejected) raft_learn_commit(raft, message->from, message->forward_reply.commit);
+        break;
     case PEER_MACHINE_REPLY:
-        if (raft->role == RAFT_FOLLOWER && raft->leader == message->from && !message->rejected) {
-            raft_update_commit(raft, message->commit);
-        }
+        if (!message->machine_reply.rejected) raft_learn_commit(raft, message->from, message->machine_reply.commit);
         break;
     default:
         break; /* snapshot replies and forwarded commands are handled outside of Raft */

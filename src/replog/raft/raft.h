@@ -281,7 +281,7 @@ struct raft_effects {
 
 /* Adds a message to send immediately, and takes ownership of its entries. Unlike Raft's own messages, it doesn't wait
    for term and vote to be saved, so it must not reveal a term or vote that isn't durable yet. */
-void raft_effects_add_message(struct raft_effects *effects, struct peer_message *message);
+void raft_effects_add_message(struct raft_effects *effects, const struct peer_message *message);
 void raft_effects_add_snapshot_peer(struct raft_effects *effects, member_id peer);
 void raft_effects_clear(struct raft_effects *effects);
 void raft_effects_free(struct raft_effects *effects);

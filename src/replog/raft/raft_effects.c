@@ -2,12 +2,10 @@
    message is deferred until the current term and vote are durable. */
 #include "replog/raft/raft_internal.h"
 
-void raft_effects_add_message(struct raft_effects *effects, struct peer_message *message)
+void raft_effects_add_message(struct raft_effects *effects, const struct peer_message *message)
 {
     MEM_GROW(effects->messages, effects->message_count, effects->message_capacity);
     effects->messages[effects->message_count++] = *message;
-    message->entries = NULL;
-    message->entry_count = 0;
 }
 
 void effects_add_read(struct raft_effects *effects, const struct raft_read_result *read)
@@ -74,7 +72,7 @@ struct peer_message raft_message_to(const struct raft *raft, enum peer_message_t
     return (struct peer_message){.type = type, .from = raft->config.self, .to = to, .term = raft->term};
 }
 
-void raft_send(struct raft *raft, struct peer_message *message, struct raft_effects *effects)
+void raft_send(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
     if (raft_state_durable(raft)) {
         raft_effects_add_message(effects, message);
@@ -83,8 +81,6 @@ void raft_send(struct raft *raft, struct peer_message *message, struct raft_effe
     MEM_GROW(raft->waiting, raft->waiting_count, raft->waiting_capacity);
     raft->waiting[raft->waiting_count++] =
         (struct waiting_message){.message = *message, .save_number = raft->needed_number};
-    message->entries = NULL;
-    message->entry_count = 0;
 }
 
 void raft_send_to_leader(struct raft *raft, struct peer_message *message, struct raft_effects *effects)

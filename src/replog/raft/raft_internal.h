@@ -262,10 +262,10 @@ struct raft {
     uint32_t unacked_count; /* appends with entries since the last acknowledgment */
     uint64_t unacked_bytes;
     bool ack_due;
-    uint64_t ack_context;
+    uint64_t ack_read_round;
     bool installing;       /* a snapshot is replacing the log */
     raft_index last_acked; /* the index in the last acknowledgment */
-    uint64_t last_acked_context;
+    uint64_t last_acked_read_round;
     time_ns last_ack_at;
 
     /* The members, in every role. */
@@ -347,7 +347,7 @@ void raft_require_save(struct raft *raft);
 struct peer_message raft_message_to(const struct raft *raft, enum peer_message_type type, member_id to);
 /* Sends the message once the current term and vote are durable (durability rule 1 in raft.h). Takes ownership of its
    entries. */
-void raft_send(struct raft *raft, struct peer_message *message, struct raft_effects *effects);
+void raft_send(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 /* Like raft_send, for a follower's reply or read request. It waits for a save only while this member recovers. */
 void raft_send_to_leader(struct raft *raft, struct peer_message *message, struct raft_effects *effects);
 /* Drops this member's vote replies to `peer` that are still waiting for the vote to be saved. Called when the peer
@@ -445,7 +445,7 @@ void raft_set_vote(struct raft *raft, raft_term term, member_id vote);
 void raft_recover_term(struct raft *raft, raft_term term);
 /* These write to the debug log why a vote was denied, or why an append was rejected. */
 void raft_trace_vote_denial(const struct raft *raft, const struct peer_message *request, enum vote_decision reason);
-void raft_trace_append_rejection(const struct raft *raft, const struct peer_message *append,
+void raft_trace_append_rejection(const struct raft *raft, const struct peer_message *message,
                                  enum append_rejection reason);
 void raft_reset_election_timer(struct raft *raft);
 /* Returns true if vote requests are ignored because the leader was active recently (dissertation §4.2.3). */

@@ -35,12 +35,10 @@ static void read_index_respond(struct raft *raft, const struct pending_read *rea
         return;
     }
     struct peer_message message = raft_message_to(raft, PEER_READ_REPLY, read->from);
-    message.context = read->context;
-    message.index = read->index;
+    message.read_reply = (struct peer_read_reply){
+        .id = read->context, .rejected = error != ERR_OK, .read_index = read->index, .commit = raft->commit};
     if (read->context == READ_CONTEXT_RECOVERY && error == ERR_OK)
-        message.index = MAX(read->index, MIN(raft_members(raft)->index, raft->log.last_index));
-    message.commit = raft->commit;
-    message.rejected = error != ERR_OK;
+        message.read_reply.read_index = MAX(read->index, MIN(raft_members(raft)->index, raft->log.last_index));
     raft_send(raft, &message, effects);
 }
 
@@ -57,8 +55,7 @@ void read_index_request(struct raft *raft, member_id from, uint64_t context, str
         return;
     }
     struct peer_message message = raft_message_to(raft, PEER_READ, raft->leader);
-    message.context = context;
-    message.recovering = raft->recovering;
+    message.read = (struct peer_read){.id = context, .recovering = raft->recovering};
     raft_send_to_leader(raft, &message, effects);
     pending_read_push(&raft->forwarded, &raft->forwarded_count, &raft->forwarded_capacity, read);
 }
@@ -127,24 +124,25 @@ void read_index_acked(struct raft *raft, struct raft_effects *effects)
 
 bool read_index_on_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
+    const struct peer_read_reply *reply = &message->read_reply;
     if (message->from != raft->leader) return true;
     for (uint32_t i = 0; i < raft->forwarded_count; i++) {
-        if (raft->forwarded[i].context != message->context) continue;
-        if (message->rejected) {
+        if (raft->forwarded[i].context != reply->id) continue;
+        if (reply->rejected) {
             PROBE(READ_REJECTED);
             return false;
         }
         struct pending_read read = raft->forwarded[i];
         raft->forwarded[i] = raft->forwarded[--raft->forwarded_count];
-        raft_update_commit(raft, message->commit);
+        raft_update_commit(raft, reply->commit);
         if (read.context == READ_CONTEXT_RECOVERY) {
             timer_stop(&raft->recovery_read_retry);
             /* A recovery_read_index of 0 means "no reply yet". A reply's index is at least 1, because a leader replies
                only after it has committed an entry. */
-            raft->recovery_read_index = message->index;
+            raft->recovery_read_index = reply->read_index;
             return true;
         }
-        struct raft_read_result result = {.context = read.context, .index = message->index};
+        struct raft_read_result result = {.context = read.context, .index = reply->read_index};
         effects_add_read(effects, &result);
         return true;
     }

@@ -98,8 +98,8 @@ void raft_become_follower(struct raft *raft, raft_term term, member_id leader, s
     }
     if (raft->role != RAFT_FOLLOWER || raft->leader != leader || new_term) {
         raft->verified = raft->leader_commit = 0;
-        raft->ack_context = 0;
-        raft->last_acked_context = 0;
+        raft->ack_read_round = 0;
+        raft->last_acked_read_round = 0;
         raft->last_ack_at = ACK_AT_ONCE;
         timer_stop(&raft->recovery_read_retry);
         raft->clearing_index = 0;
@@ -123,11 +123,11 @@ void raft_trace_vote_denial(const struct raft *raft, const struct peer_message *
     logger_debug(raft->logger, request->type == PEER_PREVOTE ? "denied a pre-vote" : "denied a vote",
                  "reason=%s candidate=%016" PRIx64 " term=%" PRIu64 " last_index=%" PRIu64 " last_term=%" PRIu64
                  " own_term=%" PRIu64 " own_last_index=%" PRIu64 " own_last_term=%" PRIu64,
-                 reasons[reason], request->from, request->term, request->index, request->log_term, raft->term,
-                 raft->log.last_index, raft_log_last_term(&raft->log));
+                 reasons[reason], request->from, request->term, request->vote.last_index, request->vote.last_term,
+                 raft->term, raft->log.last_index, raft_log_last_term(&raft->log));
 }
 
-void raft_trace_append_rejection(const struct raft *raft, const struct peer_message *append,
+void raft_trace_append_rejection(const struct raft *raft, const struct peer_message *message,
                                  enum append_rejection reason)
 {
     static const char *const reasons[] = {
@@ -135,11 +135,12 @@ void raft_trace_append_rejection(const struct raft *raft, const struct peer_mess
         [APPEND_REJECTED_MISSING_ENTRY] = "missing_entry",
         [APPEND_REJECTED_TERM_MISMATCH] = "term_mismatch",
     };
+    const struct peer_append *append = &message->append;
     logger_debug(raft->logger, "rejected an append",
                  "reason=%s from=%016" PRIx64 " term=%" PRIu64 " prev_index=%" PRIu64 " prev_term=%" PRIu64
                  " own_term=%" PRIu64 " own_last_index=%" PRIu64 " own_prev_term=%" PRIu64,
-                 reasons[reason], append->from, append->term, append->index, append->log_term, raft->term,
-                 raft->log.last_index, raft_log_term(&raft->log, append->index));
+                 reasons[reason], message->from, message->term, append->previous_index, append->previous_term,
+                 raft->term, raft->log.last_index, raft_log_term(&raft->log, append->previous_index));
 }
 
 void raft_record_peer_term(struct raft *raft, member_id id, raft_term term)
@@ -160,19 +161,20 @@ static bool is_from_leader(enum peer_message_type type)
 
 static void reject_old_term(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
-    struct peer_message reply = raft_message_to(raft, PEER_APPEND_REPLY, message->from);
     if (message->type == PEER_VOTE) {
-        reply.type = PEER_VOTE_REPLY;
         raft_trace_vote_denial(raft, message, VOTE_DENIED_STALE_TERM);
-    } else if (message->type == PEER_APPEND) {
-        raft_trace_append_rejection(raft, message, APPEND_REJECTED_STALE_TERM);
-    } else if (!is_from_leader(message->type)) {
-        return;
+        struct peer_message reply = raft_message_to(raft, PEER_VOTE_REPLY, message->from);
+        reply.vote_reply = (struct peer_vote_reply){.denied = true, .last_index = message->vote.last_index};
+        raft_send(raft, &reply, effects);
+    } else if (is_from_leader(message->type)) {
+        bool is_append = message->type == PEER_APPEND;
+        if (is_append) raft_trace_append_rejection(raft, message, APPEND_REJECTED_STALE_TERM);
+        struct peer_message reply = raft_message_to(raft, PEER_APPEND_REPLY, message->from);
+        reply.append_reply.rejected = true;
+        reply.append_reply.rejected_index = is_append ? message->append.previous_index : message->snapshot.last_index;
+        reply.append_reply.recovering = raft->recovering;
+        raft_send(raft, &reply, effects);
     }
-    reply.rejected = true;
-    reply.index = message->index;
-    reply.recovering = raft->recovering && reply.type == PEER_APPEND_REPLY; /* on a vote, it would be a ballot */
-    raft_send(raft, &reply, effects);
 }
 
 /*
@@ -195,14 +197,14 @@ bool raft_handle_term(struct raft *raft, const struct peer_message *message, str
     enum peer_message_type type = message->type;
     if (type == PEER_PREVOTE || type == PEER_FORWARD || type == PEER_DIVERGED) return true;
     if (type == PEER_SNAPSHOT_REPLY) return true; /* the sender's term may not be durable yet */
-    if (type == PEER_PREVOTE_REPLY && (!message->rejected || message->term <= raft->term)) return true;
+    if (type == PEER_PREVOTE_REPLY && (!message->vote_reply.denied || message->term <= raft->term)) return true;
     if (!message->unsaved) raft_record_peer_term(raft, message->from, message->term);
     if (message->term < raft->term) {
         reject_old_term(raft, message, effects);
         return false;
     }
     if (message->term > raft->term) {
-        if (type == PEER_VOTE && !message->transfer && raft_has_active_leader(raft)) {
+        if (type == PEER_VOTE && !message->vote.is_transfer && raft_has_active_leader(raft)) {
             raft_trace_vote_denial(raft, message, VOTE_DENIED_LEADER_ACTIVE);
             return false;
         }

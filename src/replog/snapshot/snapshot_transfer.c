@@ -20,11 +20,11 @@ static void send_snapshot_reply(struct snapshot_store *store, const struct peer_
         .from = *store->config.self,
         .to = to->from,
         .term = to->term,
-        .index = to->index,
-        .log_term = to->log_term,
-        .offset = offset,
-        .rejected = rejected,
-        .reason = (uint32_t)reason,
+        .snapshot_reply = {.last_index = to->snapshot.last_index,
+                           .last_term = to->snapshot.last_term,
+                           .received_bytes = offset,
+                           .rejected = rejected,
+                           .reason = reason},
     };
     store->callbacks.send(store->user, &message);
 }
@@ -32,8 +32,10 @@ static void send_snapshot_reply(struct snapshot_store *store, const struct peer_
 static void reply_to_leader(struct snapshot_store *store, uint64_t offset, bool rejected, enum error reason)
 {
     struct snapshot_receive *receive = &store->receive;
-    struct peer_message to = {
-        .from = receive->leader, .term = receive->leader_term, .index = receive->index, .log_term = receive->log_term};
+    struct peer_message to = {.type = PEER_SNAPSHOT,
+                              .from = receive->leader,
+                              .term = receive->leader_term,
+                              .snapshot = {.last_index = receive->index, .last_term = receive->log_term}};
     send_snapshot_reply(store, &to, offset, rejected, reason);
 }
 
@@ -61,8 +63,8 @@ static void finish_receive(struct snapshot_store *store)
     free_receive_state(receive);
     *receive = (struct snapshot_receive){0};
     if (waiting.from == 0) return;
-    if (has_snapshot_at(store, waiting.index)) {
-        send_snapshot_reply(store, &waiting, waiting.total, false, ERR_OK);
+    if (has_snapshot_at(store, waiting.snapshot.last_index)) {
+        send_snapshot_reply(store, &waiting, waiting.snapshot.size_bytes, false, ERR_OK);
     } else {
         send_snapshot_reply(store, &waiting, 0, true, ERR_OK);
     }
@@ -330,35 +332,36 @@ static void receive_task_done(struct snapshot_store *store)
     }
 }
 
-static void begin_receive(struct snapshot_store *store, const struct peer_message *message)
+static void begin_receive(struct snapshot_store *store, const struct peer_snapshot *chunk)
 {
     struct snapshot_receive *receive = &store->receive;
     receive->state = RECEIVE_RECEIVING;
-    receive->index = message->index;
-    receive->log_term = message->log_term;
-    receive->total = message->total;
+    receive->index = chunk->last_index;
+    receive->log_term = chunk->last_term;
+    receive->total = chunk->size_bytes;
     receive->reader = snapshot_reader_new();
     receive->metadata = (struct snapshot_metadata){.epoch = store->next_epoch++};
     logger_info(store->config.logger, "receiving snapshot from the leader", "index=%" PRIu64 " bytes=%" PRIu64,
-                message->index, message->total);
+                chunk->last_index, chunk->size_bytes);
     snapshot_task_begin(&receive->task, store, receive_task_done, receive->metadata.epoch);
-    receive->task.space_needed = message->total;
+    receive->task.space_needed = chunk->size_bytes;
 }
 
 static void accept_snapshot_bytes(struct snapshot_store *store, const struct peer_message *message)
 {
+    const struct peer_snapshot *chunk = &message->snapshot;
     struct snapshot_receive *receive = &store->receive;
-    if (message->offset > receive->accepted) {
+    if (chunk->offset > receive->accepted) {
         send_snapshot_reply(store, message, receive->accepted, true, ERR_OK); /* a gap: the sender must rewind */
         return;
     }
-    uint64_t end = message->offset + message->data.size;
+    uint64_t end = chunk->offset + chunk->data.size;
     if (end <= receive->accepted) {
         send_snapshot_reply(store, message, receive->accepted, false, ERR_OK); /* a duplicate */
         return;
     }
-    size_t known = (size_t)(receive->accepted - message->offset);
-    struct bytes fresh = bytes_of(message->data.data + known, message->data.size - known);
+    size_t known = (size_t)(receive->accepted - chunk->offset);
+    struct bytes fresh = bytes_of(chunk->data.data + known, chunk->data.size - known);
     if (receive->incoming.size + fresh.size > INCOMING_BYTES_MAX) return;
     if (!verify_incoming(store, fresh)) return;
     buffer_append(&receive->incoming, fresh.data, fresh.size);
@@ -368,23 +371,24 @@ static void accept_snapshot_bytes(struct snapshot_store *store, const struct pee
 
 void snapshot_store_receive(struct snapshot_store *store, struct replog *replog, const struct peer_message *message)
 {
+    const struct peer_snapshot *chunk = &message->snapshot;
     struct snapshot_receive *receive = &store->receive;
-    if (store->failed || message->index == 0 || message->total == 0 || message->offset > message->total ||
-        message->data.size > message->total - message->offset) {
+    if (store->failed || chunk->last_index == 0 || chunk->size_bytes == 0 || chunk->offset > chunk->size_bytes ||
+        chunk->data.size > chunk->size_bytes - chunk->offset) {
         return;
     }
     if (receive->state == RECEIVE_IDLE) {
-        if (has_snapshot_at(store, message->index)) {
-            send_snapshot_reply(store, message, message->total, false, ERR_OK);
+        if (has_snapshot_at(store, chunk->last_index)) {
+            send_snapshot_reply(store, message, chunk->size_bytes, false, ERR_OK);
             return;
         }
-        begin_receive(store, message);
+        begin_receive(store, chunk);
     }
-    bool same =
-        receive->index == message->index && receive->log_term == message->log_term && receive->total == message->total;
+    bool same = receive->index == chunk->last_index && receive->log_term == chunk->last_term &&
+                receive->total == chunk->size_bytes;
     if (!same || receive->aborted) {
         receive->waiting = *message;
-        receive->waiting.data = (struct bytes){0};
+        receive->waiting.snapshot.data = (struct bytes){0};
         if (receive->state == RECEIVE_RECEIVING && !receive->aborted) abort_receive(store, ERR_OK);
         return;
     }
@@ -507,11 +511,11 @@ static void snapshot_send_read_done(struct disk_job *job)
         .from = *store->config.self,
         .to = sender->peer,
         .term = sender->term,
-        .index = sender->snapshot.index,
-        .log_term = sender->snapshot.term,
-        .offset = sender->read_offset,
-        .total = sender->snapshot.size_bytes,
-        .data = bytes_of(sender->data, sender->read_got),
+        .snapshot = {.last_index = sender->snapshot.index,
+                     .last_term = sender->snapshot.term,
+                     .size_bytes = sender->snapshot.size_bytes,
+                     .offset = sender->read_offset,
+                     .data = bytes_of(sender->data, sender->read_got)},
     };
     store->callbacks.send(store->user, &message);
     sender_pump(sender);
@@ -609,33 +613,33 @@ void snapshot_store_stop_sending(struct snapshot_store *store)
 
 void snapshot_store_handle_reply(struct snapshot_store *store, const struct peer_message *message)
 {
+    const struct peer_snapshot_reply *reply = &message->snapshot_reply;
     struct snapshot_sender *sender = message->from == 0 ? NULL : find_sender(store, message->from);
     if (store->failed || sender == NULL || !sender->active) return;
-    if (message->index != sender->snapshot.index || message->offset > sender->snapshot.size_bytes) return;
-    if (message->rejected && message->reason != ERR_OK) {
+    if (reply->last_index != sender->snapshot.index || reply->received_bytes > sender->snapshot.size_bytes) return;
+    if (reply->rejected && reply->reason != ERR_OK) {
         logger_warn(store->config.logger, "peer rejected the snapshot",
-                    "peer=%016" PRIx64 " index=%" PRIu64 " reason=%s", sender->peer, message->index,
-                    message->reason < ERROR_COUNT ? error_code((enum error)message->reason) : "unknown");
+                    "peer=%016" PRIx64 " index=%" PRIu64 " reason=%s", sender->peer, reply->last_index,
+                    reply->reason < ERROR_COUNT ? error_code(reply->reason) : "unknown");
         bool current = sender->snapshot.epoch == store->current.epoch;
         /* If the peer reports this snapshot as corrupt for the first time, allow one more transfer. */
-        bool is_first_corruption =
-            message->reason == ERR_CORRUPT_FILE && sender->corrupt_epoch != sender->snapshot.epoch;
+        bool is_first_corruption = reply->reason == ERR_CORRUPT_FILE && sender->corrupt_epoch != sender->snapshot.epoch;
         sender->rejected = !is_first_corruption;
-        sender->corrupt_epoch = message->reason == ERR_CORRUPT_FILE ? sender->snapshot.epoch : 0;
+        sender->corrupt_epoch = reply->reason == ERR_CORRUPT_FILE ? sender->snapshot.epoch : 0;
         sender->silent_heartbeats = 0;
         sender_end(sender, true);
-        if (message->reason == ERR_CORRUPT_FILE && current) store->callbacks.suspect(store->user);
+        if (reply->reason == ERR_CORRUPT_FILE && current) store->callbacks.suspect(store->user);
         return;
     }
     sender->silent_heartbeats = 0;
-    if (sender->probing && message->offset > sender->next) PROBE(SNAPSHOT_TRANSFER_RESUMED);
+    if (sender->probing && reply->received_bytes > sender->next) PROBE(SNAPSHOT_TRANSFER_RESUMED);
     sender->probing = false;
-    if (message->rejected || message->offset > sender->next) {
-        sender->next = message->offset;
+    if (reply->rejected || reply->received_bytes > sender->next) {
+        sender->next = reply->received_bytes;
         sender->serial++;
     }
-    if (message->rejected || message->offset > sender->acked) sender->acked = message->offset;
-    if (!message->rejected && sender->acked == sender->snapshot.size_bytes) {
+    if (reply->rejected || reply->received_bytes > sender->acked) sender->acked = reply->received_bytes;
+    if (!reply->rejected && sender->acked == sender->snapshot.size_bytes) {
         sender_end(sender, false);
     } else {
         sender_pump(sender);

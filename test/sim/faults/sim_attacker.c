@@ -3,9 +3,11 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/probe.h"
 #include "base/release.h"
+#include "proto/peer.pb-c.h"
 #include "replog/join/membership.h"
 #include "replog/peers/peers.h"
 #include "test/sim/ports/sim_keys.h"
@@ -241,11 +243,26 @@ static void forge_handshake(struct sim_attack *attack, enum handshake_kind kind,
     handshake_encode(&message, out);
 }
 
+/* peer_message_encode would leave out the fields that the message's type doesn't have. */
+static void append_forged_frame(const Coracle__Peer__Message *message, struct bytes trailer, struct buffer *out)
+{
+    uint8_t protobuf[PEER_PROTOBUF_BYTES_MAX];
+    size_t protobuf_bytes = coracle__peer__message__pack(message, protobuf), start = out->size;
+    buffer_append_u32(out, (uint32_t)(protobuf_bytes + trailer.size));
+    buffer_append_u32(out, 0); /* the checksum of all that follows */
+    buffer_append_u32(out, (uint32_t)protobuf_bytes);
+    buffer_append_u32(out, PEER_FRAME_MESSAGE);
+    buffer_append(out, protobuf, protobuf_bytes);
+    buffer_append(out, trailer.data, trailer.size);
+    put_u32(out->data + start + 4, crc32c(0, out->data + start + 8, out->size - start - 8));
+}
+
 static void forge_raft_message(struct sim_attack *attack, const struct replog_status *victim, struct buffer *out)
 {
     struct sim_attacker *attacker = attack->attacker;
     const struct raft_status *raft = &victim->raft;
-    struct peer_message message = {.type = (enum peer_message_type)(1 + below(attacker, PEER_MESSAGE_TYPE_END - 1))};
+    Coracle__Peer__Message message = CORACLE__PEER__MESSAGE__INIT;
+    message.type = (uint32_t)(1 + below(attacker, PEER_MESSAGE_TYPE_END - 1));
     message.from = forge_number(attacker, any_member(attacker)->id);
     message.to = forge_number(attacker, victim->self);
     message.term = forge_number(attacker, chance(attacker, 500) ? raft->term : FORGED_TERM_MIN);
@@ -257,26 +274,31 @@ static void forge_raft_message(struct sim_attack *attack, const struct replog_st
     uint64_t *const indexes[] = {&message.index,         &message.commit,     &message.hint_index,
                                  &message.hash_index,    &message.held_index, &message.wanted_index,
                                  &message.received_index};
-    uint64_t *const numbers[] = {&message.context,    &message.incarnation, &message.apply_hash, &message.machine[0],
-                                 &message.machine[1], &message.machine[2],  &message.requester,  &message.budget,
-                                 &message.offset,     &message.total};
-    bool *const flags[] = {&message.rejected, &message.transfer, &message.recovering, &message.disk_full,
-                           &message.open,     &message.urgent,   &message.unsaved};
+    uint64_t *const numbers[] = {&message.context,   &message.incarnation, &message.apply_hash, &message.machine_0,
+                                 &message.machine_1, &message.machine_2,   &message.requester,  &message.budget,
+                                 &message.offset,    &message.total};
+    protobuf_c_boolean *const flags[] = {&message.rejected, &message.transfer, &message.recovering, &message.disk_full,
+                                         &message.open,     &message.urgent,   &message.unsaved};
     for (size_t i = 0; i < ARRAY_COUNT(indexes); i++) *indexes[i] = forge_number(attacker, raft->last_index);
     for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) *numbers[i] = forge_number(attacker, 0);
     for (size_t i = 0; i < ARRAY_COUNT(flags); i++) *flags[i] = chance(attacker, 300);
 
+    static const uint8_t padding[4096];
     struct entry *entry = NULL;
-    if (message.type == PEER_SNAPSHOT || message.type == PEER_HEALTH) message.data = bytes_of_string(NAME);
-    if (message.type == PEER_PING) message.total %= 4096; /* the encoder writes this much padding */
+    struct bytes trailer = {0};
+    if (message.type == PEER_SNAPSHOT || message.type == PEER_HEALTH) trailer = bytes_of_string(NAME);
+    if (message.type == PEER_PING) {
+        message.total %= sizeof padding;
+        trailer = bytes_of(padding, message.total);
+    }
     if (message.type == PEER_APPEND || message.type == PEER_FORWARD) {
         struct configuration members;
         forge_members(attack, &members);
         entry = configuration_entry(&members);
-        message.entries = &entry;
+        trailer = bytes_of(entry->record, entry->record_bytes);
         message.entry_count = 1;
     }
-    peer_message_encode(&message, out);
+    append_forged_frame(&message, trailer, out);
     if (entry != NULL) entry_unref(entry);
 }
 

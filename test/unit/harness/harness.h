@@ -21,6 +21,7 @@
 #include "base/random.h"
 #include "kv/kv.h"
 #include "log_disk.h"
+#include "proto/peer.pb-c.h"
 #include "replog/peers/peer_codec.h"
 #include "test/sim/checks/sim_checker.h"
 #include "test/sim/checks/sim_history.h"
@@ -294,6 +295,8 @@ uint32_t harness_find(const struct harness *harness, enum peer_message_type type
 uint32_t harness_drop_all(struct harness *harness, enum peer_message_type type, member_id from, member_id to);
 /* Delivers a message that the test built. */
 void harness_receive(struct harness *harness, const struct peer_message *message);
+/* The same for a valid message in its wire form, where all types have the same fields. `trailer` has its entries. */
+void harness_receive_wire(struct harness *harness, const Coracle__Peer__Message *wire, struct bytes trailer);
 
 /* ---- longer runs ---- */
 

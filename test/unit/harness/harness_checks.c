@@ -71,7 +71,7 @@ void harness_check_message(struct harness *harness, const struct harness_member 
                            const struct peer_message *message)
 {
     const struct log_disk *disk = &member->disk;
-    if (message->type == PEER_PREVOTE || (message->type == PEER_PREVOTE_REPLY && !message->rejected)) return;
+    if (message->type == PEER_PREVOTE || (message->type == PEER_PREVOTE_REPLY && !message->vote_reply.denied)) return;
     if (message->type == PEER_FORWARD || message->type == PEER_MACHINE_REQUEST)
         return;                                       /* the reply has the leader's term */
     if (message->type == PEER_SNAPSHOT_REPLY) return; /* its receiver ignores the term (raft_handle_term) */
@@ -80,24 +80,25 @@ void harness_check_message(struct harness *harness, const struct harness_member 
                        member->id, message->term);
     }
     if (message->term != disk->term) return;
-    bool grants = message->type == PEER_VOTE_REPLY && !message->rejected;
+    bool grants = message->type == PEER_VOTE_REPLY && !message->vote_reply.denied;
     if ((grants && disk->vote != message->to) || (message->type == PEER_VOTE && disk->vote != member->id)) {
         harness_breach(harness, "durability rule 1: %" PRIu64 " reveals a vote before it is durable", member->id);
     }
-    if (message->type != PEER_APPEND_REPLY || message->rejected) return;
+    if (message->type != PEER_APPEND_REPLY || message->append_reply.rejected) return;
+    raft_index acknowledged = message->append_reply.match_index;
     const struct harness_member *leader = &harness->members[message->to];
     const struct raft_status *theirs = &leader->status.raft;
     raft_term term;
     uint32_t chain;
-    if (message->index > disk->last_index) {
+    if (acknowledged > disk->last_index) {
         harness_breach(harness, "durability rule 2: %" PRIu64 " acknowledges %" PRIu64 ", and has only %" PRIu64,
-                       member->id, message->index, disk->last_index);
-    } else if (message->index >= disk->base_index && leader->replog != NULL && theirs->role == RAFT_LEADER &&
-               theirs->term == message->term && replog_entry_at(leader->replog, message->index, &term, &chain) &&
-               chain != log_disk_chain_at(disk, message->index)) {
+                       member->id, acknowledged, disk->last_index);
+    } else if (acknowledged >= disk->base_index && leader->replog != NULL && theirs->role == RAFT_LEADER &&
+               theirs->term == message->term && replog_entry_at(leader->replog, acknowledged, &term, &chain) &&
+               chain != log_disk_chain_at(disk, acknowledged)) {
         harness_breach(harness,
                        "durability rule 2: %" PRIu64 " acknowledges %" PRIu64 ", which differs from the leader's entry",
-                       member->id, message->index);
+                       member->id, acknowledged);
     }
 }
 

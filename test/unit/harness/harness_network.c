@@ -21,6 +21,27 @@ struct harness_frame harness_take(struct harness *harness, uint32_t position)
     return frame;
 }
 
+static bool is_rejection(const struct peer_message *message)
+{
+    switch (message->type) {
+    case PEER_PREVOTE_REPLY:
+    case PEER_VOTE_REPLY:
+        return message->vote_reply.denied;
+    case PEER_APPEND_REPLY:
+        return message->append_reply.rejected;
+    case PEER_SNAPSHOT_REPLY:
+        return message->snapshot_reply.rejected;
+    case PEER_READ_REPLY:
+        return message->read_reply.rejected;
+    case PEER_FORWARD_REPLY:
+        return message->forward_reply.rejected;
+    case PEER_MACHINE_REPLY:
+        return message->machine_reply.rejected;
+    default:
+        return false;
+    }
+}
+
 void harness_send(struct harness *harness, struct harness_member *member, const struct peer_message *message)
 {
     CHECK(message->from == member->id && message->to >= 1 && message->to <= harness->options.count);
@@ -34,7 +55,7 @@ void harness_send(struct harness *harness, struct harness_member *member, const 
     struct harness_frame frame = {.from = message->from,
                                   .to = message->to,
                                   .type = message->type,
-                                  .rejected = message->rejected,
+                                  .rejected = is_rejection(message),
                                   .size = bytes.size,
                                   .bytes = bytes.data};
     harness_add(harness, &frame);
@@ -52,10 +73,22 @@ void harness_receive(struct harness *harness, const struct peer_message *message
         harness_receive_chunk(harness, member, message);
     if (message->type != PEER_SNAPSHOT_REPLY) return;
     struct replog_event sent = {
-        REPLOG_RAFT,
-        .raft = {RAFT_SNAPSHOT_SENT,
-                 .snapshot_sent = {.peer = message->from, .index = message->index, .rejected = message->rejected}}};
+        REPLOG_RAFT, .raft = {RAFT_SNAPSHOT_SENT, .snapshot_sent = {.peer = message->from,
+                                                                    .index = message->snapshot_reply.last_index,
+                                                                    .rejected = message->snapshot_reply.rejected}}};
     harness_step(harness, member->id, &sent);
+}
+
+void harness_receive_wire(struct harness *harness, const Coracle__Peer__Message *wire, struct bytes trailer)
+{
+    uint8_t protobuf[PEER_PROTOBUF_BYTES_MAX];
+    struct peer_frame frame = {.kind = PEER_FRAME_MESSAGE,
+                               .message = bytes_of(protobuf, coracle__peer__message__pack(wire, protobuf)),
+                               .trailer = trailer};
+    struct peer_message message;
+    CHECK(peer_message_decode(&frame, &message) == ERR_OK);
+    harness_receive(harness, &message);
+    peer_message_release(&message);
 }
 
 /* Decodes the frame. The message's data points into the frame. */
@@ -72,8 +105,8 @@ void harness_deliver(struct harness *harness, uint32_t position)
     struct harness_frame frame = harness_take(harness, position);
     struct peer_message message;
     read_frame(&frame, &message);
-    if (message.type == PEER_PING) /* its context is the time at which it was sent */
-        message.context -= (uint64_t)(harness->members[frame.from].ping_delay + harness->members[frame.to].ping_delay);
+    if (message.type == PEER_PING)
+        message.ping.sent_at -= harness->members[frame.from].ping_delay + harness->members[frame.to].ping_delay;
     harness_receive(harness, &message);
     peer_message_release(&message);
     mem_free(frame.bytes);

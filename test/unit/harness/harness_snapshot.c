@@ -133,15 +133,16 @@ void harness_send_snapshot(struct harness *harness, struct harness_member *membe
                                    .from = member->id,
                                    .to = to,
                                    .term = member->status.raft.term,
-                                   .index = disk->snapshot_index,
-                                   .log_term = disk->snapshot_term,
-                                   .total = disk->snapshot.size};
-    while (message.offset < disk->snapshot.size) {
-        size_t size = disk->snapshot.size - (size_t)message.offset;
+                                   .snapshot = {.last_index = disk->snapshot_index,
+                                                .last_term = disk->snapshot_term,
+                                                .size_bytes = disk->snapshot.size}};
+    struct peer_snapshot *chunk = &message.snapshot;
+    while (chunk->offset < disk->snapshot.size) {
+        size_t size = disk->snapshot.size - (size_t)chunk->offset;
         if (size > HARNESS_CHUNK_BYTES) size = HARNESS_CHUNK_BYTES;
-        message.data = bytes_of(disk->snapshot.data + message.offset, size);
+        chunk->data = bytes_of(disk->snapshot.data + chunk->offset, size);
         harness_send(harness, member, &message);
-        message.offset += size;
+        chunk->offset += size;
     }
 }
 
@@ -151,9 +152,9 @@ static void reply_to_sender(struct harness *harness, struct harness_member *memb
                                  .from = member->id,
                                  .to = member->receive.from,
                                  .term = member->status.raft.term,
-                                 .index = member->receive.index,
-                                 .offset = member->receive.bytes.size,
-                                 .rejected = rejected};
+                                 .snapshot_reply = {.last_index = member->receive.index,
+                                                    .received_bytes = member->receive.bytes.size,
+                                                    .rejected = rejected}};
     harness_send(harness, member, &reply);
 }
 
@@ -189,32 +190,33 @@ static void received(struct harness *harness, struct harness_member *member)
 
 void harness_receive_chunk(struct harness *harness, struct harness_member *member, const struct peer_message *message)
 {
+    const struct peer_snapshot *chunk = &message->snapshot;
     struct harness_receive *receive = &member->receive;
     if (receive->installing) return;
-    if (message->index <= member->disk.snapshot_index) {
+    if (chunk->last_index <= member->disk.snapshot_index) {
         receive->from = message->from;
-        receive->index = message->index;
-        if (message->offset + message->data.size == message->total) reply_to_sender(harness, member, false);
+        receive->index = chunk->last_index;
+        if (chunk->offset + chunk->data.size == chunk->size_bytes) reply_to_sender(harness, member, false);
         harness_drop_receive(member);
         return;
     }
-    if (message->offset == 0) {
+    if (chunk->offset == 0) {
         harness_drop_receive(member);
         receive->from = message->from;
-        receive->index = message->index;
-        receive->term = message->log_term;
+        receive->index = chunk->last_index;
+        receive->term = chunk->last_term;
     }
-    bool fits = receive->from == message->from && receive->index == message->index &&
-                receive->term == message->log_term && receive->bytes.size == message->offset;
+    bool fits = receive->from == message->from && receive->index == chunk->last_index &&
+                receive->term == chunk->last_term && receive->bytes.size == chunk->offset;
     if (!fits) {
         receive->from = message->from;
-        receive->index = message->index;
+        receive->index = chunk->last_index;
         reply_to_sender(harness, member, true);
         harness_drop_receive(member);
         return;
     }
-    buffer_append(&receive->bytes, message->data.data, message->data.size);
-    if (receive->bytes.size == message->total) received(harness, member);
+    buffer_append(&receive->bytes, chunk->data.data, chunk->data.size);
+    if (receive->bytes.size == chunk->size_bytes) received(harness, member);
 }
 
 bool harness_complete_install(struct harness *harness, member_id id)

@@ -67,44 +67,106 @@ static void append_entries(struct entry *const *entries, uint32_t count, struct 
     }
 }
 
-static void append_fields(const struct peer_message *message, struct buffer *out)
+/* Prints nothing for 0. */
+static void print_id(const char *name, uint64_t id, struct buffer *out)
+{
+    if (id == UINT64_MAX) {
+        buffer_append_string(out, " context=resolve");
+    } else if (id != 0) {
+        buffer_append_format(out, " %s=%llu", name, (ull)id);
+    }
+}
+
+static void print_flag(const char *name, bool is_set, struct buffer *out)
+{
+    if (is_set) buffer_append_format(out, " %s", name);
+}
+
+static void print_entries(struct entry *const *entries, uint32_t count, struct buffer *out)
+{
+    if (count == 0) return;
+    buffer_append_string(out, " [");
+    append_entries(entries, count, out);
+    buffer_append_byte(out, ']');
+}
+
+static void print_append(const struct peer_append *append, struct buffer *out)
+{
+    buffer_append_format(out, " prev=%llu/%llu commit=%llu", (ull)append->previous_index, (ull)append->previous_term,
+                         (ull)append->commit);
+    if (append->held_index > 0) buffer_append_format(out, " held=%llu", (ull)append->held_index);
+    print_id("round", append->read_round, out);
+    print_entries(append->entries, append->entry_count, out);
+}
+
+static void print_append_reply(const struct peer_append_reply *reply, struct buffer *out)
+{
+    if (reply->rejected) {
+        buffer_append_format(out, " rejected=%llu hint=%llu/%llu", (ull)reply->rejected_index, (ull)reply->hint_index,
+                             (ull)reply->hint_term);
+    } else {
+        buffer_append_format(out, " ack=%llu", (ull)reply->match_index);
+    }
+    if (reply->received_index > 0) buffer_append_format(out, " received=%llu", (ull)reply->received_index);
+    print_id("round", reply->read_round, out);
+    print_flag("recovering", reply->recovering, out);
+}
+
+static void print_body(const struct peer_message *message, struct buffer *out)
 {
     switch (message->type) {
     case PEER_PREVOTE:
     case PEER_VOTE:
-        buffer_append_format(out, " last=%llu/%llu%s", (ull)message->index, (ull)message->log_term,
-                             message->transfer ? " transfer" : "");
+        buffer_append_format(out, " last=%llu/%llu", (ull)message->vote.last_index, (ull)message->vote.last_term);
+        print_flag("transfer", message->vote.is_transfer, out);
         break;
     case PEER_PREVOTE_REPLY:
     case PEER_VOTE_REPLY:
-        buffer_append_string(out, message->rejected ? " rejected" : " granted");
+        buffer_append_string(out, message->vote_reply.denied ? " rejected" : " granted");
+        print_flag("recovering", message->vote_reply.suspected, out);
         break;
     case PEER_APPEND:
-        buffer_append_format(out, " prev=%llu/%llu commit=%llu", (ull)message->index, (ull)message->log_term,
-                             (ull)message->commit);
-        if (message->held_index > 0) buffer_append_format(out, " held=%llu", (ull)message->held_index);
+        print_append(&message->append, out);
         break;
     case PEER_APPEND_REPLY:
-        buffer_append_format(out, message->rejected ? " rejected=%llu" : " ack=%llu", (ull)message->index);
-        if (message->rejected) {
-            buffer_append_format(out, " hint=%llu/%llu", (ull)message->hint_index, (ull)message->hint_term);
-        }
-        if (message->received_index > 0) buffer_append_format(out, " received=%llu", (ull)message->received_index);
+        print_append_reply(&message->append_reply, out);
         break;
     case PEER_SNAPSHOT:
-        buffer_append_format(out, " last=%llu/%llu", (ull)message->index, (ull)message->log_term);
+        buffer_append_format(out, " last=%llu/%llu", (ull)message->snapshot.last_index,
+                             (ull)message->snapshot.last_term);
         break;
     case PEER_SNAPSHOT_REPLY:
-        buffer_append_format(out, " has=%llu%s", (ull)message->index, message->rejected ? " rejected" : "");
+        buffer_append_format(out, " has=%llu", (ull)message->snapshot_reply.last_index);
+        print_flag("rejected", message->snapshot_reply.rejected, out);
+        break;
+    case PEER_READ:
+        print_id("context", message->read.id, out);
+        print_flag("recovering", message->read.recovering, out);
         break;
     case PEER_READ_REPLY:
-        if (!message->rejected) buffer_append_format(out, " index=%llu", (ull)message->index);
+        if (!message->read_reply.rejected)
+            buffer_append_format(out, " index=%llu", (ull)message->read_reply.read_index);
+        print_flag("rejected", message->read_reply.rejected, out);
+        print_id("context", message->read_reply.id, out);
+        break;
+    case PEER_FORWARD:
+        print_id("context", message->forward.sequence, out);
+        print_entries(&message->forward.entry, 1, out);
+        break;
+    case PEER_FORWARD_REPLY:
+        print_flag("rejected", message->forward_reply.rejected, out);
+        print_id("context", message->forward_reply.sequence, out);
+        break;
+    case PEER_MACHINE_REQUEST:
+        print_id("context", message->machine_request.sequence, out);
+        break;
+    case PEER_MACHINE_REPLY:
+        print_id("context", message->machine_reply.sequence, out);
         break;
     default:
         break;
     }
-    bool prints_rejected = message->type == PEER_READ_REPLY || message->type == PEER_FORWARD_REPLY;
-    if (message->rejected && prints_rejected) buffer_append_string(out, " rejected");
+    print_flag("unsaved", message->unsaved, out);
 }
 
 void harness_print_message(struct harness *harness, const char *arrow, const struct peer_message *message,
@@ -116,20 +178,7 @@ void harness_print_message(struct harness *harness, const char *arrow, const str
     buffer_append_format(out, "%llu %s %llu %s term=%llu", (ull)(received ? message->to : message->from), arrow,
                          (ull)(received ? message->from : message->to), peer_message_type_name(message->type),
                          (ull)message->term);
-    append_fields(message, out);
-    bool of_round = message->type == PEER_APPEND || message->type == PEER_APPEND_REPLY;
-    if (message->context == UINT64_MAX) {
-        buffer_append_string(out, " context=resolve");
-    } else if (message->context != 0) {
-        buffer_append_format(out, " %s=%llu", of_round ? "round" : "context", (ull)message->context);
-    }
-    if (message->recovering) buffer_append_string(out, " recovering");
-    if (message->unsaved) buffer_append_string(out, " unsaved");
-    if (message->entry_count > 0) {
-        buffer_append_string(out, " [");
-        append_entries(message->entries, message->entry_count, out);
-        buffer_append_byte(out, ']');
-    }
+    print_body(message, out);
     buffer_append_format(out, "%s\n", end);
 }
 

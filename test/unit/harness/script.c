@@ -216,9 +216,8 @@ static uint32_t chain_of(const struct harness *harness, raft_index index, raft_t
 
 /* Adds the entries of `T,T:KEY` to the message. The entries have these terms, and hold a put of the key if there is
    one. The message continues the log of a leader whose first command was its second entry. */
-static void add_entries(struct peer_message *message, const char *terms, uint32_t chain)
+static void add_entries(Coracle__Peer__Message *message, const char *terms, uint32_t chain, struct buffer *records)
 {
-    message->entries = mem_alloc(64 * sizeof message->entries[0]);
     while (terms != NULL && *terms != 0) {
         char *end = NULL;
         raft_term term = strtoull(terms, &end, 10);
@@ -231,13 +230,16 @@ static void add_entries(struct peer_message *message, const char *terms, uint32_
         terms = *end == ',' ? end + 1 : end;
         entry_seal(entry, index, term, chain);
         chain = entry_chain(entry);
-        message->entries[message->entry_count++] = entry;
+        buffer_append(records, entry->record, entry->record_bytes);
+        entry_unref(entry);
+        message->entry_count++;
     }
 }
 
 static void do_receive(struct script *script)
 {
-    struct peer_message message = {
+    Coracle__Peer__Message message = {
+        .base = PROTOBUF_C_MESSAGE_INIT(&coracle__peer__message__descriptor),
         .to = id_at(script, 1),
         .from = option_number(script, "from"),
         .term = option_number(script, "term"),
@@ -255,9 +257,11 @@ static void do_receive(struct script *script)
         if (strcmp(peer_message_type_name(type), word(script, 2)) == 0) message.type = type;
     }
     if (message.type == 0) reject("unknown message type '%s'", word(script, 2));
-    add_entries(&message, option(script, "log"), chain_of(script->harness, message.index, message.log_term));
-    harness_receive(script->harness, &message);
-    peer_message_release(&message);
+
+    struct buffer records = {0};
+    add_entries(&message, option(script, "log"), chain_of(script->harness, message.index, message.log_term), &records);
+    harness_receive_wire(script->harness, &message, buffer_bytes(&records));
+    buffer_free(&records);
 }
 
 static void do_partition(struct script *script, bool cut)

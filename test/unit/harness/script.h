@@ -26,7 +26,7 @@
  *     report-save ID NUMBER | report-write ID NUMBER      reports a completion with any number
  *     deliver [FROM->]TO [TYPE] [COUNT] [skip=N] | drop … | duplicate … | reorder [FROM->]TO
  *     receive ID TYPE from=F [term= index= log_term= commit= context= hint_index= hint_term= log=T,T:KEY]
- *         [rejected] [transfer] [recovering]
+ *         [rejected] [transfer] [recovering]      the options are fields on the wire (replog/peers/peer_codec.c)
  *     cut A->B | cut A-B | uncut A->B | uncut A-B | isolate ID | heal      a partition drops messages silently
  *     connect A B | disconnect A B | hello ID FROM TERM
  *     snapshot ID [KEEP]        creates a snapshot, and keeps the last KEEP entries that it covers

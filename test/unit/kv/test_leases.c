@@ -353,13 +353,11 @@ TEST(test_late_and_repeated_responses)
                                    .from = leader,
                                    .to = follower,
                                    .term = harness->members[leader].status.raft.term,
-                                   .context = 2,
-                                   .incarnation = 77,
-                                   .machine = {5}};
+                                   .machine_reply = {.incarnation = 77, .sequence = 2, .values = {5}}};
     harness_receive(harness, &strange);
     assert_false(requests_done(harness, second));
-    strange.incarnation = harness->members[follower].incarnation;
-    strange.context = 9;
+    strange.machine_reply.incarnation = harness->members[follower].incarnation;
+    strange.machine_reply.sequence = 9;
     harness_receive(harness, &strange);
     harness_flush(harness, follower);
     assert_false(requests_done(harness, second));
@@ -419,10 +417,10 @@ TEST(test_rejected_temporarily)
     struct peer_message rejection = {.type = PEER_MACHINE_REPLY,
                                      .from = leader,
                                      .to = follower,
-                                     .context = 1,
-                                     .incarnation = harness->members[follower].incarnation,
-                                     .rejected = true,
-                                     .reason = ERR_NO_LEADER};
+                                     .machine_reply = {.incarnation = harness->members[follower].incarnation,
+                                                       .sequence = 1,
+                                                       .rejected = true,
+                                                       .error = ERR_NO_LEADER}};
     harness_receive(harness, &rejection);
     harness_stabilize(harness);
     assert_false(requests_done(harness, renewal));
@@ -432,8 +430,8 @@ TEST(test_rejected_temporarily)
     uint64_t second = harness_renew(harness, follower, 1);
     harness_flush(harness, follower);
     harness_drop_all(harness, PEER_MACHINE_REQUEST, follower, leader);
-    rejection.context = 2;
-    rejection.reason = ERR_NO_SPACE;
+    rejection.machine_reply.sequence = 2;
+    rejection.machine_reply.error = ERR_NO_SPACE;
     harness_receive(harness, &rejection);
     lease_await(harness, second, ERR_NO_SPACE);
     requests_end(harness);

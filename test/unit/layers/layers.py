@@ -101,7 +101,7 @@ LIBRARY_HEADERS = {
 # Headers generated from proto/*.proto. "peer" is the protocol between members, and "etcd_files" describes the files in an etcd's
 # data directory. binary.h helps to use the generated structs. The other headers are for the API.
 GENERATED_HEADERS = {
-    re.compile(r"^proto/peer\.pb-c\.h$"): {"replog"},
+    re.compile(r"^proto/peer\.pb-c\.h$"): {"replog", "sim"},  # the simulator's attacker forges messages
     re.compile(r"^proto/etcd_files\.pb-c\.h$"): {"etcd_files", "backup"},
     re.compile(r"^proto/binary\.h$"): {"api", "etcd_files", "client", "backup"},
     re.compile(r"^proto/(?!peer).*\.pb-c\.h$"): {"codec", "api", "client"},

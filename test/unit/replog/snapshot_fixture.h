@@ -177,14 +177,11 @@ static inline void on_send(void *user, const struct peer_message *message)
     assert_int_equal(message->from, node->self);
     struct mail *mail = mem_alloc_zero(sizeof *mail);
     mail->message = *message;
-    if (message->data.size > 0) {
-        uint8_t *copy = mem_alloc(message->data.size);
-        memcpy(copy, message->data.data, message->data.size);
-        mail->message.data.data = copy;
-    }
     if (message->type == PEER_SNAPSHOT) {
-        assert_in_range(message->data.size, 1, SNAPSHOT_SEND_BYTES);
-        node->data_bytes_sent += message->data.size;
+        struct bytes data = message->snapshot.data;
+        assert_in_range(data.size, 1, SNAPSHOT_SEND_BYTES);
+        mail->message.snapshot.data.data = memcpy(mem_alloc(data.size), data.data, data.size);
+        node->data_bytes_sent += data.size;
     }
     struct mail **at = &node->outbox;
     while (*at != NULL) at = &(*at)->next;
@@ -279,7 +276,7 @@ static inline void drop_mail(struct node *node)
     while (node->outbox != NULL) {
         struct mail *mail = node->outbox;
         node->outbox = mail->next;
-        if (mail->message.data.size > 0) mem_free((void *)mail->message.data.data);
+        if (mail->message.type == PEER_SNAPSHOT) mem_free((void *)mail->message.snapshot.data.data);
         mem_free(mail);
     }
 }

@@ -286,7 +286,7 @@ TEST(test_a_follower_cant_stop_another)
     member_id leader;
     struct harness *harness = new_harness(3, &leader);
     member_id one = after(harness, leader, 1), two = after(harness, leader, 2);
-    struct peer_message lie = {.type = PEER_DIVERGED, .from = one, .to = two, .index = 1};
+    struct peer_message lie = {.type = PEER_DIVERGED, .from = one, .to = two, .diverged = {.index = 1}};
     harness_receive(harness, &lie);
     lie.to = leader;
     harness_receive(harness, &lie);

@@ -444,10 +444,7 @@ TEST(test_invalid_forwards)
         struct peer_message message = {.type = PEER_FORWARD,
                                        .from = follower,
                                        .to = leader,
-                                       .context = 7,
-                                       .incarnation = incarnation,
-                                       .entries = &entry,
-                                       .entry_count = 1};
+                                       .forward = {.entry = entry, .incarnation = incarnation, .sequence = 7}};
         harness_receive(harness, &message);
         harness_flush(harness, leader);
         assert_int_equal(harness->members[leader].status.raft.last_index, last);
@@ -456,8 +453,6 @@ TEST(test_invalid_forwards)
         harness_drop(harness, position);
         entry_unref(entry);
     }
-    struct peer_message empty = {.type = PEER_FORWARD, .from = follower, .to = leader, .context = 1};
-    harness_receive(harness, &empty);
     harness_stabilize(harness);
     assert_int_equal(harness->members[leader].status.raft.last_index, last);
     requests_end(harness);
@@ -473,26 +468,26 @@ TEST(test_strange_rejections)
     struct peer_message reply = {.type = PEER_FORWARD_REPLY,
                                  .from = leader,
                                  .to = follower,
-                                 .context = 1,
-                                 .incarnation = harness->members[follower].incarnation + 1,
-                                 .rejected = true,
-                                 .reason = ERR_NO_LEADER};
+                                 .forward_reply = {.incarnation = harness->members[follower].incarnation + 1,
+                                                   .sequence = 1,
+                                                   .rejected = true,
+                                                   .reason = ERR_NO_LEADER}};
     harness_receive(harness, &reply); /* for an earlier incarnation */
-    reply.incarnation = harness->members[follower].incarnation;
-    reply.context = 99;
+    reply.forward_reply.incarnation = harness->members[follower].incarnation;
+    reply.forward_reply.sequence = 99;
     harness_receive(harness, &reply); /* for a request that doesn't exist */
-    reply.context = 0;
+    reply.forward_reply.sequence = 0;
     harness_receive(harness, &reply);
-    reply.context = 1 + 2 * REPLOG_REQUESTS_LIMIT; /* the same slot, but another sequence */
+    reply.forward_reply.sequence = 1 + 2 * REPLOG_REQUESTS_LIMIT; /* the same slot, but another sequence */
     harness_receive(harness, &reply);
     /* The leader's own request wasn't forwarded, so no peer can reject it. */
     struct peer_message to_leader = {.type = PEER_FORWARD_REPLY,
                                      .from = follower,
                                      .to = leader,
-                                     .context = 1,
-                                     .incarnation = harness->members[leader].incarnation,
-                                     .rejected = true,
-                                     .reason = ERR_BAD_REQUEST};
+                                     .forward_reply = {.incarnation = harness->members[leader].incarnation,
+                                                       .sequence = 1,
+                                                       .rejected = true,
+                                                       .reason = ERR_BAD_REQUEST}};
     harness_receive(harness, &to_leader);
     harness_flush_all(harness);
     assert_false(requests_done(harness, put));
@@ -505,8 +500,8 @@ TEST(test_strange_rejections)
     uint64_t another = harness_put(harness, follower, 1);
     harness_flush(harness, follower);
     harness_drop_all(harness, PEER_FORWARD, follower, leader);
-    reply.context = 2;
-    reply.reason = 0;
+    reply.forward_reply.sequence = 2;
+    reply.forward_reply.reason = 0;
     harness_receive(harness, &reply);
     harness_flush(harness, follower);
     requests_assert_done(harness, another, ERR_INTERNAL);

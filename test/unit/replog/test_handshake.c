@@ -222,7 +222,7 @@ TEST(test_questions_are_only_for_data_members_that_keep_up)
         if (kind == REMOVED) members.count--;
         peers_set_members(fixture.peers, members.items[HOST_SELF].id, &members, false);
         struct peer_message chunk = {
-            .type = PEER_SNAPSHOT, .to = script.hello.member, .data = bytes_of(backlog, sizeof backlog)};
+            .type = PEER_SNAPSHOT, .to = script.hello.member, .snapshot = {.data = bytes_of(backlog, sizeof backlog)}};
         if (kind == BACKLOGGED) peers_send(fixture.peers, &chunk);
 
         assert_int_equal(peers_may_exchange_questions(fixture.peers, script.hello.member), kind == FIT);
@@ -250,9 +250,9 @@ TEST(test_a_vote_overtakes_bulk_data)
     begin(&sim_keys);
     struct fake_peer *fake = connect_and_settle(&member);
     struct peer_message bulk = {
-        .type = PEER_PING, .from = fixture.hello.member, .to = member.hello.member, .total = 200000, .is_bulk = true};
+        .type = PEER_PING, .from = fixture.hello.member, .to = member.hello.member, .ping = {.padding_bytes = 200000}};
     peers_send(fixture.peers, &bulk);
-    bulk.total = 0; /* however small, it stays behind the first */
+    bulk.ping.padding_bytes = 0; /* however small, it stays behind the first */
     peers_send(fixture.peers, &bulk);
     peers_send(fixture.peers, &(struct peer_message){.type = PEER_VOTE, .to = member.hello.member});
     peer_fixture_settle(&fixture);

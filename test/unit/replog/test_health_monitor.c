@@ -332,8 +332,9 @@ TEST(priority_does_not_bring_back_a_leader_that_was_deposed_before_it_found_itse
     struct buffer report = {0};
     health_statement_encode(&(struct health_statement){.against = 1}, &report);
     for (member_id id = 2; id <= 3; id++) {
-        harness_receive(
-            harness, &(struct peer_message){.type = PEER_HEALTH, .from = id, .to = 1, .data = buffer_bytes(&report)});
+        harness_receive(harness,
+                        &(struct peer_message){
+                            .type = PEER_HEALTH, .from = id, .to = 1, .health = {.report = buffer_bytes(&report)}});
     }
     buffer_free(&report);
 

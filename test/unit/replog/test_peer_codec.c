@@ -43,117 +43,202 @@ static struct bytes make_frame(struct buffer *out, uint32_t kind, struct bytes p
 
 /* ---- messages ---- */
 
-static uint64_t random_value(struct random *random)
+/*
+ * A message of each type, beside the fields that it has on the wire. Older members rely on these, so a line may gain a
+ * field, but never lose or change one. A sample's numbers all differ, and it sets at most one flag, so that swapped fields show.
+ */
+#define DATA                                                                                                           \
+    {                                                                                                                  \
+        (const uint8_t *)"data", 4                                                                                     \
+    }
+static const struct sample {
+    struct peer_message message;
+    Coracle__Peer__Message wire;
+} samples_by_type[] = {
+    {{PEER_PREVOTE, .vote = {.last_index = 5, .last_term = 6}}, {.index = 5, .log_term = 6}},
+    {{PEER_PREVOTE_REPLY, .vote_reply = {.denied = true}}, {.rejected = true}},
+    {{PEER_VOTE, .vote = {.last_index = 5, .last_term = 6, .is_transfer = true}},
+     {.index = 5, .log_term = 6, .transfer = true}},
+    {{PEER_VOTE_REPLY, .vote_reply = {.suspected = true, .last_index = 5}}, {.index = 5, .recovering = true}},
+    {{PEER_APPEND, .append = {.previous_index = 5,
+                              .previous_term = 6,
+                              .commit = 7,
+                              .read_round = 8,
+                              .clearing_index = 9,
+                              .applied = {10, UINT64_MAX},
+                              .held_index = 11,
+                              .join_is_open = true}},
+     {.index = 5,
+      .log_term = 6,
+      .commit = 7,
+      .context = 8,
+      .hint_index = 9,
+      .hash_index = 10,
+      .apply_hash = UINT64_MAX,
+      .held_index = 11,
+      .open = true}},
+    {{PEER_APPEND_REPLY,
+      .append_reply = {.match_index = 5, .received_index = 6, .read_round = 7, .recovering = true, .applied = {8, 9}}},
+     {.index = 5, .received_index = 6, .context = 7, .recovering = true, .hash_index = 8, .apply_hash = 9}},
+    {{PEER_APPEND_REPLY, .append_reply = {.rejected = true, .rejected_index = 5, .hint_index = 6, .hint_term = 7}},
+     {.rejected = true, .index = 5, .hint_index = 6, .hint_term = 7}},
+    {{PEER_APPEND_REPLY,
+      .append_reply = {.priority = 5, .disk_full = true, .memory_budget = 6, .memory_level = 7, .compact_to = 8}},
+     {.priority = 5, .disk_full = true, .budget = 6, .memory_level = 7, .compact_to = 8}},
+    {{PEER_APPEND_REPLY, .append_reply = {.wanted_index = 5, .snapshot_is_urgent = true}},
+     {.wanted_index = 5, .urgent = true}},
+    {{PEER_APPEND_REPLY, .unsaved = true}, {.unsaved = true}},
+    {{PEER_SNAPSHOT, .snapshot = {.last_index = 5, .last_term = 6, .size_bytes = 70, .offset = 8, .data = DATA}},
+     {.index = 5, .log_term = 6, .total = 70, .offset = 8}},
+    {{PEER_SNAPSHOT_REPLY,
+      .snapshot_reply =
+          {.last_index = 50, .last_term = 60, .received_bytes = 70, .rejected = true, .reason = ERR_NO_SPACE}},
+     {.index = 50, .log_term = 60, .offset = 70, .rejected = true, .reason = ERR_NO_SPACE}},
+    {{.type = PEER_TIMEOUT_NOW}, {.index = 0}},
+    {{PEER_READ, .read = {.id = 5, .recovering = true}}, {.context = 5, .recovering = true}},
+    {{PEER_READ, .unsaved = true}, {.unsaved = true}},
+    {{PEER_READ_REPLY, .read_reply = {.id = 5, .rejected = true, .read_index = 6, .commit = 7}},
+     {.context = 5, .rejected = true, .index = 6, .commit = 7}},
+    {{PEER_FORWARD, .forward = {.incarnation = 5, .sequence = 6, .requester = 7, .owner = 8}},
+     {.incarnation = 5, .context = 6, .requester = 7, .owner = 8, .entry_count = 1}},
+    {{PEER_FORWARD_REPLY,
+      .forward_reply = {.incarnation = 500, .sequence = 600, .rejected = true, .reason = ERR_NO_SPACE, .commit = 700}},
+     {.incarnation = 500, .context = 600, .rejected = true, .reason = ERR_NO_SPACE, .commit = 700}},
+    {{.type = PEER_GOODBYE}, {.index = 0}},
+    {{PEER_DIVERGED, .diverged = {.index = 5}}, {.index = 5}},
+    {{PEER_MACHINE_REQUEST, .machine_request = {.incarnation = 5, .sequence = 6, .requester = 7, .values = {8, 9, 10}}},
+     {.incarnation = 5, .context = 6, .requester = 7, .machine_0 = 8, .machine_1 = 9, .machine_2 = 10}},
+    {{PEER_MACHINE_REPLY, .machine_reply = {.incarnation = 500,
+                                            .sequence = 600,
+                                            .rejected = true,
+                                            .error = ERR_NO_SPACE,
+                                            .values = {700, 800, 900},
+                                            .applied = 1000,
+                                            .commit = 1100}},
+     {.incarnation = 500,
+      .context = 600,
+      .rejected = true,
+      .reason = ERR_NO_SPACE,
+      .machine_0 = 700,
+      .machine_1 = 800,
+      .machine_2 = 900,
+      .index = 1000,
+      .commit = 1100}},
+    {{PEER_PING, .ping = {.sent_at = 5, .padding_bytes = 6}}, {.context = 5, .total = 6}},
+    {{PEER_HEALTH, .health = {.ping_sent_at = 5, .ping_held_for = 6, .report = DATA}}, {.context = 5, .offset = 6}},
+    {{PEER_QUESTION, .question = {.id = 5, .data = DATA}}, {.context = 5}},
+    {{PEER_QUESTION_REPLY, .question = {.id = 5, .data = DATA}}, {.context = 5}},
+};
+
+/* Returns the sample's message, with a sender, a receiver, a term and the entry of a forwarded command. */
+static struct peer_message message_of(const struct sample *sample)
 {
-    return random_chance(random, 300) ? 0 : random_u64(random) >> random_below(random, 64);
+    struct peer_message message = sample->message;
+    message.from = 1;
+    message.to = UINT64_MAX;
+    message.term = 3;
+    if (message.type == PEER_FORWARD) message.forward.entry = new_command(bytes_of_string("data"));
+    return message;
 }
 
-static struct peer_message random_message(struct random *random, struct bytes data)
+/* Each message has the bytes that protobuf-c writes for its fields, and decodes to a message with the same bytes. */
+TEST(test_messages)
 {
-    struct peer_message message = {
-        .type = (enum peer_message_type)random_between(random, PEER_PREVOTE, PEER_MESSAGE_TYPE_END - 1),
-        .from = random_value(random),
-        .to = random_value(random),
-        .term = random_value(random),
-        .index = random_value(random),
-        .log_term = random_value(random),
-        .commit = random_value(random),
-        .rejected = random_chance(random, 500),
-        .transfer = random_chance(random, 500),
-        .recovering = random_chance(random, 500),
-        .reason = (uint32_t)random_below(random, ERROR_COUNT),
-        .hint_index = random_value(random),
-        .hint_term = random_value(random),
-        .context = random_value(random),
-        .incarnation = random_value(random),
-        .hash_index = random_value(random),
-        .apply_hash = random_value(random),
-        .machine = {random_value(random), random_value(random), random_value(random)},
-        .disk_full = random_chance(random, 500),
-        .budget = random_value(random),
-        .memory_level = (uint32_t)random_value(random),
-        .compact_to = random_value(random),
-        .priority = (uint32_t)random_value(random),
-        .requester = random_value(random),
-    };
-    if (message.type == PEER_SNAPSHOT) {
-        message.data = bytes_of(data.data, random_below(random, data.size + 1));
-        message.offset = random_value(random) >> 1;
-        message.total = message.offset + message.data.size + random_below(random, 2) * 100;
+    uint32_t types = 0;
+    for (size_t i = 0; i < ARRAY_COUNT(samples_by_type); i++) {
+        struct peer_message message = message_of(&samples_by_type[i]);
+        types |= 1u << message.type;
+        Coracle__Peer__Message wire = samples_by_type[i].wire;
+        wire.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&coracle__peer__message__descriptor);
+        wire.type = message.type;
+        wire.from = message.from;
+        wire.to = message.to;
+        wire.term = message.term;
+        uint8_t expected[PEER_PROTOBUF_BYTES_MAX];
+        size_t expected_bytes = coracle__peer__message__pack(&wire, expected);
+
+        struct buffer out = {0}, copy = {0}, again = {0};
+        struct peer_frame frame;
+        size_t frame_bytes;
+        peer_message_encode(&message, &out);
+        assert_int_equal(peer_frame_next(buffer_bytes(&out), &frame, &frame_bytes), ERR_OK);
+        if (!bytes_equal(frame.message, bytes_of(expected, expected_bytes)))
+            fail_msg("sample %zu, of type %s, has other fields on the wire", i, peer_message_type_name(message.type));
+        assert_int_equal(frame.trailer.size, peer_message_payload_bytes(&message));
+        if (frame.trailer.size > 0 && message.type != PEER_PING)
+            assert_memory_equal(frame.trailer.data + frame.trailer.size - 4, "data", 4);
+
+        struct peer_message decoded;
+        memset(&decoded, 0xee, sizeof decoded);
+        assert_int_equal(receive(buffer_bytes(&out), &decoded, &copy), ERR_OK);
+        peer_message_encode(&decoded, &again);
+        assert_true(bytes_equal(buffer_bytes(&out), buffer_bytes(&again)));
+
+        peer_message_release(&decoded);
+        peer_message_release(&message);
+        buffer_free(&out);
+        buffer_free(&copy);
+        buffer_free(&again);
     }
-    uint32_t count = message.type == PEER_FORWARD  ? 1
-                     : message.type == PEER_APPEND ? (uint32_t)random_below(random, 6)
-                                                   : 0;
-    if (count > 0) message.entries = mem_alloc(count * sizeof(struct entry *));
-    for (uint32_t i = 0; i < count; i++) {
-        struct entry *entry = random_chance(random, 200) && message.type == PEER_APPEND
+    assert_int_equal(types, (1u << PEER_MESSAGE_TYPE_END) - 2); /* every type was tested */
+}
+
+/* Returns an append with up to five entries, whose payloads are prefixes of `data`. */
+static struct peer_message random_append(struct random *random, struct bytes data)
+{
+    struct peer_message message = {.type = PEER_APPEND, .term = random_u64(random)};
+    struct peer_append *append = &message.append;
+    uint32_t count = (uint32_t)random_below(random, 6);
+    if (count > 0) append->entries = mem_alloc(count * sizeof(struct entry *));
+    while (append->entry_count < count) {
+        struct entry *entry = random_chance(random, 200)
                                   ? entry_new(ENTRY_EMPTY, 0)
                                   : new_command(bytes_of(data.data, random_below(random, data.size + 1)));
-        entry_seal(entry, random_value(random), random_value(random), (uint32_t)random_u64(random));
-        message.entries[message.entry_count++] = entry;
+        entry_seal(entry, random_u64(random), message.term, (uint32_t)random_u64(random));
+        append->entries[append->entry_count++] = entry;
     }
     return message;
 }
 
-static void assert_same(const struct peer_message *a, const struct peer_message *b)
-{
-    assert_int_equal(a->type, b->type);
-    assert_int_equal(a->from, b->from);
-    assert_int_equal(a->to, b->to);
-    assert_int_equal(a->term, b->term);
-    assert_int_equal(a->index, b->index);
-    assert_int_equal(a->log_term, b->log_term);
-    assert_int_equal(a->commit, b->commit);
-    assert_int_equal(a->rejected, b->rejected);
-    assert_int_equal(a->transfer, b->transfer);
-    assert_int_equal(a->recovering, b->recovering);
-    assert_int_equal(a->reason, b->reason);
-    assert_int_equal(a->hint_index, b->hint_index);
-    assert_int_equal(a->hint_term, b->hint_term);
-    assert_int_equal(a->context, b->context);
-    assert_int_equal(a->incarnation, b->incarnation);
-    assert_int_equal(a->hash_index, b->hash_index);
-    assert_int_equal(a->apply_hash, b->apply_hash);
-    assert_int_equal(a->offset, b->offset);
-    assert_int_equal(a->total, b->total);
-    assert_memory_equal(a->machine, b->machine, sizeof a->machine);
-    assert_int_equal(a->disk_full, b->disk_full);
-    assert_int_equal(a->budget, b->budget);
-    assert_int_equal(a->memory_level, b->memory_level);
-    assert_int_equal(a->compact_to, b->compact_to);
-    assert_int_equal(a->priority, b->priority);
-    assert_int_equal(a->requester, b->requester);
-    assert_true(bytes_equal(a->data, b->data));
-    assert_int_equal(a->entry_count, b->entry_count);
-    for (uint32_t i = 0; i < a->entry_count; i++) {
-        assert_true(bytes_equal(bytes_of(a->entries[i]->record, a->entries[i]->record_bytes),
-                                bytes_of(b->entries[i]->record, b->entries[i]->record_bytes)));
-    }
-}
-
-TEST(test_messages)
+TEST(test_entries)
 {
     struct random random;
     random_seed(&random, 10);
     uint8_t data[300];
     for (size_t i = 0; i < sizeof data; i++) data[i] = (uint8_t)random_u64(&random);
-    uint32_t types = 0;
-    for (int round = 0; round < 3000; round++) {
-        struct peer_message message = random_message(&random, bytes_of(data, sizeof data));
-        types |= 1u << message.type;
+    for (int round = 0; round < 300; round++) {
+        struct peer_message message = random_append(&random, bytes_of(data, sizeof data)), decoded;
         struct buffer out = {0}, copy = {0};
         peer_message_encode(&message, &out);
-        struct peer_message decoded;
-        memset(&decoded, 0xee, sizeof decoded);
         assert_int_equal(receive(buffer_bytes(&out), &decoded, &copy), ERR_OK);
-        assert_same(&message, &decoded);
-        for (uint32_t i = 0; i < decoded.entry_count; i++) assert_int_equal(decoded.entries[i]->refs, 1);
+
+        assert_int_equal(decoded.term, message.term);
+        assert_int_equal(decoded.append.entry_count, message.append.entry_count);
+        for (uint32_t i = 0; i < decoded.append.entry_count; i++) {
+            const struct entry *sent = message.append.entries[i], *received = decoded.append.entries[i];
+            assert_int_equal(received->refs, 1);
+            assert_true(bytes_equal(bytes_of(sent->record, sent->record_bytes),
+                                    bytes_of(received->record, received->record_bytes)));
+        }
         peer_message_release(&decoded);
         peer_message_release(&message);
         buffer_free(&out);
         buffer_free(&copy);
     }
-    assert_int_equal(types, (1u << PEER_MESSAGE_TYPE_END) - 2); /* every type was tested */
+}
+
+/* The type needn't be the first field. A field of another type is ignored, since a later release may use it here. */
+TEST(test_fields_in_any_order)
+{
+    struct buffer frame = {0}, copy = {0};
+    const char fields[] = {0x70, 9 /* context */, 0x28, 7 /* index */, 0x08, PEER_READ};
+    struct peer_message message;
+    make_frame(&frame, PEER_FRAME_MESSAGE, bytes_of(fields, sizeof fields), bytes_of(NULL, 0));
+    assert_int_equal(receive(buffer_bytes(&frame), &message, &copy), ERR_OK);
+    assert_int_equal(message.type, PEER_READ);
+    assert_int_equal(message.read.id, 9);
+    buffer_free(&frame);
+    buffer_free(&copy);
 }
 
 /* Older members rely on the numbers and types of the fields. Checks a heartbeat byte by byte. */
@@ -168,7 +253,8 @@ TEST(test_bytes)
         0x28, 1,                                                  /* index */
         0x70, 9,                                                  /* context: 14 */
     };
-    struct peer_message message = {.type = PEER_APPEND, .from = 1, .to = 2, .term = 300, .index = 1, .context = 9};
+    struct peer_message message = {
+        .type = PEER_APPEND, .from = 1, .to = 2, .term = 300, .append = {.previous_index = 1, .read_round = 9}};
     struct buffer out = {0};
     peer_message_encode(&message, &out);
     assert_int_equal(out.size, sizeof expected);
@@ -176,60 +262,6 @@ TEST(test_bytes)
     put_u32(out.data + 4, 0);
     assert_memory_equal(out.data, expected, sizeof expected);
     buffer_free(&out);
-}
-
-/* protobuf-c, with code generated from proto/peer.proto, writes the same bytes and reads the same numbers. */
-TEST(test_schema)
-{
-    struct random random;
-    random_seed(&random, 12);
-    for (int round = 0; round < 1000; round++) {
-        struct peer_message message = random_message(&random, bytes_of("data", 4));
-        struct buffer out = {0};
-        peer_message_encode(&message, &out);
-        struct peer_frame frame;
-        size_t frame_bytes;
-        assert_int_equal(peer_frame_next(buffer_bytes(&out), &frame, &frame_bytes), ERR_OK);
-        Coracle__Peer__Message *same = coracle__peer__message__unpack(NULL, frame.message.size, frame.message.data);
-        assert_non_null(same);
-        assert_int_equal(same->base.n_unknown_fields, 0);
-        assert_int_equal(same->type, message.type);
-        assert_int_equal(same->from, message.from);
-        assert_int_equal(same->to, message.to);
-        assert_int_equal(same->term, message.term);
-        assert_int_equal(same->index, message.index);
-        assert_int_equal(same->log_term, message.log_term);
-        assert_int_equal(same->commit, message.commit);
-        assert_int_equal(same->rejected, message.rejected);
-        assert_int_equal(same->transfer, message.transfer);
-        assert_int_equal(same->recovering, message.recovering);
-        assert_int_equal(same->reason, message.reason);
-        assert_int_equal(same->hint_index, message.hint_index);
-        assert_int_equal(same->hint_term, message.hint_term);
-        assert_int_equal(same->context, message.context);
-        assert_int_equal(same->incarnation, message.incarnation);
-        assert_int_equal(same->hash_index, message.hash_index);
-        assert_int_equal(same->apply_hash, message.apply_hash);
-        assert_int_equal(same->offset, message.offset);
-        assert_int_equal(same->total, message.total);
-        assert_int_equal(same->entry_count, message.entry_count);
-        assert_int_equal(same->machine_0, message.machine[0]);
-        assert_int_equal(same->machine_1, message.machine[1]);
-        assert_int_equal(same->machine_2, message.machine[2]);
-        assert_int_equal(same->disk_full, message.disk_full);
-        assert_int_equal(same->budget, message.budget);
-        assert_int_equal(same->memory_level, message.memory_level);
-        assert_int_equal(same->compact_to, message.compact_to);
-        assert_int_equal(same->priority, message.priority);
-        uint8_t *packed = mem_alloc(frame.message.size + 1);
-        assert_int_equal(coracle__peer__message__get_packed_size(same), frame.message.size);
-        coracle__peer__message__pack(same, packed);
-        assert_memory_equal(packed, frame.message.data, frame.message.size);
-        mem_free(packed);
-        coracle__peer__message__free_unpacked(same, NULL);
-        peer_message_release(&message);
-        buffer_free(&out);
-    }
 }
 
 TEST(test_frames_in_a_row)
@@ -265,7 +297,7 @@ static struct buffer sample_frame(void)
 {
     struct entry *entry = new_command(bytes_of_string("value"));
     struct peer_message message = {
-        .type = PEER_APPEND, .from = 1, .to = 2, .term = 3, .entries = &entry, .entry_count = 1};
+        .type = PEER_APPEND, .from = 1, .to = 2, .term = 3, .append = {.entries = &entry, .entry_count = 1}};
     struct buffer out = {0};
     peer_message_encode(&message, &out);
     entry_unref(entry);
@@ -475,7 +507,9 @@ TEST(test_random_contents)
     uint8_t data[40] = {0};
     int taken = 0;
     for (int round = 0; round < 20000; round++) {
-        struct peer_message message = random_message(&random, bytes_of(data, sizeof data));
+        const struct sample *sample = &samples_by_type[random_below(&random, ARRAY_COUNT(samples_by_type))];
+        struct peer_message message =
+            round % 4 == 0 ? random_append(&random, bytes_of(data, sizeof data)) : message_of(sample);
         struct buffer out = {0}, copy = {0};
         peer_message_encode(&message, &out);
         for (uint64_t i = random_below(&random, 4); i > 0; i--) {
@@ -503,14 +537,14 @@ TEST(test_questions_and_their_replies_have_size_limits)
     for (enum peer_message_type type = PEER_QUESTION; type <= PEER_QUESTION_REPLY; type++) {
         size_t limit = type == PEER_QUESTION ? PEER_QUESTION_BYTES_MAX : PEER_QUESTION_REPLY_BYTES_MAX;
         for (size_t size = limit; size <= limit + 1; size++) {
-            struct peer_message message = {.type = type, .data = bytes_of(data, size)};
+            struct peer_message message = {.type = type, .question = {.data = bytes_of(data, size)}};
             struct buffer encoded = {0};
             struct peer_frame frame;
             size_t frame_bytes;
             peer_message_encode(&message, &encoded);
             assert_int_equal(peer_frame_next(buffer_bytes(&encoded), &frame, &frame_bytes), ERR_OK);
             assert_int_equal(peer_message_decode(&frame, &message), size == limit ? ERR_OK : ERR_BAD_FRAME);
-            assert_int_equal(message.data.size, size == limit ? size : 0);
+            if (size == limit) assert_int_equal(message.question.data.size, size);
             buffer_free(&encoded);
         }
     }

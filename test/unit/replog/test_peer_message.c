@@ -20,12 +20,17 @@ TEST(names_are_known_and_different)
 TEST(release_drops_the_entries)
 {
     struct entry *entry = entry_new(ENTRY_COMMAND, 10);
-    struct peer_message message = {.type = PEER_APPEND, .entries = mem_alloc(sizeof(struct entry *)), .entry_count = 1};
-    message.entries[0] = entry_ref(entry);
-    peer_message_release(&message);
-    assert_null(message.entries);
-    assert_int_equal(message.entry_count, 0);
-    assert_int_equal(entry->refs, 1);
-    peer_message_release(&message); /* nothing is left to release */
+    struct peer_message append = {.type = PEER_APPEND,
+                                  .append = {.entries = mem_alloc(sizeof(struct entry *)), .entry_count = 1}};
+    append.append.entries[0] = entry_ref(entry);
+    struct peer_message forward = {.type = PEER_FORWARD, .forward = {.entry = entry_ref(entry)}};
+
+    for (int i = 0; i < 2; i++) { /* the second time, nothing is left to release */
+        peer_message_release(&append);
+        peer_message_release(&forward);
+        assert_int_equal(entry->refs, 1);
+    }
+    assert_null(append.append.entries);
+    assert_int_equal(append.append.entry_count, 0);
     entry_unref(entry);
 }

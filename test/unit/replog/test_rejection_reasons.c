@@ -68,8 +68,12 @@ static void follower_free(struct follower *follower)
 static void receive(struct follower *follower, enum peer_message_type type, member_id from, raft_term term,
                     raft_index index, raft_term log_term)
 {
-    struct peer_message message = {
-        .type = type, .from = from, .to = 1, .term = term, .index = index, .log_term = log_term};
+    struct peer_message message = {.type = type, .from = from, .to = 1, .term = term};
+    if (type == PEER_APPEND) {
+        message.append = (struct peer_append){.previous_index = index, .previous_term = log_term};
+    } else {
+        message.vote = (struct peer_vote){.last_index = index, .last_term = log_term};
+    }
     follower_step(follower, (struct raft_event){RAFT_MESSAGE, .message = &message});
 }
 

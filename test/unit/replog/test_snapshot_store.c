@@ -467,8 +467,10 @@ static void apply_ahead_of_the_wal(struct replog_effects *effects)
 {
     struct entry *entry = entry_new(ENTRY_EMPTY, 0);
     entry_seal(entry, 1, ENTRY_TERM, 0);
-    struct peer_message append = {
-        .type = PEER_APPEND, .from = 2, .term = ENTRY_TERM, .commit = 1, .entries = &entry, .entry_count = 1};
+    struct peer_message append = {.type = PEER_APPEND,
+                                  .from = 2,
+                                  .term = ENTRY_TERM,
+                                  .append = {.entries = &entry, .entry_count = 1, .commit = 1}};
     replog_step(a.replog, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_PEER_CONNECTED, .connected = {2}}},
                 effects);
     replog_step(a.replog, &(struct replog_event){REPLOG_MESSAGE, .message = &append}, effects);

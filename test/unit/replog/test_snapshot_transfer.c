@@ -18,7 +18,7 @@ static struct mail *take_mail(struct node *node)
 
 static void free_mail(struct mail *mail)
 {
-    if (mail->message.data.size > 0) mem_free((void *)mail->message.data.data);
+    if (mail->message.type == PEER_SNAPSHOT) mem_free((void *)mail->message.snapshot.data.data);
     mem_free(mail);
 }
 
@@ -192,7 +192,8 @@ TEST(test_the_window)
     while (b.received_count == 0) {
         disk_fixture_run(&a.disk_fixture);
         uint64_t in_flight = 0;
-        for (const struct mail *mail = a.outbox; mail != NULL; mail = mail->next) in_flight += mail->message.data.size;
+        for (const struct mail *mail = a.outbox; mail != NULL; mail = mail->next)
+            in_flight += peer_message_payload_bytes(&mail->message);
         assert_true(in_flight <= SNAPSHOT_SEND_WINDOW);
         if (a.data_bytes_sent > 2 * MIB && a.data_bytes_sent < 4 * MIB) {
             assert_int_equal(mail_count(&a), SNAPSHOT_SEND_WINDOW / SNAPSHOT_SEND_BYTES);
@@ -298,15 +299,13 @@ TEST(test_resumes)
 static void chunk(struct node *node, raft_index index, uint64_t offset, uint64_t total, const uint8_t *data,
                   size_t size)
 {
-    struct peer_message message = {.type = PEER_SNAPSHOT,
-                                   .from = LEADER,
-                                   .to = node->self,
-                                   .term = TERM,
-                                   .index = index,
-                                   .log_term = 3,
-                                   .offset = offset,
-                                   .total = total,
-                                   .data = bytes_of(data, size)};
+    struct peer_message message = {
+        .type = PEER_SNAPSHOT,
+        .from = LEADER,
+        .to = node->self,
+        .term = TERM,
+        .snapshot = {
+            .last_index = index, .last_term = 3, .size_bytes = total, .offset = offset, .data = bytes_of(data, size)}};
     snapshot_store_receive(node->handler, node->replog, &message);
 }
 
@@ -317,10 +316,10 @@ static void expect_reply(struct node *node, raft_index index, uint64_t offset, b
     assert_int_equal(mail->message.type, PEER_SNAPSHOT_REPLY);
     assert_int_equal(mail->message.to, LEADER);
     assert_int_equal(mail->message.term, TERM);
-    assert_int_equal(mail->message.index, index);
-    assert_int_equal(mail->message.offset, offset);
-    assert_int_equal(mail->message.rejected, rejected);
-    assert_int_equal(mail->message.reason, reason);
+    assert_int_equal(mail->message.snapshot_reply.last_index, index);
+    assert_int_equal(mail->message.snapshot_reply.received_bytes, offset);
+    assert_int_equal(mail->message.snapshot_reply.rejected, rejected);
+    assert_int_equal(mail->message.snapshot_reply.reason, reason);
     free_mail(mail);
 }
 
@@ -418,7 +417,7 @@ TEST(test_corruption_in_transit)
             chunk(&b, 50, at, size, data + at, size - at < 100 * KIB ? size - at : 100 * KIB);
             disk_fixture_run(&b.disk_fixture);
             struct mail *mail = b.outbox;
-            if (mail != NULL && !mail->message.rejected) free_mail(take_mail(&b));
+            if (mail != NULL && !mail->message.snapshot_reply.rejected) free_mail(take_mail(&b));
         }
         expect_reply(&b, 50, 0, true, ERR_CORRUPT_FILE);
         assert_null(b.outbox);
@@ -747,7 +746,8 @@ TEST(test_terms)
     assert_int_equal(a.sent_count, 1);
     assert_int_equal(a.rejected_count, 0);
     /* Unexpected responses have no effect. */
-    struct peer_message late = {.type = PEER_SNAPSHOT_REPLY, .from = FOLLOWER, .index = 60, .offset = 5};
+    struct peer_message late = {
+        .type = PEER_SNAPSHOT_REPLY, .from = FOLLOWER, .snapshot_reply = {.last_index = 60, .received_bytes = 5}};
     snapshot_store_handle_reply(a.handler, &late);
     late.from = 99;
     snapshot_store_handle_reply(a.handler, &late);

@@ -223,10 +223,7 @@ static void send_forward(struct harness *harness, member_id from, uint64_t seque
     struct peer_message message = {.type = PEER_FORWARD,
                                    .from = from,
                                    .to = harness_leader(harness),
-                                   .context = sequence,
-                                   .incarnation = incarnation,
-                                   .entries = &entry,
-                                   .entry_count = 1};
+                                   .forward = {.entry = entry, .incarnation = incarnation, .sequence = sequence}};
     harness_receive(harness, &message);
     harness_stabilize(harness);
     entry_unref(entry);
@@ -311,8 +308,9 @@ static void send_any(struct harness *harness, struct random *random, struct aren
     uint64_t numbers[] = {
         0, 1, status.raft.commit, status.raft.last_index, status.raft.term, UINT64_MAX, random_u64(random)};
 #define ANY_NUMBER (numbers[random_below(random, ARRAY_COUNT(numbers))] + random_below(random, 3) - 1)
-    struct peer_message message = {
-        .type = (enum peer_message_type)(1 + random_below(random, PEER_MESSAGE_TYPE_END - 1)),
+    Coracle__Peer__Message message = {
+        .base = PROTOBUF_C_MESSAGE_INIT(&coracle__peer__message__descriptor),
+        .type = (uint32_t)(1 + random_below(random, PEER_MESSAGE_TYPE_END - 1)),
         .from = from,
         .to = to,
         .term = random_below(random, 20) == 0 ? ANY_NUMBER : status.raft.term + random_below(random, 2),
@@ -329,10 +327,11 @@ static void send_any(struct harness *harness, struct random *random, struct aren
         .incarnation = ANY_NUMBER,
         .hash_index = ANY_NUMBER,
         .apply_hash = ANY_NUMBER,
-        .machine = {ANY_NUMBER, ANY_NUMBER, ANY_NUMBER},
+        .machine_0 = ANY_NUMBER,
+        .machine_1 = ANY_NUMBER,
+        .machine_2 = ANY_NUMBER,
         .disk_full = random_below(random, 2)};
     if (message.type == PEER_GOODBYE || message.type == PEER_SNAPSHOT) return;
-    struct entry *entries[3];
     if (message.type == PEER_FORWARD) {
         message.entry_count = 1;
     } else if (message.type == PEER_APPEND && disk->last_index > disk->base_index) {
@@ -343,17 +342,19 @@ static void send_any(struct harness *harness, struct random *random, struct aren
     uint32_t chain = message.type == PEER_APPEND && disk->last_index > disk->base_index
                          ? entry_chain(log_disk_entry(disk, message.index))
                          : 0;
+    struct buffer records = {0};
     for (uint32_t i = 0; i < message.entry_count; i++) {
-        entries[i] = mutated(random, any_command(random, arena));
-        if (entry_payload_bytes(entries[i]).size >= COMMAND_HEADER_BYTES)
-            entry_set_identity(entries[i], &(struct entry_identity){from, message.incarnation, message.context});
+        struct entry *entry = mutated(random, any_command(random, arena));
+        if (entry_payload_bytes(entry).size >= COMMAND_HEADER_BYTES)
+            entry_set_identity(entry, &(struct entry_identity){from, message.incarnation, message.context});
         raft_term term = random_below(random, 10) == 0 ? ANY_NUMBER : message.term;
-        entry_seal(entries[i], message.index + 1 + i, term, chain);
-        chain = entry_chain(entries[i]);
+        entry_seal(entry, message.index + 1 + i, term, chain);
+        chain = entry_chain(entry);
+        buffer_append(&records, entry->record, entry->record_bytes);
+        entry_unref(entry);
     }
-    message.entries = entries;
-    harness_receive(harness, &message);
-    for (uint32_t i = 0; i < message.entry_count; i++) entry_unref(entries[i]);
+    harness_receive_wire(harness, &message, buffer_bytes(&records));
+    buffer_free(&records);
 }
 
 TEST(test_any_message)
@@ -389,7 +390,8 @@ TEST(test_a_term_that_no_election_reached)
     put(harness, leader, "before");
     harness_crash(harness, down, true);
     for (member_id id = 1; id <= 3; id++) {
-        struct peer_message message = {.type = PEER_VOTE, .from = down, .to = id, .term = UINT64_MAX, .transfer = true};
+        struct peer_message message = {
+            .type = PEER_VOTE, .from = down, .to = id, .term = UINT64_MAX, .vote = {.is_transfer = true}};
         if (id != down) harness_receive(harness, &message);
     }
     harness_start(harness, down);

@@ -97,8 +97,11 @@ TEST(test_rules_for_some_frames_spare_the_others)
     for (size_t i = 0; i < ARRAY_COUNT(kinds); i++) {
         set_up(5);
         struct sim_box_rules rules = {.drop = 1000, .frames = kinds[i]};
-        struct peer_message loaded = {
-            .type = PEER_SNAPSHOT, .from = 1, .to = 2, .term = 7, .total = 3, .data = bytes_of("abc", 3)};
+        struct peer_message loaded = {.type = PEER_SNAPSHOT,
+                                      .from = 1,
+                                      .to = 2,
+                                      .term = 7,
+                                      .snapshot = {.size_bytes = 3, .data = bytes_of("abc", 3)}};
         struct buffer frames = {0};
         struct peer_message heartbeat = {.type = PEER_APPEND, .from = 1, .to = 2, .term = 8};
         static const uint64_t passed[][3] = {{6, 8}, {7}, {6, 7}};

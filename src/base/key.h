@@ -38,7 +38,9 @@ static inline bool public_key_is_none(const struct public_key *key)
 
 /* What a voucher states: since the log entry `index`, `key` is the key of the voter `member`. */
 struct voucher_claim {
-    uint64_t member, index;
+    uint64_t member;
+    uint64_t index;   /* below 2^52 */
+    uint16_t fork_id; /* of the history that has this entry (replog/recovery/fork.h); below 2^12 */
     struct public_key key;
     struct public_key issuer; /* of the leader that appended that entry, and signed the voucher */
 };

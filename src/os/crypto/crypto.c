@@ -126,6 +126,8 @@ static bool ed25519_verify(const struct public_key *key, struct bytes text,
 #define DER_COMMON_NAME "\x06\x03\x55\x04\x03\x0c"
 #define VOUCHER_SIGNED_OFFSET 4u
 #define VOUCHER_SERIAL_OFFSET 9u
+/* The certificate's serial number has the index in this many bits, and the fork ID above them. */
+#define VOUCHER_INDEX_BITS 52
 
 /* All that follows the serial number. The template has the constant parts. */
 static const struct voucher_tail {
@@ -155,13 +157,14 @@ static struct bytes voucher_encode(const struct voucher_claim *claim, const stru
     hex_encode_number(claim->member, tail.member);
     memcpy(tail.key, claim->key.bytes, KEY_BYTES);
 
-    uint8_t serial_bytes = (uint8_t)((64 - __builtin_clzll(claim->index | 1)) / 8 + 1); /* with a sign bit */
+    uint64_t serial = (uint64_t)claim->fork_id << VOUCHER_INDEX_BITS | claim->index;
+    uint8_t serial_bytes = (uint8_t)((64 - __builtin_clzll(serial | 1)) / 8 + 1); /* with a sign bit */
     uint8_t fields_bytes = (uint8_t)(2 + serial_bytes + offsetof(struct voucher_tail, before_signature));
     uint16_t size = (uint16_t)(VOUCHER_SERIAL_OFFSET + serial_bytes + sizeof tail), rest = size - VOUCHER_SIGNED_OFFSET;
     *out = (struct voucher){.size = size,
                             .der = {0x30, 0x82, rest >> 8, rest & 0xff, 0x30, 0x81, fields_bytes, 0x02, serial_bytes}};
     uint8_t *at = memcpy(out->der + size - sizeof tail, &tail, sizeof tail);
-    for (uint64_t index = claim->index; index != 0; index >>= 8) *--at = (uint8_t)index;
+    for (; serial != 0; serial >>= 8) *--at = (uint8_t)serial;
     return bytes_of(out->der + VOUCHER_SIGNED_OFFSET, 3u + fields_bytes);
 }
 
@@ -180,8 +183,10 @@ static bool voucher_verify(const struct voucher *voucher, struct voucher_claim *
     size_t tail_offset = voucher->size - sizeof tail;
     memcpy(&tail, voucher->der + tail_offset, sizeof tail);
 
-    out->index = 0;
-    for (size_t i = VOUCHER_SERIAL_OFFSET; i < tail_offset; i++) out->index = out->index << 8 | voucher->der[i];
+    uint64_t serial = 0;
+    for (size_t i = VOUCHER_SERIAL_OFFSET; i < tail_offset; i++) serial = serial << 8 | voucher->der[i];
+    out->index = serial % (UINT64_C(1) << VOUCHER_INDEX_BITS);
+    out->fork_id = (uint16_t)(serial >> VOUCHER_INDEX_BITS);
     memcpy(out->key.bytes, tail.key, KEY_BYTES);
     if (!hex_decode(bytes_of(tail.issuer, sizeof tail.issuer), out->issuer.bytes, KEY_BYTES)) return false;
     if (!hex_decode_number(bytes_of(tail.member, sizeof tail.member), &out->member)) return false;

@@ -220,7 +220,6 @@ raft_index configuration_quorum_index(const struct configuration *members, const
 /* ---- forks ---- */
 
 #define FORK_ID_MAX 4095u
-#define LINEAGE_FORK_SHIFT 20
 
 void configuration_fork(struct configuration *members, uint64_t random)
 {
@@ -228,18 +227,25 @@ void configuration_fork(struct configuration *members, uint64_t random)
     members->fork_id = (uint16_t)((members->fork_id + random_mix(random) % (FORK_ID_MAX - 1)) % FORK_ID_MAX + 1);
 }
 
-uint32_t configuration_lineage(const struct configuration *members)
-{
-    return (uint32_t)members->fork_id << LINEAGE_FORK_SHIFT | members->revocation_count;
-}
-
-void configuration_set_lineage(struct configuration *members, uint32_t lineage)
-{
-    members->fork_id = (uint16_t)(lineage >> LINEAGE_FORK_SHIFT);
-    members->revocation_count = lineage % (1u << LINEAGE_FORK_SHIFT);
-}
-
 /* ---- encoding ---- */
+
+#define REVOCATION_COUNT_BITS 20
+
+uint32_t configuration_encode_fork_and_revocations(const struct configuration *members)
+{
+    return (uint32_t)members->fork_id << REVOCATION_COUNT_BITS | members->revocation_count;
+}
+
+void configuration_decode_fork_and_revocations(uint32_t encoded, struct configuration *out)
+{
+    out->fork_id = (uint16_t)(encoded >> REVOCATION_COUNT_BITS);
+    out->revocation_count = encoded % (1u << REVOCATION_COUNT_BITS);
+}
+
+static bool has_tail(const struct configuration *members)
+{
+    return members->fork_id != 0 || members->revocation_count > 0 || members->vouchers.count > 0;
+}
 
 static void encode_member_urls(const struct member_urls *urls, struct buffer *out)
 {
@@ -259,7 +265,7 @@ static void encode_member_urls(const struct member_urls *urls, struct buffer *ou
 /* A flag that is stored in the same byte as the number of removed members. If it is set, the encoded configuration
    includes the admission policy. */
 #define POLICY_FOLLOWS 64u
-/* Likewise, for the revocation count and the vouchers. */
+/* Likewise, for the fork ID, the revocation count and the vouchers. */
 #define TAIL_FOLLOWS 32u
 /* A flag bit in a member's encoded role. */
 #define IS_WITNESS 128u
@@ -299,8 +305,8 @@ void configuration_append(const struct configuration *members, struct buffer *ou
         any_key |= !public_key_is_none(&member->key);
     }
     bool has_policy = members->policy != ADMISSION_UNDECIDED;
-    bool has_tail = configuration_lineage(members) > 0 || members->vouchers.count > 0;
-    uint32_t flags = (any_key ? KEYS_FOLLOW : 0) | (has_policy ? POLICY_FOLLOWS : 0) | (has_tail ? TAIL_FOLLOWS : 0);
+    uint32_t flags =
+        (any_key ? KEYS_FOLLOW : 0) | (has_policy ? POLICY_FOLLOWS : 0) | (has_tail(members) ? TAIL_FOLLOWS : 0);
     buffer_append_byte(out, (uint8_t)(members->removed_count | flags));
     for (uint32_t i = 0; i < members->removed_count; i++) buffer_append_u64(out, members->removed[i]);
     for (uint32_t i = 0; i < members->count && any_key; i++) {
@@ -308,8 +314,8 @@ void configuration_append(const struct configuration *members, struct buffer *ou
         buffer_append_u64(out, members->items[i].join_token_expiry_s);
     }
     if (has_policy) encode_admission_policy(members, out);
-    if (!has_tail) return;
-    buffer_append_u32(out, configuration_lineage(members));
+    if (!has_tail(members)) return;
+    buffer_append_u32(out, configuration_encode_fork_and_revocations(members));
     encode_vouchers(&members->vouchers, out);
 }
 
@@ -402,8 +408,8 @@ bool configuration_read(struct reader *reader, struct configuration *out)
     if (any_key != ((removed & KEYS_FOLLOW) != 0)) return false;
     if ((removed & POLICY_FOLLOWS) != 0 && !decode_admission_policy(reader, out)) return false;
     if ((removed & TAIL_FOLLOWS) == 0) return !reader->failed;
-    configuration_set_lineage(out, reader_u32(reader));
-    return decode_vouchers(reader, &out->vouchers) && (configuration_lineage(out) > 0 || out->vouchers.count > 0);
+    configuration_decode_fork_and_revocations(reader_u32(reader), out);
+    return decode_vouchers(reader, &out->vouchers) && has_tail(out);
 }
 
 void configuration_remove(struct configuration *members, member_id id)

@@ -154,7 +154,8 @@ struct configuration {
  *      u8 count | flags; for each removed member: u64 id
  *      with flag 128, for each member: its key (32 bytes), u64 expiry of the join token
  *      with flag 64: u8 policy (never UNDECIDED), the cluster secret's public key, each removed member's key id
- *      with flag 32, unless both are 0: u32 configuration_lineage; u8 count; for each voucher: u16 length + DER
+ *      with flag 32, unless all are 0: u32 fork ID and revocation count; u8 count; for each voucher:
+ *          u16 length + DER
  *
  * A list of URLs is a u8 count, and for each URL: u8 scheme (1: https), u16 length + host, u16 port.
  */
@@ -165,6 +166,10 @@ void configuration_append(const struct configuration *members, struct buffer *ou
      MEMBERS_MAX * (20u + NODE_ID_BYTES_MAX + 2 * MEMBER_URLS_MAX * (5u + ADDRESS_BYTES_MAX) + KEY_BYTES + 8u))
 /* Decodes the output of configuration_append. Returns false if it is invalid. */
 bool configuration_read(struct reader *reader, struct configuration *out);
+
+/* Only for codecs. In files and entries, fork_id and revocation_count share a u32: the fork ID has its top 12 bits. */
+uint32_t configuration_encode_fork_and_revocations(const struct configuration *members);
+void configuration_decode_fork_and_revocations(uint32_t encoded, struct configuration *out);
 
 /*
  * Configurations and change requests are entries of type ENTRY_MEMBERSHIP, with this payload:
@@ -211,11 +216,6 @@ void configuration_forget_removal(struct configuration *members, member_id id);
 
 /* Draws another fork_id, which always differs from the present one. */
 void configuration_fork(struct configuration *members, uint64_t random);
-/* The fork ID is stored in the top 12 bits of the revocation count, so that backups need no new format. */
-uint32_t configuration_lineage(const struct configuration *members);
-void configuration_set_lineage(struct configuration *members, uint32_t lineage);
-/* It is also signed, in the bits of voucher_claim.index from this one on. */
-#define VOUCHER_FORK_SHIFT 52
 
 /* A set of members: bit N represents items[N]. */
 typedef uint32_t member_set;

@@ -387,9 +387,10 @@ static void vouch_for_new_voters(const struct replog *log, struct configuration 
 
         if (vouchers->count == VOUCHERS_MAX)
             memmove(vouchers->items, vouchers->items + 1, --vouchers->count * sizeof vouchers->items[0]);
-        struct voucher_claim claim = {
-            .member = member->id, .index = raft_status(log->raft).last_index + 1, .key = member->key};
-        claim.index |= (uint64_t)next->fork_id << VOUCHER_FORK_SHIFT;
+        struct voucher_claim claim = {.member = member->id,
+                                      .index = raft_status(log->raft).last_index + 1,
+                                      .fork_id = next->fork_id,
+                                      .key = member->key};
         vouchers->items[vouchers->count++] = log->config.vouch(&log->config.key, &claim);
     }
 }

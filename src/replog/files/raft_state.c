@@ -8,6 +8,8 @@
 #define HAD_FORCE_FLAG 2u
 #define IS_SUSPECTED 4u
 #define PEER_RECORD_BYTES (5 * sizeof(uint64_t))
+/* No member has this ID. The peer record with it holds the fork ID and the revocation count (raft_state.h). */
+#define FORK_RECORD_ID 0u
 #define MEMBER_BYTES_MAX                                                                                               \
     (8u + 1u + 8u + 1u + NODE_ID_BYTES_MAX + 2u + 1u + 2u + ADDRESS_BYTES_MAX + 2u + KEY_BYTES + 8u)
 #define MEMBERS_BYTES_MAX                                                                                              \
@@ -61,11 +63,13 @@ static void append_incarnations(const struct raft_state *state, struct buffer *o
     buffer_append_u64(out, state->cluster_token);
     buffer_append_u64(out, state->file_identity);
 
-    /* The record with the revocation count displaces one of a node that isn't a member, if it must. */
-    uint32_t revocations = configuration_lineage(&state->members);
-    bool is_full = revocations > 0 && state->other_count == RAFT_STATE_OTHERS_MAX;
-    buffer_append_byte(out, (uint8_t)(state->other_count + (revocations > 0 && !is_full)));
-    if (revocations > 0) append_peer_record(&(struct peer_incarnation){.record.incarnation = revocations}, out);
+    /* The fork record displaces the record of a node that isn't a member, if it must. */
+    uint32_t fork_and_revocations = configuration_encode_fork_and_revocations(&state->members);
+    bool has_fork_record = fork_and_revocations != 0;
+    bool is_full = has_fork_record && state->other_count == RAFT_STATE_OTHERS_MAX;
+    buffer_append_byte(out, (uint8_t)(state->other_count + (has_fork_record && !is_full)));
+    if (has_fork_record)
+        append_peer_record(&(struct peer_incarnation){FORK_RECORD_ID, {.incarnation = fork_and_revocations}}, out);
     for (uint32_t i = 0; i < state->other_count; i++) {
         if (is_full && configuration_find(&state->members, state->others[i].member) == NULL) {
             is_full = false;
@@ -137,8 +141,11 @@ static bool read_incarnations(struct reader *reader, struct raft_state *out)
         known.record.term = reader_u64(reader);
         known.record.last_term = reader_u64(reader);
         known.record.last_index = reader_u64(reader);
-        if (known.member == 0) configuration_set_lineage(&out->members, (uint32_t)known.record.incarnation);
-        if (known.member != 0) out->others[out->other_count++] = known;
+        if (known.member == FORK_RECORD_ID) {
+            configuration_decode_fork_and_revocations((uint32_t)known.record.incarnation, &out->members);
+        } else {
+            out->others[out->other_count++] = known;
+        }
     }
     out->incarnations_handled_below = reader_u64(reader);
     out->past_incarnation_count = reader_u8(reader);

@@ -25,11 +25,13 @@
  * These variable-length parts follow:
  *
  * - The latest configuration known to be committed (replog/configuration/configuration.h). Each member has one peer URL,
- *   and no client URLs. The vouchers and the revocation count are left out. It is empty before bootstrap.
+ *   and no client URLs. The vouchers, the fork ID and the revocation count are left out. It is empty before
+ *   bootstrap.
  * - u64 hash of the cluster token, or 0 if the cluster was bootstrapped without one.
  * - u64 identity of this file (port/disk.h), which reveals that the file was copied.
  * - u8 count of peer records (replog/recovery/stale_disk.h), each with u64 member ID, incarnation, term, last term and
- *   last index. A record with member ID 0 has configuration_lineage as its incarnation.
+ *   last index. A record with member ID 0 describes no peer: in place of an incarnation, it has the fork ID and the
+ *   revocation count, encoded as in a configuration.
  * - u64 incarnation below which all of this member's own incarnations are handled, u8 count of its past incarnations,
  *   and a u64 for each, newest first.
  * - The member's private key (port/crypto.h).

@@ -83,8 +83,7 @@ static bool is_listed_in_token(const struct admission_rules *rules, const struct
 
 static bool is_of_own_fork(const struct admission_rules *rules, const struct voucher_claim *voucher)
 {
-    uint64_t fork_id = voucher->index >> VOUCHER_FORK_SHIFT;
-    return fork_id == rules->committed->fork_id || fork_id == rules->latest->fork_id;
+    return voucher->fork_id == rules->committed->fork_id || voucher->fork_id == rules->latest->fork_id;
 }
 
 /* Returns the voucher that makes `key` a voter's, if one counts and is from before the log index `before`. */
@@ -94,7 +93,7 @@ static const struct voucher_claim *find_voucher(const struct admission_rules *ru
 {
     for (uint32_t i = 0; i < evidence->voucher_count && rules->has_log; i++) {
         const struct voucher_claim *voucher = &evidence->vouchers[i];
-        raft_index index = voucher->index % (UINT64_C(1) << VOUCHER_FORK_SHIFT);
+        raft_index index = voucher->index;
         if (!public_key_equal(&voucher->key, key) || index <= rules->committed->index || index >= before ||
             !is_of_own_fork(rules, voucher) || configuration_has_removed(rules->committed, voucher->member))
             continue;

@@ -29,22 +29,31 @@ static bool verify(const struct public_key *key, struct bytes text, const uint8_
     return memcmp(expected, signature, KEY_SIGNATURE_BYTES) == 0;
 }
 
-/* A simulated voucher is the claim's struct, followed by a signature. */
+/* A simulated voucher is this struct, followed by a signature. */
+struct signed_claim {
+    uint64_t member;
+    uint64_t index : 52, fork_id : 12;
+    struct public_key key, issuer;
+};
+
 static struct voucher vouch(const struct key_pair *issuer, const struct voucher_claim *claim)
 {
-    struct voucher voucher = {.size = sizeof *claim + KEY_SIGNATURE_BYTES};
-    struct voucher_claim signed_claim = *claim;
-    signed_claim.issuer = issuer->public;
-    memcpy(voucher.der, &signed_claim, sizeof signed_claim);
-    sign(issuer, bytes_of(voucher.der, sizeof signed_claim), voucher.der + sizeof signed_claim);
+    struct signed_claim text = {claim->member, claim->index % (UINT64_C(1) << 52), claim->fork_id % 4096u, claim->key,
+                                issuer->public};
+    struct voucher voucher = {.size = sizeof text + KEY_SIGNATURE_BYTES};
+    memcpy(voucher.der, &text, sizeof text);
+    sign(issuer, bytes_of(voucher.der, sizeof text), voucher.der + sizeof text);
     return voucher;
 }
 
 static bool verify_voucher(const struct voucher *voucher, struct voucher_claim *out)
 {
-    memcpy(out, voucher->der, sizeof *out);
-    return voucher->size == sizeof *out + KEY_SIGNATURE_BYTES &&
-           verify(&out->issuer, bytes_of(voucher->der, sizeof *out), voucher->der + sizeof *out);
+    struct signed_claim text;
+    memcpy(&text, voucher->der, sizeof text);
+    *out = (struct voucher_claim){
+        .member = text.member, .index = text.index, .fork_id = text.fork_id, .key = text.key, .issuer = text.issuer};
+    return voucher->size == sizeof text + KEY_SIGNATURE_BYTES &&
+           verify(&out->issuer, bytes_of(voucher->der, sizeof text), voucher->der + sizeof text);
 }
 
 const struct keys sim_keys = {

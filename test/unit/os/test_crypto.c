@@ -63,17 +63,29 @@ TEST(keys_work_whatever_openssl_is_configured_to_provide)
     assert_int_equal(EVP_set_default_properties(NULL, ""), 1);
 }
 
+/* A voucher's serial number is its fork ID times this, plus its index. */
+#define INDEX_END (UINT64_C(1) << 52)
+
+static void assert_same_claim(const struct voucher_claim *a, const struct voucher_claim *b)
+{
+    assert_int_equal(a->member, b->member);
+    assert_int_equal(a->index, b->index);
+    assert_int_equal(a->fork_id, b->fork_id);
+    assert_true(public_key_equal(&a->key, &b->key) && public_key_equal(&a->issuer, &b->issuer));
+}
+
 TEST(a_voucher_is_a_certificate_that_no_changed_bit_survives)
 {
     struct key_pair issuer = {.private = {"the leader"}};
     issuer.public = os_keys.public_of(&issuer.private);
     struct voucher_claim read, claim = {.member = UINT64_MAX - 1,
-                                        .index = UINT64_MAX,
+                                        .index = INDEX_END - 1,
+                                        .fork_id = 4095,
                                         .key = os_keys.public_of(&(struct private_key){"the new voter"}),
                                         .issuer = issuer.public};
     struct voucher voucher = os_keys.vouch(&issuer, &claim);
     assert_true(os_keys.verify_voucher(&voucher, &read));
-    assert_memory_equal(&read, &claim, sizeof claim);
+    assert_same_claim(&read, &claim);
 
     X509 *certificate = d2i_X509(NULL, &(const unsigned char *){voucher.der}, voucher.size);
     assert_int_equal(X509_get_signature_nid(certificate), NID_ED25519);
@@ -108,7 +120,8 @@ static struct voucher voucher_by_openssl(const struct key_pair *issuer, const st
     set_common_name(X509_get_issuer_name(certificate), name);
     snprintf(name, sizeof name, "%016" PRIx64, claim->member);
     set_common_name(X509_get_subject_name(certificate), name);
-    assert_true(ASN1_INTEGER_set_uint64(X509_get_serialNumber(certificate), claim->index) == 1);
+    assert_true(
+        ASN1_INTEGER_set_uint64(X509_get_serialNumber(certificate), claim->fork_id * INDEX_END + claim->index) == 1);
     assert_true(ASN1_TIME_set(X509_getm_notBefore(certificate), 0) != NULL);
     assert_true(ASN1_TIME_set_string_X509(X509_getm_notAfter(certificate), "99991231235959Z") == 1);
     assert_true(X509_set_pubkey(certificate, key) == 1);
@@ -132,14 +145,17 @@ TEST(a_voucher_has_the_bytes_that_openssl_gives_it)
     struct key_pair issuer = {.private = {"the leader"}};
     issuer.public = os_keys.public_of(&issuer.private);
     for (unsigned i = 0; i < 128; i++) {
-        uint64_t index = (UINT64_C(1) << i / 2) - i % 2;
-        struct voucher_claim read,
-            claim = {.member = index * 77, .index = index, .key = {{9}}, .issuer = issuer.public};
+        uint64_t serial = (UINT64_C(1) << i / 2) - i % 2;
+        struct voucher_claim read, claim = {.member = serial * 77,
+                                            .index = serial % INDEX_END,
+                                            .fork_id = (uint16_t)(serial / INDEX_END),
+                                            .key = {{9}},
+                                            .issuer = issuer.public};
         struct voucher own = os_keys.vouch(&issuer, &claim), expected = voucher_by_openssl(&issuer, &claim);
         assert_int_equal(own.size, expected.size);
         assert_memory_equal(own.der, expected.der, own.size);
         assert_true(os_keys.verify_voucher(&expected, &read));
-        assert_memory_equal(&read, &claim, sizeof claim);
+        assert_same_claim(&read, &claim);
     }
 }
 

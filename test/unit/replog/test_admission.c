@@ -141,7 +141,8 @@ TEST(a_voucher_counts_only_in_its_own_fork)
     struct admission_claim claim = MEMBER(UNKNOWN, "new");
     struct admission_evidence of_original = {.key = key_of(KEY_NEW)}, of_fork = of_original;
     vouch(&of_original, KEY_B, KEY_NEW, UNKNOWN, 20);
-    vouch(&of_fork, KEY_B, KEY_NEW, UNKNOWN, UINT64_C(7) << VOUCHER_FORK_SHIFT | 20);
+    vouch(&of_fork, KEY_B, KEY_NEW, UNKNOWN, 20);
+    of_fork.vouchers[0].fork_id = 7;
     assert_false(is_vouched(&of_fork, claim));
 
     members.fork_id = 7;

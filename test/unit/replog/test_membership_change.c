@@ -506,7 +506,7 @@ TEST(test_each_fork_gets_another_id)
     for (uint64_t random = 0; random < 50000; random++) {
         uint16_t before = members.fork_id;
         configuration_fork(&members, random);
-        configuration_set_lineage(&members, configuration_lineage(&members));
+        configuration_decode_fork_and_revocations(configuration_encode_fork_and_revocations(&members), &members);
         assert_true(members.fork_id != 0 && members.fork_id != before && members.revocation_count == 5);
     }
 }

@@ -119,10 +119,6 @@ static enum api_wait begin_change(struct etcd_call *call)
     return API_HASH_PASSWORD;
 }
 
-/* The phase of a call that changes users or roles, stored in call->number. CHANGES_USERS: the change is in progress.
-   CONFIRMS_CALLER: the permission check failed, possibly on stale data, and is repeated after a read barrier. */
-enum { CHANGES_USERS, CONFIRMS_CALLER };
-
 static enum error check_change(const struct etcd_call *call, bool finally)
 {
     struct caller caller = call->awaited_request.caller;
@@ -133,17 +129,17 @@ static enum error check_change(const struct etcd_call *call, bool finally)
 static enum api_wait change_begin(struct etcd_call *call)
 {
     etcd_keep_message(call);
-    call->number = check_change(call, false) == ERR_OK ? CHANGES_USERS : CONFIRMS_CALLER;
     /* This node's copy of the users and roles may be stale. So if the caller was denied, wait for a read barrier and
        check again. */
-    return call->number == CHANGES_USERS ? begin_change(call) : API_READ;
+    call->users_change.rechecks_caller = check_change(call, false) != ERR_OK;
+    return call->users_change.rechecks_caller ? API_READ : begin_change(call);
 }
 
 static void change_finish(struct etcd_call *call, const struct kv_result *result)
 {
-    if (call->number != CHANGES_USERS) {
+    if (call->users_change.rechecks_caller) {
         if (etcd_fail_if(call, check_change(call, true))) return;
-        call->number = CHANGES_USERS;
+        call->users_change.rechecks_caller = false;
         call->next = begin_change(call);
         return;
     }
@@ -175,7 +171,7 @@ static void check_password(struct etcd_call *call)
     } else if (user != NULL && user->no_password) {
         etcd_fail_with(call, GRPC_UNKNOWN, "auth: authentication failed, password was given for no password user");
     } else {
-        call->number = user != NULL ? (int64_t)user->id : 0;
+        call->authenticate.user_id = user != NULL ? user->id : 0;
         keep_password(call, bytes_of_string(request->password));
         call->awaited_request.hash = user_password_hash(user);
         call->next = API_CHECK_PASSWORD;
@@ -198,7 +194,7 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
         check_password(call);
         return;
     }
-    const struct user *user = users_find_id(kv_users(api->kv), (uint64_t)call->number);
+    const struct user *user = users_find_id(kv_users(api->kv), call->authenticate.user_id);
     if (user == NULL) { /* the password changed during the check, which gave the user a new ID; start over */
         call->next = API_READ;
         return;

@@ -107,6 +107,7 @@ static enum api_wait member_add_begin(struct etcd_call *call)
     if (!cluster_read_urls(call->api, request->n_peerurls, request->peerurls, &change.member.peer_urls))
         return etcd_fail(call, ETCD_ERROR_BAD_MEMBER_URLS);
     sort_urls(&change.member.peer_urls);
+    call->member_add.id = change.member.id;
     return api_propose_change(&call->awaited_request, &change);
 }
 
@@ -114,7 +115,7 @@ static void member_add_finish(struct etcd_call *call, const struct kv_result *re
 {
     struct api *api = call->api;
     (void)result;
-    const struct configured_member *added = configuration_find(api_log(api)->members, call->awaited_request.member);
+    const struct configured_member *added = configuration_find(api_log(api)->members, call->member_add.id);
     Etcdserverpb__MemberAddResponse response = ETCDSERVERPB__MEMBER_ADD_RESPONSE__INIT;
     if (added != NULL) response.member = member_message(call, added);
     response.members = member_messages(call, &response.n_members);

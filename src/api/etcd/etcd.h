@@ -91,7 +91,35 @@ struct etcd_call {
     struct buffer message;                  /* a copy of the encoded request, if `finish` needs it */
     struct buffer password;                 /* awaited_request.password points into it */
     struct arena arena;                     /* for the unpacked request, and the structs of the response */
-    int64_t number;                         /* for the method's own use */
+    /* What a method's `begin` leaves for its `finish`. `method` selects the member, and most methods have none. The
+       union isn't cleared between calls, so a method must set each field before it reads it. */
+    union {
+        struct {
+            bool only_reads;
+            bool is_confirmed; /* the read barrier has passed */
+        } txn;
+        struct {
+            bool physical; /* respond only after this member has freed the compacted versions */
+        } compact;
+        struct {
+            uint64_t id;
+            int64_t ttl_s; /* as granted, which may be more than the client asked for */
+        } lease_grant;
+        struct {
+            uint64_t id;
+            bool wants_keys;
+        } lease_time_to_live;
+        struct {
+            member_id id;
+        } member_add;
+        struct alarm alarm; /* the alarm to raise or clear, or the type to list; type 0 lists all */
+        struct {
+            uint64_t user_id; /* whose hash the password is compared with; 0 if there is no such user */
+        } authenticate;
+        struct {
+            bool rechecks_caller; /* the caller was denied, and is checked again after a read barrier */
+        } users_change;           /* for all methods that change users or roles */
+    };
     /* Set by the server if the connection has too much output queued. A response above ETCD_SMALL_BYTES_MAX is then
        streamed, if the method supports that. */
     bool small_only;

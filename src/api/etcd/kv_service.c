@@ -244,15 +244,11 @@ static enum api_wait run_read_only_txn(struct etcd_call *call, const struct txn 
     return API_DONE;
 }
 
-/* The bits of call->number for a transaction. */
-#define TXN_ONLY_READS 1
-#define TXN_IS_CONFIRMED 2 /* the read barrier has passed */
-
 /* Executes or proposes the transaction without yielding. */
 static enum api_wait run_txn(struct etcd_call *call, const struct txn *txn)
 {
-    bool confirmed = call->number & TXN_IS_CONFIRMED;
-    if (call->number & TXN_ONLY_READS) {
+    bool confirmed = call->txn.is_confirmed;
+    if (call->txn.only_reads) {
         bool is_local = etcd_txn_is_serializable(txn) && etcd_may_read_locally(call->api, 0);
         return confirmed || is_local ? run_read_only_txn(call, txn, confirmed) : API_READ;
     }
@@ -267,11 +263,12 @@ static enum api_wait txn_begin(struct etcd_call *call)
     enum etcd_error error = decode_call_txn(call, call->received, api_txn_total_ops_max(api), &txn);
     if (error != ETCD_ERROR_NONE) return etcd_fail(call, error);
     load_describe_txn(call->awaited_request.caller.load, &txn);
-    call->number = txn_is_read_only(&txn) ? TXN_ONLY_READS : 0;
-    if (call->number == 0 && is_too_large(call, &(struct command){COMMAND_TXN, .txn = txn})) {
+    call->txn.only_reads = txn_is_read_only(&txn);
+    call->txn.is_confirmed = false;
+    if (!call->txn.only_reads && is_too_large(call, &(struct command){COMMAND_TXN, .txn = txn})) {
         return etcd_fail(call, ETCD_ERROR_REQUEST_TOO_LARGE);
     }
-    bool reads_later = call->number == TXN_ONLY_READS && !etcd_txn_is_serializable(&txn);
+    bool reads_later = call->txn.only_reads && !etcd_txn_is_serializable(&txn);
     bool may_begin = reads_later || !is_expensive_txn(call, &txn);
     enum api_wait wait = may_begin ? run_txn(call, &txn) : API_YIELD;
     if (wait == API_READ || wait == API_YIELD) etcd_keep_message(call);
@@ -286,7 +283,7 @@ static void txn_finish(struct etcd_call *call, const struct kv_result *result)
     }
     struct txn txn;
     CHECK(decode_call_txn(call, buffer_bytes(&call->message), UINT32_MAX, &txn) == ETCD_ERROR_NONE);
-    if (call->awaited_request.wait == API_READ) call->number |= TXN_IS_CONFIRMED;
+    if (call->awaited_request.wait == API_READ) call->txn.is_confirmed = true;
     bool may_begin = call->awaited_request.wait == API_YIELD || !is_expensive_txn(call, &txn);
     call->next = may_begin ? run_txn(call, &txn) : API_YIELD;
 }
@@ -297,7 +294,7 @@ static enum api_wait compact_begin(struct etcd_call *call)
 {
     const Etcdserverpb__CompactionRequest *request = call->request;
     int64_t revision = request->revision;
-    call->number = request->physical;
+    call->compact.physical = request->physical;
     /* A revision below 1 was never readable, so it counts as already compacted. */
     if (revision <= 0) return etcd_fail_at_apply(call, COMMAND_COMPACT, ETCD_ERROR_COMPACTED);
     return api_propose(&call->awaited_request, &(struct command){COMMAND_COMPACT, .compact = revision});
@@ -306,8 +303,7 @@ static enum api_wait compact_begin(struct etcd_call *call)
 static void compact_finish(struct etcd_call *call, const struct kv_result *result)
 {
     (void)result;
-    bool physical = call->number != 0; /* if set, respond only after this member has freed the compacted versions */
-    if (physical && kv_is_compacting(call->api->kv)) {
+    if (call->compact.physical && kv_is_compacting(call->api->kv)) {
         call->next = API_YIELD;
         return;
     }

@@ -21,19 +21,18 @@ static enum api_wait lease_grant_begin(struct etcd_call *call)
     }
     load_count(call->awaited_request.caller.load, LOAD_LEASES, 1);
     int64_t ttl_min = api->host->lease_ttl_min_s;
-    call->number = request->ttl < ttl_min ? ttl_min : request->ttl;
-    call->awaited_request.lease =
-        request->id != 0 ? (uint64_t)request->id : kv_new_lease_id(api->kv, ++api->host->lease_ids);
+    call->lease_grant.ttl_s = request->ttl < ttl_min ? ttl_min : request->ttl;
+    call->lease_grant.id = request->id != 0 ? (uint64_t)request->id : kv_new_lease_id(api->kv, ++api->host->lease_ids);
     struct command command = {COMMAND_LEASE_GRANT,
-                              .grant = {call->awaited_request.lease, call->number, .key_bound = false}};
+                              .grant = {call->lease_grant.id, call->lease_grant.ttl_s, .key_bound = false}};
     return api_propose(&call->awaited_request, &command);
 }
 
 static void lease_grant_finish(struct etcd_call *call, const struct kv_result *result)
 {
     Etcdserverpb__LeaseGrantResponse response = ETCDSERVERPB__LEASE_GRANT_RESPONSE__INIT;
-    response.id = (int64_t)call->awaited_request.lease;
-    response.ttl = call->number;
+    response.id = (int64_t)call->lease_grant.id;
+    response.ttl = call->lease_grant.ttl_s;
     etcd_append_header_at(call, result->revision);
     protobuf_pack(&response.base, call->out);
 }
@@ -52,9 +51,10 @@ static enum api_wait lease_revoke_begin(struct etcd_call *call)
 static enum api_wait lease_time_to_live_begin(struct etcd_call *call)
 {
     const Etcdserverpb__LeaseTimeToLiveRequest *request = call->request;
-    call->awaited_request.lease = (uint64_t)request->id;
-    call->number = request->keys;
+    call->lease_time_to_live.id = (uint64_t)request->id;
+    call->lease_time_to_live.wants_keys = request->keys;
     if (request->keys) etcd_keep_message(call);
+    call->awaited_request.lease = (uint64_t)request->id;
     return API_LEASE_TIME;
 }
 
@@ -76,18 +76,18 @@ static bool add_keys(struct etcd_call *call, const struct lease *lease, Etcdserv
 /* An unknown lease isn't an error: the response has a TTL of -1. */
 static void lease_time_to_live_finish(struct etcd_call *call, const struct kv_result *result)
 {
-    const struct lease *lease = store_lease_find(kv_store(call->api->kv), call->awaited_request.lease);
+    const struct lease *lease = store_lease_find(kv_store(call->api->kv), call->lease_time_to_live.id);
     enum error rejected = ERR_OK;
-    if (call->number)
+    if (call->lease_time_to_live.wants_keys)
         rejected = permissions_check_lease_read(kv_users(call->api->kv), &call->awaited_request.caller, lease);
     if (etcd_fail_if(call, rejected)) return;
 
     bool found = result->error == ERR_OK && lease != NULL;
     Etcdserverpb__LeaseTimeToLiveResponse response = ETCDSERVERPB__LEASE_TIME_TO_LIVE_RESPONSE__INIT;
-    response.id = (int64_t)call->awaited_request.lease;
+    response.id = (int64_t)call->lease_time_to_live.id;
     response.ttl = found ? result->ttl_s : -1;
     response.grantedttl = found ? result->granted_ttl_s : 0;
-    if (found && call->number && !add_keys(call, lease, &response)) {
+    if (found && call->lease_time_to_live.wants_keys && !add_keys(call, lease, &response)) {
         call->too_large = true;
         arena_free(&call->arena); /* free the key list now, because the call struct stays allocated during streaming */
         return;

@@ -37,25 +37,21 @@ static enum api_wait alarm_begin(struct etcd_call *call)
 {
     const Etcdserverpb__AlarmRequest *request = call->request;
     bool raise = request->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
-    call->number = request->alarm;
-    call->awaited_request.member = request->memberid;
+    call->alarm = (struct alarm){.member = request->memberid, .type = (uint64_t)request->alarm};
     if (request->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__GET) return API_READ;
-    struct alarm alarm = {.member = request->memberid, .type = (uint64_t)request->alarm};
-    return api_propose(&call->awaited_request, &(struct command){COMMAND_ALARM, .alarm_change = {alarm, raise}});
+    return api_propose(&call->awaited_request, &(struct command){COMMAND_ALARM, .alarm_change = {call->alarm, raise}});
 }
 
 static void alarm_finish(struct etcd_call *call, const struct kv_result *result)
 {
     etcd_append_header_now(call);
     if (call->awaited_request.wait == API_PROPOSE) {
-        if (result->count > 0)
-            append_alarm(call->out, (struct alarm){call->awaited_request.member, (uint64_t)call->number});
+        if (result->count > 0) append_alarm(call->out, call->alarm);
         return;
     }
     struct alarms alarms = api_alarms(call->api);
     for (uint32_t i = 0; i < alarms.count; i++) {
-        if (call->number == 0 || alarms.items[i].type == (uint64_t)call->number)
-            append_alarm(call->out, alarms.items[i]);
+        if (call->alarm.type == 0 || alarms.items[i].type == call->alarm.type) append_alarm(call->out, alarms.items[i]);
     }
 }
 

@@ -113,7 +113,6 @@ enum api_wait api_propose(struct awaited_request *awaited_request, const struct 
 enum api_wait api_propose_change(struct awaited_request *awaited_request, const struct member_change *change)
 {
     awaited_request->command = member_change_entry(change);
-    awaited_request->member = change->member.id;
     return API_PROPOSE;
 }
 

@@ -252,7 +252,7 @@ struct awaited_request {
     struct entry *command; /* API_PROPOSE: the entry to propose; ownership moves with the request */
     struct bytes key;      /* API_READ: a permitted key to prefetch, or empty; borrowed until the result */
     uint64_t lease;        /* API_LEASE_RENEW, API_LEASE_TIME */
-    member_id member;      /* API_MOVE_LEADER: the new leader; for a membership change: the affected member */
+    member_id member;      /* API_MOVE_LEADER: the new leader */
     bool ignores_deadline; /* on a stream: waits for the default timeout, whatever the call's deadline is */
     bool is_counted;       /* API_CHECK_PASSWORD: the metrics already have it as a failed login */
     /* API_HASH_PASSWORD, API_CHECK_PASSWORD: borrowed until the server has accepted the request */
@@ -388,6 +388,7 @@ struct api_call {
     struct api_read_point past;
     struct rest_write *write; /* the state of a REST write that waits for several operations in sequence */
     struct usage_scan *usage; /* the scan in progress for GET /v1/usage */
+    member_id changed_member; /* whom the proposed membership change is about; 0 for an upgrade */
     struct buffer key;        /* reused across a connection's requests, so that reading a key needs no allocation */
 };
 

@@ -151,14 +151,14 @@ static void append_survives_removal(const struct api *api, struct buffer *out)
     json_append_format(out, "]");
 }
 
-static enum api_wait reply_members(const struct api_call *call)
+/* `changed` is the member that the request has added, changed or removed, or 0 if there is none. */
+static enum api_wait reply_members(const struct api_call *call, member_id changed)
 {
     const struct api *api = call->api;
     struct buffer body = {0};
     api->refresh_member(api->user);
     json_append_format(&body, "{");
-    if (call->awaited_request.member != 0)
-        json_append_format(&body, "'member_id':'%016" PRIx64 "',", call->awaited_request.member);
+    if (changed != 0) json_append_format(&body, "'member_id':'%016" PRIx64 "',", changed);
     char release[RELEASE_TEXT_BYTES];
     release_format(api_log(api)->members->release, release);
     json_append_format(&body, "'cluster_release':%s", release);
@@ -203,7 +203,7 @@ static enum api_wait finish_member_change(struct api_call *call, const struct kv
 {
     const struct api *api = call->api;
     struct buffer why = {0};
-    if (result->error == ERR_OK) return reply_members(call);
+    if (result->error == ERR_OK) return reply_members(call, call->changed_member);
     if (result->error == ERR_OLD_MEMBERS) {
         api->refresh_member(api->user);
         explain_old_members(api, &why);
@@ -214,6 +214,7 @@ static enum api_wait finish_member_change(struct api_call *call, const struct kv
 static enum api_wait propose_member_change(struct api_call *call, const struct member_change *change)
 {
     call->finish = finish_member_change;
+    call->changed_member = change->member.id;
     return api_propose_change(&call->awaited_request, change);
 }
 
@@ -248,7 +249,6 @@ enum api_wait api_member_change(struct api_call *call, const struct http1_reques
     bool promotes = path.size > size && memcmp(path.data + path.size - size, promote, size) == 0;
     struct buffer name = {0};
     enum api_wait wait = API_DONE;
-    call->awaited_request.member = 0;
     if (http1_percent_decode(bytes_of(path.data, path.size - (promotes ? size : 0)), &name)) {
         wait = begin_member_change(call, request, buffer_bytes(&name), promotes);
     } else {
@@ -261,8 +261,7 @@ enum api_wait api_member_change(struct api_call *call, const struct http1_reques
 enum api_wait api_members(struct api_call *call, const struct http1_request *request)
 {
     (void)request;
-    call->awaited_request.member = 0;
-    return reply_members(call);
+    return reply_members(call, 0);
 }
 
 enum api_wait api_member_add(struct api_call *call, const struct http1_request *request)

@@ -62,10 +62,6 @@ static void bench_call(const char *what, struct api *api, struct bytes request_b
         struct http1_request request;
         CHECK(http1_parser_next(parser, &request) == ERR_OK);
         enum api_wait wait = api_begin(api, &call, &request, &out);
-        if (wait == API_PROPOSE) {
-            entry_unref(call.awaited_request.command);
-            call.awaited_request.command = NULL;
-        }
         struct kv_result result = {.revision = 1000000 + i, .count = true};
         if (wait != API_DONE) api_finish(&call, &result, &out);
         CHECK(memcmp(out.data, "HTTP/1.1 200", 12) == 0);

@@ -106,13 +106,13 @@ uint32_t api_txn_total_ops_max(const struct api *api)
 
 enum api_wait api_propose(struct awaited_request *awaited_request, const struct command *command)
 {
-    awaited_request->command = command_encode(command);
+    awaited_request->propose.command = command_encode(command);
     return API_PROPOSE;
 }
 
 enum api_wait api_propose_change(struct awaited_request *awaited_request, const struct member_change *change)
 {
-    awaited_request->command = member_change_entry(change);
+    awaited_request->propose.command = member_change_entry(change);
     return API_PROPOSE;
 }
 
@@ -180,19 +180,27 @@ bool api_peer_response(const struct kv_result *result, member_id member, struct 
     return false;
 }
 
+/* A call reuses its awaited request. Without this, a handler that just returns API_READ would pass on the remains of
+   an earlier request as its key to prefetch. */
+static void zero_request_union(struct awaited_request *awaited_request)
+{
+    size_t offset = offsetof(struct awaited_request, propose);
+    memset((char *)awaited_request + offset, 0, sizeof *awaited_request - offset);
+}
+
 struct awaited_request api_take_awaited_request(struct awaited_request *from, enum api_wait wait)
 {
     struct awaited_request awaited_request = *from;
     awaited_request.wait = wait;
-    from->command = NULL;
-    from->key = from->password = from->hash = bytes_of(NULL, 0);
+    zero_request_union(from);
     return awaited_request;
 }
 
 void api_drop_awaited_request(struct awaited_request *awaited_request)
 {
-    if (awaited_request->command != NULL) entry_unref(awaited_request->command);
-    awaited_request->command = NULL;
+    if (awaited_request->wait == API_PROPOSE && awaited_request->propose.command != NULL)
+        entry_unref(awaited_request->propose.command);
+    zero_request_union(awaited_request);
 }
 
 member_id api_new_member_id(struct api *api)

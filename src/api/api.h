@@ -228,7 +228,7 @@ static inline uint64_t api_command_bytes_max(const struct api_host *host)
 /* The things that a call can wait for. */
 enum api_wait {
     API_DONE,           /* nothing: the response is complete, in api_call.out and api_call.response */
-    API_PROPOSE,        /* the result of proposing awaited_request.command */
+    API_PROPOSE,        /* the result of proposing a command */
     API_READ,           /* a linearizable read */
     API_SNAPSHOT,       /* a snapshot that contains all writes that were acknowledged before the request */
     API_LEASE_RENEW,    /* the renewal of a lease by the leader */
@@ -236,7 +236,7 @@ enum api_wait {
     API_MOVE_LEADER,    /* a leadership transfer */
     API_HASH_PASSWORD,  /* a password hash, returned in outcome->text */
     API_CHECK_PASSWORD, /* the check of a password against a hash; ERR_BAD_PASSWORD if it doesn't match */
-    API_ASK_PEERS,      /* the other data members' responses to the question in `key`; see api_peer_response */
+    API_ASK_PEERS,      /* the other data members' responses to a question; see api_peer_response */
     API_YIELD,          /* its next time slice: the call yields, so that other clients run first */
     API_STREAM,         /* nothing: the response is streamed through call->carrier */
     API_RECEIVE_BODY,   /* the request's large body, which its caller may send; see api_begin */
@@ -246,22 +246,43 @@ enum api_wait {
  * An asynchronous operation that a client's call waits for: a request to the replicated log, or server work such as
  * hashing a password. The server authorizes the operation; if it is denied, that error becomes its result (kv/users.h).
  * A handler that reads the store directly must check the permissions of call->awaited_request.caller itself.
+ *
+ * A handler finds the union of call->awaited_request zeroed. It fills in the member for the kind of wait, if there is
+ * one, and returns that kind. Its caller stores the kind in `wait`.
  */
 struct awaited_request {
-    enum api_wait wait;    /* not API_DONE, API_STREAM or API_RECEIVE_BODY */
-    struct entry *command; /* API_PROPOSE: the entry to propose; ownership moves with the request */
-    struct bytes key;      /* API_READ: a permitted key to prefetch, or empty; borrowed until the result */
-    uint64_t lease;        /* API_LEASE_RENEW, API_LEASE_TIME */
-    member_id member;      /* API_MOVE_LEADER: the new leader */
+    enum api_wait wait;    /* not API_DONE, API_STREAM or API_RECEIVE_BODY in a request that is submitted */
     bool ignores_deadline; /* on a stream: waits for the default timeout, whatever the call's deadline is */
-    bool is_counted;       /* API_CHECK_PASSWORD: the metrics already have it as a failed login */
-    /* API_HASH_PASSWORD, API_CHECK_PASSWORD: borrowed until the server has accepted the request */
-    struct bytes password;
-    struct bytes hash;    /* API_CHECK_PASSWORD: borrowed like `password` */
-    uint64_t tag;         /* any value; returned with the result */
-    struct caller caller; /* the client's identity; set by the server before the call starts */
-    time_ns deadline;     /* the client's deadline; 0 or TIME_NS_NEVER if there is none */
-    uint64_t work;        /* API_PROPOSE: the command's estimated cost (kv_prepare_proposal) */
+    uint64_t tag;          /* any value; returned with the result */
+    struct caller caller;  /* the client's identity; set by the server before the call starts */
+    time_ns deadline;      /* the client's deadline; 0 or TIME_NS_NEVER if there is none */
+    /* `wait` selects the member of the same name. API_SNAPSHOT and API_YIELD have none. The union must stay the last
+       field, because api.c zeroes it by its offset. */
+    union {
+        struct {
+            struct entry *command; /* moved with the request */
+            uint64_t work;         /* its estimated cost in key visits; set by the server (kv_prepare_proposal) */
+        } propose;
+        struct {
+            struct bytes prefetch_key; /* a key that the caller may read, or empty; borrowed until the result */
+        } read;
+        struct {
+            uint64_t id;
+        } lease_renew, lease_time;
+        struct {
+            member_id target;
+        } move_leader;
+        struct {
+            struct bytes password; /* borrowed until the server has accepted the request */
+        } hash_password;
+        struct {
+            struct bytes password, hash; /* borrowed until the server has accepted the request */
+            bool is_counted;             /* the metrics already have it as a failed login */
+        } check_password;
+        struct {
+            struct bytes question; /* borrowed until the server has accepted the request */
+        } ask_peers;
+    };
 };
 /* Encodes the command as a log entry, and stores it in `awaited_request`. Returns API_PROPOSE. */
 enum api_wait api_propose(struct awaited_request *awaited_request, const struct command *command);
@@ -301,10 +322,10 @@ bool api_peer_response(const struct kv_result *result, member_id member, struct 
 /* Builds the text of such a result's outcome. */
 void api_append_peer_response(struct buffer *responses, member_id member, struct bytes response);
 /* Moves the awaited request out of `from`, so that the server can submit it. `wait` is the value that the handler
-   returned. */
+   returned. `from` keeps its common fields, and its union is zeroed. */
 struct awaited_request api_take_awaited_request(struct awaited_request *from, enum api_wait wait);
-/* Frees awaited_request->command, the log entry to propose, unless api_take_awaited_request has already moved it
-   out. */
+/* Discards a request that won't be submitted: frees the command of a proposal, and zeroes the union. Has no effect
+   after api_take_awaited_request. */
 void api_drop_awaited_request(struct awaited_request *awaited_request);
 
 /*

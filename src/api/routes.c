@@ -243,7 +243,7 @@ bool api_is_check(struct bytes path)
 
 static void init_call(struct api *api, struct api_call *call, const struct http1_request *request, struct buffer *out)
 {
-    CHECK(call->awaited_request.command == NULL);
+    CHECK(call->awaited_request.propose.command == NULL); /* the previous request was taken or dropped */
     call->api = api;
     call->out = out;
     call->finish = NULL;
@@ -291,7 +291,11 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
     enum error error = state_error != ERR_OK ? state_error : identify_caller(call, route);
     if (error == ERR_OK)
         error = api_check_request_size(api, &call->awaited_request.caller, http1_request_body_bytes(request));
-    if (error == ERR_OK) return request->pending_body_bytes > 0 ? API_RECEIVE_BODY : route->handler(call, request);
+    if (error == ERR_OK) {
+        if (request->pending_body_bytes > 0) return API_RECEIVE_BODY;
+        call->awaited_request.wait = route->handler(call, request);
+        return call->awaited_request.wait;
+    }
 
     if (route->handler == api_watch && api_watch_ask_to_reconnect(call, request, error)) return API_DONE;
     return state_error != ERR_OK ? reject_for_state(call, error) : api_fail(call, error, NULL);
@@ -304,6 +308,7 @@ enum api_wait api_finish(struct api_call *call, const struct kv_result *result, 
     struct kv_result adjusted = *result;
     adjusted.error = permissions_error_for(&call->awaited_request.caller, result->error);
     enum api_wait wait = call->finish(call, &adjusted);
+    call->awaited_request.wait = wait;
     if (wait != API_DONE && wait != API_STREAM) return wait;
     call->finish = NULL;
     rest_write_free(call->write);

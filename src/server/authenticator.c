@@ -329,11 +329,13 @@ static bool begin_password_check(struct authenticator *authenticator, struct byt
                                  struct awaited_request *awaited_request)
 {
     const struct user *user;
-    if (!decode_password(authenticator, text, &user, &awaited_request->password)) return false;
+    struct bytes password;
+    if (!decode_password(authenticator, text, &user, &password)) return false;
     login->claimed_user = user != NULL ? user->id : 0;
     awaited_request->wait = API_CHECK_PASSWORD;
-    awaited_request->hash = user_password_hash(user);
-    awaited_request->is_counted = login->is_counted;
+    awaited_request->check_password.password = password;
+    awaited_request->check_password.hash = user_password_hash(user);
+    awaited_request->check_password.is_counted = login->is_counted;
     return true;
 }
 

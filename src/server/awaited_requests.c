@@ -116,7 +116,7 @@ static struct pending *find_pending_request(const struct awaited_requests *reque
 /* ---- permissions ---- */
 
 /* Authorizes the request. Reads always pass, because they are authorized when the response is built. For a proposal,
-   replaces request->command with an entry that also identifies the caller. If `quiet` is set, a denial isn't logged. */
+   replaces the command with an entry that also identifies the caller. If `quiet` is set, a denial isn't logged. */
 static enum error authorize_request(const struct api *api, struct awaited_request *request, bool quiet)
 {
     if (api->kv == NULL) return ERR_OK;
@@ -125,13 +125,15 @@ static enum error authorize_request(const struct api *api, struct awaited_reques
     caller.quiet = quiet;
     switch (request->wait) {
     case API_PROPOSE:
-        return kv_prepare_proposal(api->kv, &caller, &request->command, &request->work);
+        return kv_prepare_proposal(api->kv, &caller, &request->propose.command, &request->propose.work);
     case API_SNAPSHOT:
         return permissions_check_read_all(users, &caller);
     case API_MOVE_LEADER:
         return permissions_check_admin(users, &caller);
-    case API_LEASE_RENEW:
-        return permissions_check_lease_write(users, &caller, store_lease_find(kv_store(api->kv), request->lease));
+    case API_LEASE_RENEW: {
+        const struct lease *lease = store_lease_find(kv_store(api->kv), request->lease_renew.id);
+        return permissions_check_lease_write(users, &caller, lease);
+    }
     case API_LEASE_TIME:
         return permissions_identify(users, &caller);
     default:
@@ -141,8 +143,8 @@ static enum error authorize_request(const struct api *api, struct awaited_reques
 
 static size_t bytes_of_recheck(const struct recheck *recheck)
 {
-    const struct entry *command = recheck->request.command;
-    return sizeof *recheck + (command != NULL ? entry_payload_bytes(command).size : 0);
+    if (recheck->request.wait != API_PROPOSE) return sizeof *recheck;
+    return sizeof *recheck + entry_payload_bytes(recheck->request.propose.command).size;
 }
 
 /* Removes and frees the recheck. Returns its request. */
@@ -157,7 +159,7 @@ static struct awaited_request end_recheck(struct awaited_requests *requests, str
 
 static enum error reject_awaited_request(const struct awaited_request *request, enum error error)
 {
-    if (request->command != NULL) entry_unref(request->command);
+    if (request->wait == API_PROPOSE) entry_unref(request->propose.command);
     return error;
 }
 
@@ -226,7 +228,8 @@ static void count_submitted(const struct awaited_requests *requests, struct pend
         pending->hashed_for = load_client_ref(load->client);
         return;
     }
-    if (request->wait == API_PROPOSE) load_count(load, LOAD_WORK, LOAD_WRITE_WORK + request->work * WORK_KEY_VISIT);
+    if (request->wait == API_PROPOSE)
+        load_count(load, LOAD_WORK, LOAD_WRITE_WORK + request->propose.work * WORK_KEY_VISIT);
     load_enter_phase(load, LOAD_IN_CONSENSUS, loop_now(requests->loop));
 }
 
@@ -236,7 +239,7 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
     CHECK(pending->number == 0 && pending->on_result != NULL);
     CHECK(request->wait != API_DONE && request->wait != API_STREAM);
     uint64_t number = pending->number = allocate_request_number(requests, pending);
-    pending->key = request->key;
+    pending->key = request->wait == API_READ ? request->read.prefetch_key : bytes_of(NULL, 0);
     pending->load = request->caller.load;
     pending->is_password = request->wait == API_HASH_PASSWORD || request->wait == API_CHECK_PASSWORD;
     pending->needs_store = !pending->is_password && request->wait != API_LEASE_RENEW;
@@ -244,7 +247,7 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
     struct awaited_request own = *request;
     own.caller.audit = NULL; /* the request might outlive the client call, which owns both records */
     own.caller.load = NULL;
-    if (request->wait == API_PROPOSE) audit_proposed(request->caller.audit, number, request->command);
+    if (request->wait == API_PROPOSE) audit_proposed(request->caller.audit, number, request->propose.command);
     if (request->wait != API_YIELD) now.error = check_and_submit(requests, number, &own);
     if (now.error == ERR_OK) count_submitted(requests, pending, &own);
     if (now.error != ERR_OK) audit_not_proposed(requests->api->audit, number, now.error);
@@ -340,7 +343,7 @@ void awaited_requests_free(struct awaited_requests *requests)
 {
     while (!TAILQ_EMPTY(&requests->rechecks)) {
         struct awaited_request request = end_recheck(requests, TAILQ_FIRST(&requests->rechecks));
-        if (request.command != NULL) entry_unref(request.command);
+        api_drop_awaited_request(&request);
     }
     while (!LIST_EMPTY(&requests->abandoned_hashes)) free_abandoned_hash(LIST_FIRST(&requests->abandoned_hashes));
     shares_free(&requests->recheck_shares);

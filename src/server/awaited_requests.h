@@ -25,14 +25,14 @@
 #define AWAITED_REQUESTS_UNUSED_NUMBER 1u
 
 /* Submits a request to the replog or to the password hasher. Never called for API_YIELD. Takes ownership of
-   request->command. A returned error becomes the request's result. */
+   a proposal's command. A returned error becomes the request's result. */
 typedef enum error (*awaited_requests_handler)(void *user, uint64_t number, const struct awaited_request *request);
 
 /* The handle of one awaited request, embedded in the struct that waits for the result. The request is in flight while
    `number` isn't 0. To initialize it, set `flow` (borrowed) and `on_result`, and zero the other fields. */
 struct pending {
     uint64_t number;
-    struct bytes key; /* the first key to read, for prefetching; from awaited_request.key */
+    struct bytes key; /* the prefetch_key of a read; otherwise empty */
     struct flow *flow;
     struct load_call *load; /* of the call; may be NULL */
     bool needs_store;       /* the call may read the store once it has the result */
@@ -63,8 +63,8 @@ void awaited_requests_init(struct awaited_requests *requests, struct api *api, a
 /* Drops the requests that are still in flight, without calling their callbacks. */
 void awaited_requests_free(struct awaited_requests *requests);
 
-/* Submits a request, and takes ownership of its command. `pending` must have no request in flight. `pending` and
-   request->key are borrowed until the result arrives or the request is canceled. */
+/* Submits a request, and takes ownership of a proposal's command. `pending` must have no request in flight. `pending`
+   and a read's key are borrowed until the result arrives or the request is canceled. */
 void awaited_requests_submit(struct awaited_requests *requests, struct pending *pending,
                              const struct awaited_request *request);
 /* Discards the future result of the request in flight, if any. The request itself might still take effect. */

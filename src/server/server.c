@@ -151,15 +151,18 @@ static void server_on_password(void *user, uint64_t number, enum error error, co
 
 static enum error send_to_passwords(struct server *server, uint64_t number, const struct awaited_request *request)
 {
-    CHECK((request->wait == API_CHECK_PASSWORD) == (request->hash.size > 0));
     if (server->ports.passwords == NULL) return ERR_UNSUPPORTED;
-    const struct password_request question = {.password = request->password,
-                                              .hash = request->hash,
-                                              .origin = request->caller.origin,
-                                              .done =
-                                                  request->is_counted ? deliver_password_result : server_on_password,
-                                              .user = server,
-                                              .number = number};
+
+    struct password_request question = {
+        .origin = request->caller.origin, .done = server_on_password, .user = server, .number = number};
+    if (request->wait == API_HASH_PASSWORD) {
+        question.password = request->hash_password.password;
+    } else {
+        CHECK(request->check_password.hash.size > 0); /* without a hash, any password would pass */
+        question.password = request->check_password.password;
+        question.hash = request->check_password.hash;
+        if (request->check_password.is_counted) question.done = deliver_password_result;
+    }
     return passwords_submit(server->ports.passwords, &question);
 }
 
@@ -176,43 +179,48 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
     };
     struct server *server = user;
     if (server->phase == SERVER_ENDED) {
-        if (request->command != NULL) entry_unref(request->command); /* closing a call might submit a cleanup command */
+        /* Closing a call might submit a cleanup command. */
+        if (request->wait == API_PROPOSE) entry_unref(request->propose.command);
         return ERR_SHUTTING_DOWN;
     }
     /* A witness allows only read barriers, which its health checks need. */
     if (server->host.is_witness && request->wait != API_READ) {
-        if (request->command != NULL) entry_unref(request->command);
+        if (request->wait == API_PROPOSE) entry_unref(request->propose.command);
         return ERR_WITNESS;
     }
     if (request->wait == API_HASH_PASSWORD || request->wait == API_CHECK_PASSWORD) {
         return send_to_passwords(server, number, request);
     }
     if (request->wait == API_ASK_PEERS) {
-        peer_questions_add(&server->questions, number, request->key, now_of(server));
+        peer_questions_add(&server->questions, number, request->ask_peers.question, now_of(server));
         return ERR_OK;
     }
     enum error unavailable = replog_unavailable_error(server->api.replog);
     if (unavailable != ERR_OK && !(request->caller.is_patient && patience_awaits_cluster(&server->api))) {
-        if (request->command != NULL) entry_unref(request->command);
+        if (request->wait == API_PROPOSE) entry_unref(request->propose.command);
         return unavailable;
     }
     /* As in etcd, a long deadline doesn't keep a client at a member that is cut off. 0 is the default timeout. */
     bool waits_too_long = unavailable != ERR_OK && request->deadline > now_of(server) + server->config.api_timeout;
     time_ns deadline = waits_too_long ? 0 : deadline_of(server, request->deadline);
 
-    struct kv_lease_request lease = {.lease = request->lease, .renew = request->wait == API_LEASE_RENEW};
+    struct kv_lease_request lease;
     struct replog_event event = {types[request->wait], .request = {.id = number,
                                                                    .deadline = deadline,
                                                                    .is_patient = request->caller.is_patient,
                                                                    .owner = caller_owner(&request->caller),
                                                                    .requester = kv_requester(&request->caller)}};
-    if (event.type == REPLOG_PROPOSE) {
-        event.request.proposal.entry = request->command;
-        event.request.proposal.work = request->work;
-    } else if (event.type == REPLOG_MACHINE_REQUEST) {
+    if (request->wait == API_PROPOSE) {
+        event.request.proposal.entry = request->propose.command;
+        event.request.proposal.work = request->propose.work;
+    } else if (request->wait == API_LEASE_RENEW) {
+        lease = (struct kv_lease_request){.lease = request->lease_renew.id, .renew = true};
         event.request.payload = &lease;
-    } else if (event.type == REPLOG_MOVE_LEADER) {
-        event.request.target = request->member;
+    } else if (request->wait == API_LEASE_TIME) {
+        lease = (struct kv_lease_request){.lease = request->lease_time.id, .renew = false};
+        event.request.payload = &lease;
+    } else if (request->wait == API_MOVE_LEADER) {
+        event.request.target = request->move_leader.target;
     }
     member_step(server->member, &event);
     return ERR_OK;
@@ -299,7 +307,7 @@ static void propose_enabling_auth(struct server *server)
                                     .users = {USERS_ENABLE_WITH_ROOT, .name = bytes_of_string(USERS_ROOT),
                                               .secret = bytes_of_string(server->root_hash)}};
     server->root_state = ROOT_PROPOSING;
-    const struct awaited_request request = {.wait = API_PROPOSE, .command = command_encode(&command)};
+    const struct awaited_request request = {.wait = API_PROPOSE, .propose.command = command_encode(&command)};
     enum error error = server_on_submit(server, OWN_REQUEST, &request);
     if (error != ERR_OK) pause_enabling_auth(server, error);
 }

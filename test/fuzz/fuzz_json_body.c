@@ -144,7 +144,7 @@ static void put_body(struct bytes body)
         json_decref(read_response(&out, 400, 413));
     } else {
         CHECK(wait == API_PROPOSE);
-        struct entry *entry = call.awaited_request.command;
+        struct entry *entry = call.awaited_request.propose.command;
         struct command command;
         CHECK(command_decode(entry, NULL, &command) == ERR_OK);
         CHECK(command.kind == COMMAND_PUT && command.put.value.size <= fixture.host.value_bytes_max);

@@ -13,13 +13,13 @@
 
 _Static_assert((int)PERMISSION_READ_WRITE == (int)AUTHPB__PERMISSION__TYPE__READWRITE, "the numbers are etcd's");
 
-/* Copies the password, because the unpacked request is freed while the call waits. */
-static void keep_password(struct etcd_call *call, struct bytes password)
+/* Copies the password, because the unpacked request is freed while the call waits. Returns the copy. */
+static struct bytes keep_password(struct etcd_call *call, struct bytes password)
 {
     buffer_clear(&call->password);
     buffer_reserve(&call->password, password.size + 1); /* keeps the pointer non-NULL for an empty password */
     buffer_append(&call->password, password.data, password.size);
-    call->awaited_request.password = buffer_bytes(&call->password);
+    return buffer_bytes(&call->password);
 }
 
 /* ---- changing users and roles ---- */
@@ -115,7 +115,7 @@ static enum api_wait begin_change(struct etcd_call *call)
     if (password.size > USERS_PASSWORD_BYTES_MAX) {
         return etcd_fail_with(call, GRPC_UNKNOWN, "bcrypt: password length exceeds 72 bytes");
     }
-    keep_password(call, password);
+    call->awaited_request.hash_password.password = keep_password(call, password);
     return API_HASH_PASSWORD;
 }
 
@@ -172,8 +172,8 @@ static void check_password(struct etcd_call *call)
         etcd_fail_with(call, GRPC_UNKNOWN, "auth: authentication failed, password was given for no password user");
     } else {
         call->authenticate.user_id = user != NULL ? user->id : 0;
-        keep_password(call, bytes_of_string(request->password));
-        call->awaited_request.hash = user_password_hash(user);
+        call->awaited_request.check_password.password = keep_password(call, bytes_of_string(request->password));
+        call->awaited_request.check_password.hash = user_password_hash(user);
         call->next = API_CHECK_PASSWORD;
     }
 }

@@ -202,7 +202,8 @@ static enum api_wait begin_method(struct etcd_call *call)
 enum api_wait etcd_begin(struct api *api, struct etcd_call *call, const struct etcd_method *method,
                          struct bytes message, struct buffer *out)
 {
-    CHECK(call->awaited_request.command == NULL && method->begin != NULL);
+    CHECK(method->begin != NULL);
+    CHECK(call->awaited_request.propose.command == NULL); /* the previous request was taken or dropped */
     call->api = api;
     call->out = out;
     call->method = method;
@@ -244,6 +245,7 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
 {
     const struct etcd_method *method = call->method;
     call->out = out;
+    api_drop_awaited_request(&call->awaited_request); /* frees the log entry if the server never submitted it */
     if (call->awaits_recheck) return begin_after_barrier(call);
     call->next = API_DONE;
     bool good = result->error == ERR_OK || call->ignores_error ||
@@ -266,7 +268,6 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
         arena_free(&call->arena);
         return call->next;
     }
-    api_drop_awaited_request(&call->awaited_request);
     if (call->too_large) return API_STREAM;
     trim_call_buffers(call);
     return API_DONE;

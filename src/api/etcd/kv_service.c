@@ -112,7 +112,7 @@ static enum api_wait range_begin(struct etcd_call *call)
     struct txn_op op = {.kind = TXN_RANGE, .range = request};
     struct txn as_txn = {.success = &op, .success_count = 1};
     if (api_store_if_permitted(api, &call->awaited_request.caller, &as_txn) != NULL) {
-        call->awaited_request.key =
+        call->awaited_request.read.prefetch_key =
             bytes_of(call->message.data + (request.key.data - call->received.data), request.key.size);
     }
     return API_READ;

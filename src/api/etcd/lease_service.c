@@ -54,7 +54,7 @@ static enum api_wait lease_time_to_live_begin(struct etcd_call *call)
     call->lease_time_to_live.id = (uint64_t)request->id;
     call->lease_time_to_live.wants_keys = request->keys;
     if (request->keys) etcd_keep_message(call);
-    call->awaited_request.lease = (uint64_t)request->id;
+    call->awaited_request.lease_time.id = (uint64_t)request->id;
     return API_LEASE_TIME;
 }
 
@@ -223,7 +223,8 @@ static void keep_alive_on_request(struct etcd_stream *stream, const void *reques
     *renewal_of(keep_alive, number) =
         (struct renewal){.lease = lease, .revision = store_current_revision(kv_store(stream->api->kv))};
     keep_alive_hold_or_release(keep_alive);
-    etcd_stream_submit(stream, &(struct awaited_request){.wait = API_LEASE_RENEW, .lease = lease, .tag = number});
+    struct awaited_request renew = {.wait = API_LEASE_RENEW, .tag = number, .lease_renew.id = lease};
+    etcd_stream_submit(stream, &renew);
 }
 
 static void send_renewal(struct etcd_stream *stream, const struct renewal *renewal)

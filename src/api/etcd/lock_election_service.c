@@ -283,7 +283,7 @@ static size_t queue_on_event(struct etcd_watch_owner *owner, const struct watch_
 
 static void waiter_propose(struct waiter *waiter, const struct command *command)
 {
-    struct awaited_request awaited_request = {.wait = API_PROPOSE, .command = command_encode(command)};
+    struct awaited_request awaited_request = {.wait = API_PROPOSE, .propose.command = command_encode(command)};
     etcd_stream_submit(&waiter->stream, &awaited_request);
 }
 
@@ -641,7 +641,7 @@ static enum api_wait propose_if_leader(struct etcd_call *call, const V3electionp
     if (key.size > STORE_KEY_BYTES_MAX || value_bytes > call->api->host->value_bytes_max) {
         return reject_large_request(call);
     }
-    call->awaited_request.command = wait_queue_change(key, leader->rev, op);
+    call->awaited_request.propose.command = wait_queue_change(key, leader->rev, op);
     return API_PROPOSE;
 }
 

@@ -122,7 +122,7 @@ static enum api_wait move_leader_begin(struct etcd_call *call)
     const struct configured_member *member = configuration_find(log->members, target);
     if (member == NULL || member->role == MEMBER_LEARNER || member->witness)
         return etcd_fail(call, ETCD_ERROR_BAD_TRANSFEREE);
-    call->awaited_request.member = target;
+    call->awaited_request.move_leader.target = target;
     return API_MOVE_LEADER;
 }
 
@@ -364,7 +364,7 @@ static void record_backup(struct etcd_stream *stream)
 {
     struct backup_event event = {.kind = BACKUP_EVENT_BACKUP_MADE, .time_s = api_backup_time_s(stream->api)};
     struct entry *command = command_encode(&(struct command){COMMAND_BACKUP_EVENT, .backup_event = event});
-    etcd_stream_submit(stream, &(struct awaited_request){.wait = API_PROPOSE, .command = command});
+    etcd_stream_submit(stream, &(struct awaited_request){.wait = API_PROPOSE, .propose.command = command});
 }
 
 static bool may_see_users(const struct etcd_stream *stream)

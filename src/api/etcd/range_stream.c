@@ -438,8 +438,8 @@ static void range_stream_on_lease_request(struct etcd_stream *stream, const void
 {
     struct range_call *call = CONTAINER_OF(stream, struct range_call, stream);
     call->lease = (uint64_t)((const Etcdserverpb__LeaseTimeToLiveRequest *)request)->id;
-    etcd_stream_submit(stream,
-                       &(struct awaited_request){.wait = API_LEASE_TIME, .lease = call->lease, .tag = TAG_LEASE});
+    etcd_stream_submit(
+        stream, &(struct awaited_request){.wait = API_LEASE_TIME, .tag = TAG_LEASE, .lease_time.id = call->lease});
 }
 
 static void range_stream_on_stream_message(struct etcd_stream *stream, struct bytes message)

@@ -196,7 +196,7 @@ void etcd_stream_fail(struct etcd_stream *stream, enum etcd_error error)
 void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request *awaited_request)
 {
     CHECK(!stream->finished && awaited_request->wait != API_DONE);
-    CHECK((awaited_request->command != NULL) == (awaited_request->wait == API_PROPOSE));
+    CHECK(awaited_request->wait != API_PROPOSE || awaited_request->propose.command != NULL);
     struct awaited_request sent = *awaited_request;
     sent.caller = stream->caller;
     stream->carrier->submit(stream->carrier_user, &sent);
@@ -205,7 +205,8 @@ void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request
 void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command)
 {
     CHECK(stream->finished);
-    struct awaited_request awaited_request = {.wait = API_PROPOSE, .command = command, .caller = stream->caller};
+    struct awaited_request awaited_request = {
+        .wait = API_PROPOSE, .propose.command = command, .caller = stream->caller};
     stream->carrier->submit(stream->carrier_user, &awaited_request);
 }
 

@@ -334,7 +334,7 @@ enum api_wait api_put(struct api_call *call, const struct http1_request *request
     if (error != ERR_OK) return api_fail(call, error, &why);
     load_describe(call->awaited_request.caller.load, LOAD_PUT, put.key, bytes_of(NULL, 0));
     if (ttl_s == 0 && !rest_has_condition(&call->condition)) {
-        call->awaited_request.command = put.command;
+        call->awaited_request.propose.command = put.command;
         call->finish = rest_finish_put;
         return API_PROPOSE;
     }

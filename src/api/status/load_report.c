@@ -453,7 +453,7 @@ enum api_wait api_load(struct api_call *call, const struct http1_request *reques
     if (error != ERR_OK) return api_fail(call, error, &why);
 
     load_set_method(call->awaited_request.caller.load, "/v1/load", true); /* waiting for a silent member isn't slow */
-    call->awaited_request.key = buffer_bytes(&call->key);
+    call->awaited_request.ask_peers.question = buffer_bytes(&call->key);
     call->finish = finish_load;
     return API_ASK_PEERS;
 }

@@ -105,7 +105,7 @@ void fake_carrier_close(struct fake_carrier *carrier)
     etcd_stream_free(carrier->stream);
     for (uint32_t i = 0; i < FAKE_CARRIER_MESSAGES_MAX; i++) buffer_free(&carrier->messages[i]);
     for (uint32_t i = carrier->first_request; i < carrier->request_count; i++) {
-        if (carrier->requests[i].command != NULL) entry_unref(carrier->requests[i].command);
+        api_drop_awaited_request(&carrier->requests[i]);
     }
     arena_free(&unpacked);
 }
@@ -147,6 +147,6 @@ void fake_carrier_complete(struct fake_carrier *carrier, const struct kv_result 
 {
     CHECK(carrier->first_request < carrier->request_count);
     struct awaited_request *awaited_request = &carrier->requests[carrier->first_request++];
-    if (awaited_request->command != NULL) entry_unref(awaited_request->command);
+    api_drop_awaited_request(awaited_request);
     etcd_stream_result(carrier->stream, awaited_request->tag, result);
 }

@@ -203,8 +203,7 @@ static enum api_wait complete_wait(struct fixture *fixture, enum api_wait wait)
         result.revision = 7;
     }
     struct awaited_request awaited_request = api_take_awaited_request(&fixture->call.awaited_request, wait);
-    CHECK((awaited_request.command != NULL) == (wait == API_PROPOSE));
-    if (wait == API_PROPOSE) result = fixture_apply(fixture, awaited_request.command);
+    if (wait == API_PROPOSE) result = fixture_apply(fixture, awaited_request.propose.command);
     api_drop_awaited_request(&awaited_request);
     return api_finish(&fixture->call, &result, &fixture->out);
 }
@@ -230,7 +229,7 @@ const char *fixture_send(struct fixture *fixture, struct bytes request_bytes)
     fixture->wait = api_begin(&fixture->api, &fixture->call, &request, &fixture->out);
     CHECK(http1_parser_next(fixture->parser, &request) == ERR_NOT_READY); /* invalidates the request's views */
     if (fixture->wait == API_DONE) {
-        CHECK(fixture->out.size > 0 && fixture->call.awaited_request.command == NULL);
+        CHECK(fixture->out.size > 0 && fixture->call.awaited_request.propose.command == NULL);
     } else {
         CHECK(fixture->out.size == 0);
         for (enum api_wait wait = fixture->wait; wait != API_DONE && wait != API_STREAM;)

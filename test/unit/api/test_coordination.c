@@ -41,7 +41,7 @@ static int close_fixture(void **state)
 
 static struct kv_result execute(const struct awaited_request *awaited_request)
 {
-    if (awaited_request->wait == API_PROPOSE) return fixture_apply(&fixture, awaited_request->command);
+    if (awaited_request->wait == API_PROPOSE) return fixture_apply(&fixture, awaited_request->propose.command);
     if (awaited_request->wait == API_YIELD) return (struct kv_result){.error = ERR_OK};
     assert_int_equal(awaited_request->wait, API_READ);
     return (struct kv_result){.error = fixture.error, .revision = store_current_revision(fixture_store(&fixture))};
@@ -87,9 +87,9 @@ static void disconnect(struct fake_carrier *call)
     etcd_stream_free(call->stream);
     call->stream = NULL;
     for (; call->first_request < call->request_count; call->first_request++) {
-        const struct awaited_request *awaited_request = &call->requests[call->first_request];
+        struct awaited_request *awaited_request = &call->requests[call->first_request];
         if (call->first_request >= requested) execute(awaited_request);
-        if (awaited_request->command != NULL) entry_unref(awaited_request->command);
+        api_drop_awaited_request(awaited_request);
     }
     settle();
 }
@@ -131,8 +131,7 @@ static void call_unary(const char *path, struct buffer *message, enum grpc_statu
     enum api_wait wait =
         etcd_begin(&fixture.api, &call, etcd_method_of(bytes_of_string(path)), buffer_bytes(message), &out);
     if (wait != API_DONE) {
-        struct kv_result result =
-            execute(&(struct awaited_request){.wait = wait, .command = call.awaited_request.command});
+        struct kv_result result = execute(&call.awaited_request);
         etcd_finish(&call, &result, &out);
     }
     assert_string_equal(call.text, text);

@@ -49,12 +49,8 @@ static enum api_wait send(const char *path, struct buffer *message)
     assert_non_null(method);
     buffer_clear(&response);
     enum api_wait wait = etcd_begin(&fixture.api, &call, method, buffer_bytes(message), &response);
-    assert_int_equal(call.awaited_request.command != NULL, wait == API_PROPOSE);
-    if (call.awaited_request.command != NULL) {
-        assert_decodable(call.awaited_request.command);
-        entry_unref(call.awaited_request.command);
-        call.awaited_request.command = NULL;
-    }
+    if (wait == API_PROPOSE) assert_decodable(call.awaited_request.propose.command);
+    api_drop_awaited_request(&call.awaited_request);
     buffer_free(message);
     return wait;
 }
@@ -407,9 +403,8 @@ TEST(test_expensive_requests_are_deferred)
             assert_int_equal(send("/etcdserverpb.KV/DeleteRange", &delete), API_YIELD);
         }
         assert_int_equal(resume_call(), API_PROPOSE);
-        assert_decodable(call.awaited_request.command);
-        entry_unref(call.awaited_request.command);
-        call.awaited_request.command = NULL;
+        assert_decodable(call.awaited_request.propose.command);
+        api_drop_awaited_request(&call.awaited_request);
     }
     /* The same as JSON, from the request to the response. */
     fixture_request(&fixture, "POST /v3/kv/txn",
@@ -615,8 +610,19 @@ TEST(test_a_password_changes_during_a_login)
                          &(struct users_change){.kind = USER_PASSWORD, .name = bytes_of_string("ann"), .secret = hash});
     assert_int_equal(complete_wait(), API_READ);
     assert_int_equal(complete_wait(), API_CHECK_PASSWORD);
-    assert_true(bytes_equal(call.awaited_request.hash, hash));
+    assert_true(bytes_equal(call.awaited_request.check_password.hash, hash));
     assert_int_equal(response.size, 0);
+    end();
+}
+
+/* All waits of a call share one union, so the read barrier must not take the password for a key to prefetch. */
+TEST(test_a_wait_inherits_nothing_from_the_previous_one)
+{
+    begin();
+    fixture_enable_auth(&fixture);
+    assert_int_equal(log_in("nobody", "password"), API_CHECK_PASSWORD);
+    assert_int_equal(complete_wait(), API_READ);
+    assert_int_equal(call.awaited_request.read.prefetch_key.size, 0);
     end();
 }
 

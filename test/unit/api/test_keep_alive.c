@@ -49,7 +49,7 @@ TEST_WITH(test_responses_in_order, open_call, close_call)
     renew(8);
     assert_int_equal(carrier.request_count, 2);
     assert_int_equal(carrier.requests[0].wait, API_LEASE_RENEW);
-    assert_int_equal(carrier.requests[0].lease, 7);
+    assert_int_equal(carrier.requests[0].lease_renew.id, 7);
 
     /* The second renewal completes first, for example because the first lease has expired and waits for its
        revocation. */

@@ -339,12 +339,12 @@ TEST_WITH(test_rejected_before_proposing, setup, teardown)
     assert_int_equal(api_begin(&fixture.api, &fixture.call, &request, &fixture.out), API_PROPOSE);
     struct kv_result result = {.error = ERR_OVERLOADED};
     api_finish(&fixture.call, &result, &fixture.out);
-    assert_null(fixture.call.awaited_request.command);
+    assert_null(fixture.call.awaited_request.propose.command);
     assert_memory_equal(fixture.out.data, "HTTP/1.1 429 ", 13);
     /* The connection may also close while a command is in flight. */
     assert_int_equal(api_begin(&fixture.api, &fixture.call, &request, &fixture.out), API_PROPOSE);
     api_call_free(&fixture.call);
-    assert_null(fixture.call.awaited_request.command);
+    assert_null(fixture.call.awaited_request.propose.command);
 }
 
 /* ---- round trips ---- */

@@ -70,7 +70,7 @@ TEST_WITH(test_a_response, open_fixture, close_fixture)
     entry_unref(grant);
     assert_int_equal(post("/v3/lock/lock", "{\"name\":\"ZG9vcg==\",\"lease\":\"1\"}"), API_STREAM);
     assert_sent("");
-    struct kv_result result = fixture_apply(&fixture, body.requests[0].command);
+    struct kv_result result = fixture_apply(&fixture, body.requests[0].propose.command);
     api_stream_result(&fixture.call, body.requests[0].tag, &result);
     assert_true(body.finished);
     assert_int_equal(fixture.call.status, 200);

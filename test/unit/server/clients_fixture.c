@@ -179,7 +179,8 @@ static enum error on_submit(void *user, uint64_t number, const struct awaited_re
     if (fixture->observe != NULL) fixture->observe(request);
     fixture->requests[fixture->request_count].request = number;
     fixture->requests[fixture->request_count].deadline = request->deadline;
-    fixture->requests[fixture->request_count++].command = request->command;
+    fixture->requests[fixture->request_count++].command =
+        request->wait == API_PROPOSE ? request->propose.command : NULL;
     return ERR_OK;
 }
 

@@ -251,8 +251,8 @@ TEST_WITH(a_password_is_checked_once_in_a_while, begin, finish)
     struct caller caller;
     assert_false(identify_by_password("ann:ann's", NULL, &caller));
     assert_int_equal(awaited_request.wait, API_CHECK_PASSWORD);
-    assert_true(bytes_equal(awaited_request.password, text("ann's")));
-    assert_true(bytes_equal(awaited_request.hash, text("hash of ann's")));
+    assert_true(bytes_equal(awaited_request.check_password.password, text("ann's")));
+    assert_true(bytes_equal(awaited_request.check_password.hash, text("hash of ann's")));
     assert_int_equal(caller.user, 0); /* not before the password is verified */
     assert_true(identify_by_password("ann:ann's", &good, &caller));
     assert_int_equal(caller.user, number_of("ann"));
@@ -291,13 +291,13 @@ TEST_WITH(the_cache_tests_no_guesses, begin, finish)
     assert_true(is_cached_for(&proxy, "ann:ann's"));
 
     assert_false(is_cached_for(&guesser, "ann:first guess"));
-    assert_true(awaited_request.is_counted);
+    assert_true(awaited_request.check_password.is_counted);
     assert_int_equal(fixture.api.host->logins_rejected, 1);
     assert_true(is_cached_for(&honest, "ann:ann's"));
     assert_false(is_cached_for(&guesser, "ann:ann's"));
 
     assert_false(is_cached_for(&proxy, "ann:second guess"));
-    assert_false(awaited_request.is_counted);
+    assert_false(awaited_request.check_password.is_counted);
     assert_false(is_cached_for(&proxy, "ann:ann's"));
 
     now += 10 * TIME_NS_PER_S;
@@ -310,7 +310,7 @@ TEST_WITH(an_unknown_name_takes_as_long, begin, finish)
     struct caller caller;
     assert_false(identify_by_password("bob:bob's", NULL, &caller));
     assert_int_equal(awaited_request.wait, API_CHECK_PASSWORD);
-    assert_true(awaited_request.hash.size > 0);
+    assert_true(awaited_request.check_password.hash.size > 0);
     assert_true(identify_by_password("bob:bob's", &bad, &caller));
     assert_int_equal(caller.problem, ERR_BAD_PASSWORD);
     /* The user has no password, so even a matching hash must not help. */

@@ -19,7 +19,7 @@ static unsigned sent_count, denied_count;
 
 static void observe_request(const struct awaited_request *request)
 {
-    assert_int_equal(request->key.size, 0); /* the key would be prefetched */
+    if (request->wait == API_READ) assert_int_equal(request->read.prefetch_key.size, 0);
     fixture.node.error = request->wait == API_CHECK_PASSWORD ? ERR_BAD_PASSWORD : ERR_OK;
 }
 

@@ -234,7 +234,7 @@ enum api_wait {
     API_LEASE_RENEW,    /* the renewal of a lease by the leader */
     API_LEASE_TIME,     /* a lease's remaining time, from the leader */
     API_MOVE_LEADER,    /* a leadership transfer */
-    API_HASH_PASSWORD,  /* a password hash, returned in outcome->text */
+    API_HASH_PASSWORD,  /* the hash of a password */
     API_CHECK_PASSWORD, /* the check of a password against a hash; ERR_BAD_PASSWORD if it doesn't match */
     API_ASK_PEERS,      /* the other data members' responses to a question; see api_peer_response */
     API_YIELD,          /* its next time slice: the call yields, so that other clients run first */
@@ -273,7 +273,8 @@ struct awaited_request {
             member_id target;
         } move_leader;
         struct {
-            struct bytes password; /* borrowed until the server has accepted the request */
+            struct bytes password;   /* borrowed until the server has accepted the request */
+            struct buffer *hash_out; /* receives the hash on success; borrowed until the result */
         } hash_password;
         struct {
             struct bytes password, hash; /* borrowed until the server has accepted the request */

@@ -83,6 +83,7 @@ static void cancel_hash(struct awaited_requests *requests, struct pending *pendi
         LIST_INSERT_HEAD(&requests->abandoned_hashes, hash, in_requests);
     }
     pending->hashed_for = NULL;
+    pending->hash_out = NULL;
 }
 
 static void free_abandoned_hash(struct abandoned_hash *hash)
@@ -242,6 +243,7 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
     pending->key = request->wait == API_READ ? request->read.prefetch_key : bytes_of(NULL, 0);
     pending->load = request->caller.load;
     pending->is_password = request->wait == API_HASH_PASSWORD || request->wait == API_CHECK_PASSWORD;
+    if (request->wait == API_HASH_PASSWORD) pending->hash_out = request->hash_password.hash_out;
     pending->needs_store = !pending->is_password && request->wait != API_LEASE_RENEW;
     struct kv_result now = {.request = number};
     struct awaited_request own = *request;
@@ -297,7 +299,7 @@ static void deliver_pending_result(struct awaited_requests *requests, struct pen
     scheduler_charge(&requests->scheduler, flow, begun);
 }
 
-void awaited_requests_count_hash(struct awaited_requests *requests, uint64_t number, time_ns cpu_time)
+static void count_hash_time(struct awaited_requests *requests, uint64_t number, time_ns cpu_time)
 {
     struct pending *pending = find_pending_request(requests, number);
     if (pending != NULL && pending->hashed_for != NULL) {
@@ -326,6 +328,18 @@ void awaited_requests_complete(struct awaited_requests *requests, struct kv_resu
     } else {
         deliver_pending_result(requests, pending, result);
     }
+}
+
+void awaited_requests_complete_password(struct awaited_requests *requests, const struct password_result *result)
+{
+    count_hash_time(requests, result->request, result->cpu_time);
+
+    /* Copy the hash now, because the scheduler might postpone the result. */
+    const struct pending *pending = find_pending_request(requests, result->request);
+    if (pending != NULL && pending->hash_out != NULL && result->error == ERR_OK)
+        buffer_set(pending->hash_out, bytes_of_string(result->hash));
+
+    awaited_requests_complete(requests, &(struct kv_result){.request = result->request, .error = result->error});
 }
 
 bool awaited_requests_complete_postponed(struct awaited_requests *requests)

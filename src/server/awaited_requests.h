@@ -38,8 +38,17 @@ struct pending {
     bool needs_store;       /* the call may read the store once it has the result */
     bool is_password;
     struct load_client *hashed_for; /* a reference, from submitting a password until its CPU time is counted */
+    struct buffer *hash_out;        /* that of an API_HASH_PASSWORD in flight; otherwise NULL */
     /* Called once, unless the request was canceled. May submit another request. */
     void (*on_result)(struct pending *pending, const struct kv_result *result);
+};
+
+/* What the password hasher (port/crypto.h) reports for API_HASH_PASSWORD or API_CHECK_PASSWORD. */
+struct password_result {
+    uint64_t request; /* the request's number */
+    enum error error;
+    const char *hash; /* borrowed; used only if API_HASH_PASSWORD has succeeded */
+    time_ns cpu_time; /* what the request took on the hasher's thread */
 };
 
 struct request_slot;
@@ -63,16 +72,17 @@ void awaited_requests_init(struct awaited_requests *requests, struct api *api, a
 /* Drops the requests that are still in flight, without calling their callbacks. */
 void awaited_requests_free(struct awaited_requests *requests);
 
-/* Submits a request, and takes ownership of a proposal's command. `pending` must have no request in flight. `pending`
-   and a read's key are borrowed until the result arrives or the request is canceled. */
+/* Submits a request, and takes ownership of a proposal's command. `pending` must have no request in flight. `pending`,
+   and the request's prefetch_key or hash_out, are borrowed until the result arrives or the request is canceled. */
 void awaited_requests_submit(struct awaited_requests *requests, struct pending *pending,
                              const struct awaited_request *request);
 /* Discards the future result of the request in flight, if any. The request itself might still take effect. */
 void awaited_requests_cancel(struct awaited_requests *requests, struct pending *pending);
-/* Counts the CPU time of a password for its client, even if that has left. Call it before delivering the result. */
-void awaited_requests_count_hash(struct awaited_requests *requests, uint64_t number, time_ns cpu_time);
 /* Delivers the result of a submitted request, unless it was canceled. May take ownership of result->outcome. */
 void awaited_requests_complete(struct awaited_requests *requests, struct kv_result *result);
+/* The same for a password. The hash goes to the request's hash_out, so the call's kv_result has only the error. The CPU
+   time counts for the client, even if that has left. */
+void awaited_requests_complete_password(struct awaited_requests *requests, const struct password_result *result);
 /* Prefetches into the CPU cache the first key that each of these reads will return (store_prefetch). Pass the results
    that will be delivered next, at most STORE_PREFETCH_MAX. */
 void awaited_requests_prefetch(const struct awaited_requests *requests, const struct kv_result *results,

@@ -478,9 +478,10 @@ void connections_flush(struct connections *clients)
 
 /* ---- functions for the server ---- */
 
-void connections_count_hash(struct connections *clients, uint64_t number, time_ns cpu_time)
+void connections_deliver_password_result(struct connections *clients, const struct password_result *result)
 {
-    awaited_requests_count_hash(&clients->awaited_requests, number, cpu_time);
+    awaited_requests_complete_password(&clients->awaited_requests, result);
+    limit_memory(clients);
 }
 
 void connections_deliver_results(struct connections *clients, const struct kv_results *results)

@@ -56,8 +56,8 @@ void connections_log_addresses(const struct connections *clients);
  */
 void connections_serve(struct connections *clients);
 
-/* See awaited_requests_count_hash. */
-void connections_count_hash(struct connections *clients, uint64_t number, time_ns cpu_time);
+/* See awaited_requests_complete_password. */
+void connections_deliver_password_result(struct connections *clients, const struct password_result *result);
 /* Delivers the results of awaited requests, and may take ownership of their outcomes. Results of canceled calls are
    dropped. */
 void connections_deliver_results(struct connections *clients, const struct kv_results *results);

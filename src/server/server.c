@@ -131,15 +131,8 @@ static time_ns deadline_of(const struct server *server, time_ns wanted)
 static void deliver_password_result(void *user, uint64_t number, enum error error, const char *hash, time_ns cpu_time)
 {
     struct server *server = user;
-    connections_count_hash(server->clients, number, cpu_time);
-
-    struct kv_result result = {.request = number, .error = error};
-    struct kv_outcome *outcome = result.outcome = mem_alloc_zero(sizeof *outcome);
-    size_t size = strlen(hash);
-    outcome->response.kind = TXN_NESTED;
-    outcome->text = bytes_of(memcpy(arena_alloc(&outcome->arena, size), hash, size), size);
-    connections_deliver_results(server->clients, &(struct kv_results){.items = &result, .count = 1});
-    kv_outcome_free(result.outcome);
+    struct password_result result = {.request = number, .error = error, .hash = hash, .cpu_time = cpu_time};
+    connections_deliver_password_result(server->clients, &result);
 }
 
 static void server_on_password(void *user, uint64_t number, enum error error, const char *hash, time_ns cpu_time)

@@ -116,6 +116,7 @@ static enum api_wait begin_change(struct etcd_call *call)
         return etcd_fail_with(call, GRPC_UNKNOWN, "bcrypt: password length exceeds 72 bytes");
     }
     call->awaited_request.hash_password.password = keep_password(call, password);
+    call->awaited_request.hash_password.hash_out = &call->password_hash;
     return API_HASH_PASSWORD;
 }
 
@@ -152,7 +153,7 @@ static void change_finish(struct etcd_call *call, const struct kv_result *result
     struct bytes password;
     if (!etcd_unpack(call, buffer_bytes(&call->message), &unpacked)) return;
     auth_read_change(unpacked, &change, &password);
-    change.secret = result->outcome->text;
+    change.secret = buffer_bytes(&call->password_hash);
     call->next = propose_users_change(call, &change);
 }
 

@@ -166,10 +166,17 @@ void etcd_finish_with_header(struct etcd_call *call, const struct kv_result *res
     etcd_append_header_at(call, result->revision);
 }
 
+static void free_password(struct etcd_call *call)
+{
+    if (call->password.capacity == 0) return;
+    buffer_free(&call->password);
+    buffer_free(&call->password_hash);
+}
+
 static void trim_call_buffers(struct etcd_call *call)
 {
     arena_reset(&call->arena);
-    if (call->password.capacity > 0) buffer_free(&call->password);
+    free_password(call);
     if (call->message.capacity > KEPT_BYTES) buffer_free(&call->message);
 }
 
@@ -277,7 +284,7 @@ void etcd_call_free(struct etcd_call *call)
 {
     api_drop_awaited_request(&call->awaited_request);
     buffer_free(&call->message);
-    buffer_free(&call->password);
+    free_password(call);
     buffer_free(&call->problem);
     arena_free(&call->arena);
     *call = (struct etcd_call){.method = NULL};

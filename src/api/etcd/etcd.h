@@ -90,6 +90,7 @@ struct etcd_call {
     enum api_wait next;                     /* `finish` sets this to make the call wait for another operation */
     struct buffer message;                  /* a copy of the encoded request, if `finish` needs it */
     struct buffer password;                 /* a copy, which the awaited request borrows */
+    struct buffer password_hash;            /* the result of API_HASH_PASSWORD; allocated only if `password` is */
     struct arena arena;                     /* for the unpacked request, and the structs of the response */
     /* What a method's `begin` leaves for its `finish`. `method` selects the member, and most methods have none. The
        union isn't cleared between calls, so a method must set each field before it reads it. */

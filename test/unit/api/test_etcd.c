@@ -588,6 +588,24 @@ static enum api_wait complete_wait(void)
     return etcd_finish(&call, &(struct kv_result){.error = ERR_OK}, &response);
 }
 
+TEST(test_a_new_user_is_proposed_with_the_hash_of_its_password)
+{
+    begin();
+    struct buffer message = {.data = NULL};
+    protobuf_append_bytes(&message, 1, bytes_of_string("ann"));
+    protobuf_append_bytes(&message, 2, bytes_of_string("password"));
+    const struct etcd_method *method = etcd_method_of(bytes_of_string("/etcdserverpb.Auth/UserAdd"));
+    assert_int_equal(etcd_begin(&fixture.api, &call, method, buffer_bytes(&message), &response), API_HASH_PASSWORD);
+    buffer_free(&message);
+
+    buffer_set(call.awaited_request.hash_password.hash_out, bytes_of_string("hash"));
+    assert_int_equal(complete_wait(), API_PROPOSE);
+    assert_int_equal(fixture_apply(&fixture, call.awaited_request.propose.command).error, ERR_OK);
+    const struct user *ann = users_find(kv_users(fixture.kv), bytes_of_string("ann"));
+    assert_true(bytes_equal(user_password_hash(ann), bytes_of_string("hash")));
+    end();
+}
+
 /* Begins a login, and completes its read barrier. */
 static enum api_wait log_in(const char *name, const char *password)
 {

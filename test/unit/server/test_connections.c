@@ -301,11 +301,40 @@ TEST_WITH(test_an_abandoned_password_counts_for_its_client, NULL, close_fixture)
         load_call_end(&record, fixture.now, TIME_NS_NEVER);
         awaited_requests_cancel(&requests, &pending);
 
-        awaited_requests_count_hash(&requests, number, TIME_NS_PER_S);
+        struct password_result result = {.request = number, .cpu_time = TIME_NS_PER_S};
+        awaited_requests_complete_password(&requests, &result);
         clients_wait(&fixture, 2);
     }
     assert_non_null(load_find_dominant(load));
     assert_string_equal(load_find_dominant(load)->client.host, "impatient");
+    awaited_requests_free(&requests);
+}
+
+/* The buffer belongs to the call, so it may be gone once the request is canceled. */
+TEST_WITH(test_a_hash_is_stored_only_while_its_call_waits, NULL, close_fixture)
+{
+    clients_open(&fixture, 64 * MIB);
+    struct awaited_requests requests;
+    awaited_requests_init(&requests, &fixture.node.api, accept_request, NULL);
+    struct flow flow;
+    flow_init(&flow);
+    struct pending pending = {.flow = &flow, .on_result = ignore_result};
+    struct buffer hash = {0};
+    const struct awaited_request request = {.wait = API_HASH_PASSWORD, .hash_password.hash_out = &hash};
+
+    awaited_requests_submit(&requests, &pending, &request);
+    struct password_result too_late = {.request = pending.number, .hash = "too late"};
+    awaited_requests_cancel(&requests, &pending);
+    awaited_requests_complete_password(&requests, &too_late);
+    assert_int_equal(hash.size, 0);
+
+    awaited_requests_submit(&requests, &pending, &request);
+    struct password_result in_time = {.request = pending.number, .hash = "in time"};
+    awaited_requests_complete_password(&requests, &in_time);
+    assert_int_equal(pending.number, 0);
+    assert_string_equal(buffer_string(&hash), "in time");
+
+    buffer_free(&hash);
     awaited_requests_free(&requests);
 }
 

@@ -145,8 +145,9 @@ struct api {
     const struct replog *replog;
     struct kv *kv; /* NULL while `replog` is NULL */
     /* True once the node has caught up after startup: it has applied the log up to a read index that a quorum confirmed
-       (Raft dissertation §6.4). The server sets this flag and never clears it. See api_check_state. A witness has no
-       data, so it counts as caught up as soon as it has a replog. */
+       (Raft dissertation §6.4). See api_check_state. Losing the quorum doesn't clear the flag. The server clears it only
+       when a fork has removed this member, which then serves no more data. A witness has no data, so it counts as caught
+       up from the time that it has a replog. */
     bool caught_up;
     struct api_host *host;
     struct audit *audit; /* NULL if there is no audit log */

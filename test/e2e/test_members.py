@@ -404,7 +404,9 @@ class OperatorTest(e2e.TestCase):
         self.enable_authentication(one)
         machines.join(two, "node-2", [one])
         stop_once_it_says(two, "no_credential", "See 'A node isn't admitted'")
-        self.assertNotIn("node-2", one.request("GET", "/v1/cluster", headers=root).body.decode())
+        response = one.request("GET", "/v1/cluster", headers=root)
+        self.assertEqual(response.status, 200)
+        self.assertNotIn("node-2", response.body.decode())
         added = one.request("POST", "/v1/cluster/members", {"peer_urls": [peer_address(two)], "force": True}, headers=root)
         self.assertEqual(added.status, 200, added)
         two.start()  # without a join token, the node is admitted by its address

@@ -96,7 +96,9 @@ class LearnerTest(e2e.TestCase):
         self.assertTrue(learner.request("POST", "/v3/maintenance/status", {}).json()["isLearner"])
         e2e.wait_until(lambda: is_ready(learner), "a load balancer would send clients there")
         e2e.wait_until(lambda: [row.get("serves_clients") for row in members(voter)] == [None, True], "the voter knows")
-        self.assertNotIn("member promote", voter.request("GET", "/v1/findings").body.decode())
+        diagnostics = voter.request("GET", "/v1/findings")
+        self.assertEqual(diagnostics.status, 200)
+        self.assertNotIn("member promote", diagnostics.body.decode())
 
         # A linearizable read sees the write that the voter has just acknowledged, although the entry is still in flight to the learner.
         for value in "123":

@@ -19,6 +19,16 @@ def leader_of(nodes):
     return e2e.wait_until(lambda: next((node for node in nodes if (node.cluster() or {}).get("role") == "leader"), None), "a leader")
 
 
+def granted_ttl_s(node, lease):
+    """Returns 0 if the lease doesn't exist. Retries after an error, which says nothing about the lease."""
+
+    def attempt():
+        response = node.request("POST", "/v3/lease/timetolive", {"ID": lease})
+        return response if response.status == 200 else None
+
+    return int(e2e.wait_until(attempt, "the lease's time to live").json().get("grantedTTL", 0))
+
+
 class SlowDisksTest(e2e.TestCase):
     def setUp(self):
         self.machines = Machines(self, 4, {"log-tail-bytes": 0, "snapshot-log-bytes": "256KiB"}, secret=True)
@@ -55,7 +65,7 @@ class SlowDisksTest(e2e.TestCase):
 
         for _ in range(10):
             e2e.wait_until_writable(others[1])
-        self.assertGreaterEqual(int(others[1].request("POST", "/v3/lease/timetolive", {"ID": lease}).json().get("TTL", 0)), 0)
+        self.assertEqual(granted_ttl_s(others[1], lease), ttl_s, "the lease has expired")
         self.assertEqual([node.cluster()["term"] for node in others], [new_term] * 2)
         print("terms for the failover:", new_term - term)
 

@@ -12,6 +12,7 @@
 
 #define WORDS_MAX 16
 #define PEER_PORT 6666
+#define FIRST_SEGMENT "/data/log/log-0000000000000001.seg"
 #define LATENCY TIME_NS_PER_MS
 #define UPGRADE_WAIT (20 * TIME_NS_PER_S)
 
@@ -382,12 +383,11 @@ static void cut_links(void)
 
 static void corrupt_log(struct sim_disk *disk)
 {
-    const char *path = "/data/log/log-0000000000000001.seg";
-    uint64_t sector = sim_corruption_used_sectors(disk, path) / 2 / SIM_PAGE_SECTORS * SIM_PAGE_SECTORS;
+    uint64_t sector = sim_corruption_used_sectors(disk, FIRST_SEGMENT) / 2 / SIM_PAGE_SECTORS * SIM_PAGE_SECTORS;
     uint8_t content[SIM_SECTOR_BYTES];
-    CHECK(sim_corruption_read(disk, path, sector, content));
+    CHECK(sim_corruption_read(disk, FIRST_SEGMENT, sector, content));
     content[SIM_SECTOR_BYTES / 8] ^= 1;
-    sim_corruption_write(disk, path, sector, content, false);
+    sim_corruption_write(disk, FIRST_SEGMENT, sector, content, false);
 }
 
 static void corrupt_raft_state(struct script_node *node)
@@ -445,6 +445,8 @@ static void run_words(void)
         corrupt_raft_state(node_at(words[1]));
     } else if (is("corrupt")) {
         corrupt_log(&node_at(words[1])->disk);
+    } else if (is("delete")) {
+        sim_disk_unlink(&node_at(words[1])->disk, FIRST_SEGMENT);
     } else if (is("copy")) {
         sim_disk_copy(&node_at(words[2])->disk, &node_at(words[1])->disk, words[3] == NULL);
     } else if (is("add") || is("remove") || is("update")) {

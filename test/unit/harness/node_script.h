@@ -21,6 +21,7 @@
  *     crash HOST… | wipe HOST | copy FROM TO [files]  `wipe` and `copy` replace the disk of a host that is down;
  *                                                     with `files`, the node can tell that it has a copy
  *     corrupt HOST [state]      flips a bit in the middle of the log of a host, or overwrites its Raft state
+ *     delete HOST               deletes the first log file of a host, also while it runs
  *     add HOST | remove NAME | update NAME HOST       like `coracle member …`, sent to the leader
  *     dns HOST… works|fails|denies|hangs|slow         sets their resolvers; from the first use on, hosts are DNS names
  *     point NAME HOST           makes the name lead to that host, and no longer to its own

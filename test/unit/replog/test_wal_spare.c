@@ -101,6 +101,19 @@ TEST(test_a_harmed_spare_costs_nothing)
     }
 }
 
+/* A full disk can leave an empty file in place of the spare. If a start took it for a ready spare, the next failure to
+   fill it would delete it. Entries could then go to a new file whose name isn't durable yet. */
+TEST(test_a_start_discards_an_empty_spare)
+{
+    uint64_t current = start_with_spare(false);
+    harm_file(current + 1, EMPTIED);
+
+    wal_fixture_restart(&fixture, true);
+    assert_int_equal(wal_fixture_recover(&fixture), ERR_OK);
+    assert_false(disk_fixture_exists(files, wal_fixture_segment(current + 1)));
+    wal_fixture_free(&fixture);
+}
+
 TEST(test_a_harmed_segment_is_reported_with_or_without_a_spare)
 {
     enum { RECYCLED = 1, LACKS_SPARE = 2, CASES = 4 };

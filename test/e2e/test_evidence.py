@@ -23,7 +23,7 @@ def in_one_line(text):
 class PageTest(unittest.TestCase):
     page, readme = read(evidence.PAGE), in_one_line(read("README.md"))
     rows = evidence.rows_of(page)
-    claims_table, _, runs_tables = page.partition("\n## Bugs")[0].partition("\n## Runs for each release\n")
+    claims_table, _, runs_tables = page.partition("\n## Instructions")[0].partition("\n## Runs for each release\n")
     claims, short_tests, longer_runs = zip(*re.findall(r"^\| (?!claim |--- )(.*?)\|(.*?)\|(.*?)\|$", claims_table, re.MULTILINE), strict=True)
 
     def test_the_readme_still_says_what_is_quoted(self):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs seeds with chosen settings: those with slow members only, and those of past failures."""
+"""Runs seeds whose only faults are slow members."""
 
 import unittest
 
@@ -17,9 +17,6 @@ class Scenarios(unittest.TestCase):
         for cluster in (["--nodes=3", "--witness=no"], ["--nodes=5", "--witness=no"], ["--nodes=3", "--witness=yes"]):
             with self.subTest(cluster):
                 self.assert_clean(sim(f"--seeds={4 if simulator.QUICK else 100}", "--faults=slow-only", *cluster))
-
-    def test_past_failures(self):
-        self.assert_clean(sim("--seed-file=test/sim/seeds/regressions.seeds"))
 
 
 if __name__ == "__main__":

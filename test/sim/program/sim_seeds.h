@@ -1,5 +1,5 @@
 /*
- * sim_seeds.h - files of seeds: past failures, and the seeds that catch mutants.
+ * sim_seeds.h - files of seeds, such as those that catch the mutants.
  *
  * coracle-seeds 1 # A comment, or an empty line. seed=17 nodes=3 seconds=60 faults=crashes,disk commit=0123abcd  # what
  * it found
@@ -7,8 +7,7 @@
  * The first line names the version of the format. Each other line is a seed, with fields in any order, separated by
  * spaces. `seed` is required. nodes, load (a number or "drawn"), seconds or seconds-mean, writes, faults, witness and
  * defaults=yes are the same as the flags of `./dev sim`, and have the same defaults. `commit` is the commit at which
- * the seed was found. When the binary changes, the same seed draws other events; it is kept as an additional seed.
- * `mutant` is the bug that the seed catches.
+ * the seed was found. `mutant` is the bug that the seed catches.
  *
  * `draw` is like the flag too, but its default is "wide", because the older seeds were found with that draw.
  */

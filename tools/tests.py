@@ -29,7 +29,7 @@ NIGHTLY_TESTS = (
     # Tests of the test tools. Most need a further build, with planted bugs.
     "chaos/mutants", "chaos/replays/planted", "explore/mutants", "sim/mutants", "sim/runner", "unit/explore/digests", "unit/sim/fault_budget",
     # More seeds and faults.
-    "chaos/replays/etcd35", "chaos/replays/redis", "chaos/replays/tigerbeetle", "chaos/slow_members", "sim/archive", "sim/seeds", "sim/sweeps",
+    "chaos/replays/etcd35", "chaos/replays/redis", "chaos/replays/tigerbeetle", "chaos/slow_members", "sim/archive", "sim/sweeps",
     "chaos/doctor", "unit/server/repair",
     # Tests that install or compile large programs.
     "compat/apps/patroni/quick", "compat/apps/tooz/quick", "compat/clients/etcdctl", "compat/clients/manual", "compat/clients/node",

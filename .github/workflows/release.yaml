@@ -53,7 +53,7 @@ jobs:
   # Only this job may write, and it compiles nothing.
   publish:
     needs: [test, build]
-    environment: release # deploy/README.md says how to protect it
+    environment: release # docs/contributing/releases.md says how to protect it
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:

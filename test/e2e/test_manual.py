@@ -186,7 +186,7 @@ class NamesTest(TestCase):
         def unknown(name, text):
             alone = [code for code in code_of(text) if code.startswith("--")]
             in_commands = FLAG.findall(" ".join(code for code in code_of(text) if not code.startswith("--")))  # such as helm's
-            known = for_developers if name.startswith(("docs/design/", "CONTRIBUTING", "test/")) else for_users
+            known = for_developers if name.startswith(("docs/design/", "docs/contributing/", "CONTRIBUTING", "test/")) else for_users
             return sorted(set(FLAG.findall(" ".join(alone))) - known - set(in_commands))
 
         self.assertEqual(unknown("README.md", "`--data-dir=x`, `--data-directory`, `helm get --all`, `--all`"), ["--data-directory"])

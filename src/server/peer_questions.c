@@ -43,7 +43,6 @@ void peer_questions_receive(struct peer_questions *questions, uint64_t number, m
 static struct kv_result result_of_question(const struct pending_question *question)
 {
     struct kv_outcome *outcome = mem_alloc_zero(sizeof *outcome);
-    outcome->response.kind = TXN_NESTED;
     size_t size = question->responses.size;
     if (size > 0)
         outcome->text = bytes_of(memcpy(arena_alloc(&outcome->arena, size), question->responses.data, size), size);

@@ -239,7 +239,7 @@ enum api_wait {
     API_CHECK_PASSWORD, /* the check of a password against a hash; ERR_BAD_PASSWORD if it doesn't match */
     API_ASK_PEERS,      /* the other data members' responses to a question; see api_peer_response */
     API_YIELD,          /* its next time slice: the call yields, so that other clients run first */
-    API_STREAM,         /* nothing: the response is streamed through call->carrier */
+    API_STREAM,         /* nothing: the response is streamed through call->transport */
     API_RECEIVE_BODY,   /* the request's large body, which its caller may send; see api_begin */
 };
 
@@ -331,11 +331,11 @@ struct awaited_request api_take_awaited_request(struct awaited_request *from, en
 void api_drop_awaited_request(struct awaited_request *awaited_request);
 
 /*
- * A carrier is the transport of a streamed response, implemented by the server. The response is sent in pieces: either
+ * The transport of a streamed response, implemented by the server. The response is sent in pieces: either
  * as the messages of a gRPC call, or as parts of an HTTP response body. Of these functions, only `hold` may call back
  * into the streaming method before it returns.
  */
-struct api_carrier {
+struct api_transport {
     /* `begin` returns a buffer. Append one piece of the response to it, then call `sent` before any other function of
        this struct. */
     struct buffer *(*begin)(void *user);
@@ -399,11 +399,11 @@ struct api_call {
     struct http_response *response;
     struct awaited_request awaited_request; /* what the call waits for, if it does */
     struct etcd_call *etcd; /* the JSON gateway's state; NULL until this connection first uses the gateway */
-    /* These five fields are for streamed responses. The server sets `carrier` (the transport) and `carrier_user` once.
-       `status` and `content_type` are set before the first piece of the response is sent, or before carrier->finish if
+    /* These five fields are for streamed responses. The server sets `transport` and `transport_user` once.
+       `status` and `content_type` are set before the first piece of the response is sent, or before transport->finish if
        there are no pieces. */
-    const struct api_carrier *carrier;
-    void *carrier_user;
+    const struct api_transport *transport;
+    void *transport_user;
     struct etcd_text_stream *stream;
     int status;
     const char *content_type;
@@ -428,7 +428,7 @@ void api_stream_tick(struct api_call *call, time_ns now);
 bool api_stream_ends(const struct api_call *call);
 /* Called at shutdown. Aborts an unbounded stream with an error. */
 void api_stream_stop(struct api_call *call);
-/* Frees a streamed response. Called after api_carrier.finish, or when the client has disconnected. The server must then
+/* Frees a streamed response. Called after api_transport.finish, or when the client has disconnected. The server must then
    cancel the stream's awaited requests that are still in flight. */
 void api_stream_close(struct api_call *call);
 

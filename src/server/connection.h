@@ -61,7 +61,7 @@ struct http_call_functions {
     struct buffer *(*out)(struct http_call *call);
     /* Sends the complete response in `out`. */
     void (*response)(struct http_call *call, struct buffer *out);
-    /* Starts a streamed response, which is sent through the transport functions in call->api.carrier. */
+    /* Starts a streamed response, which is sent through the transport functions in call->api.transport. */
     void (*open_stream)(struct http_call *call);
     void (*submit)(struct http_call *call, const struct awaited_request *request);
     /* Saves the request in call->held. */
@@ -170,7 +170,7 @@ struct client_connection {
     bool paused;
     bool ended;                     /* the client has half-closed the connection, but might still read */
     struct connection_usage usage;  /* its part of the sums in api->memory and struct connections */
-    size_t stream_bytes;            /* see api_carrier.count_memory */
+    size_t stream_bytes;            /* see api_transport.count_memory */
     uint64_t kernel_asked_at_bytes; /* written_bytes when usage.kernel_bytes was updated */
     struct upload_queue waiting_uploads, arriving_uploads; /* each the oldest first */
     TAILQ_ENTRY(client_connection) in_uploaders;           /* in uploads.waiting_uploaders while an upload waits */
@@ -373,7 +373,7 @@ void connection_update_standing(struct client_connection *client);
 void connection_update_usage(struct client_connection *client);
 /* Does that, and also asks the kernel what it keeps for the socket. */
 void connection_update_kernel_usage(struct client_connection *client);
-/* Implements api_carrier.count_memory. */
+/* Implements api_transport.count_memory. */
 void connection_count_stream_memory(struct client_connection *client, int64_t change_bytes);
 
 /* ---- connection_memory.c ---- */

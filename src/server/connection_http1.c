@@ -98,13 +98,13 @@ static void http1_on_count_memory(void *user, int64_t change_bytes)
     connection_count_stream_memory(http1_connection_of(user), change_bytes);
 }
 
-static const struct api_carrier carrier = {.begin = http1_on_begin_piece,
-                                           .sent = http1_on_piece_sent,
-                                           .finish = http1_on_finish,
-                                           .submit = http1_on_submit,
-                                           .waiting_bytes = http1_on_waiting_bytes,
-                                           .await_drain = http1_on_await_drain,
-                                           .count_memory = http1_on_count_memory};
+static const struct api_transport transport = {.begin = http1_on_begin_piece,
+                                               .sent = http1_on_piece_sent,
+                                               .finish = http1_on_finish,
+                                               .submit = http1_on_submit,
+                                               .waiting_bytes = http1_on_waiting_bytes,
+                                               .await_drain = http1_on_await_drain,
+                                               .count_memory = http1_on_count_memory};
 
 bool connection_http1_is_drained(const struct client_connection *client)
 {
@@ -322,7 +322,7 @@ void connection_http1_open(struct client_connection *client)
     http1->call = (struct http_call){
         .functions = &functions,
         .client = client,
-        .api = {.only_checks = client->only_checks, .carrier = &carrier, .carrier_user = http1},
+        .api = {.only_checks = client->only_checks, .transport = &transport, .transport_user = http1},
     };
     http1->parser = http1_parser_new(api_body_bytes_max(clients->config->value_bytes_max));
 }

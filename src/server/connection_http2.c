@@ -366,15 +366,15 @@ static void http2_on_hold(void *user, bool held)
     }
 }
 
-static const struct api_carrier grpc_carrier = {.begin = http2_on_begin_message,
-                                                .sent = http2_on_message_sent,
-                                                .announce = http2_on_announce,
-                                                .count_memory = http2_on_count_memory,
-                                                .finish = http2_on_finish,
-                                                .submit = http2_on_submit,
-                                                .waiting_bytes = http2_on_waiting_bytes,
-                                                .await_drain = http2_on_await_drain,
-                                                .hold = http2_on_hold};
+static const struct api_transport grpc_transport = {.begin = http2_on_begin_message,
+                                                    .sent = http2_on_message_sent,
+                                                    .announce = http2_on_announce,
+                                                    .count_memory = http2_on_count_memory,
+                                                    .finish = http2_on_finish,
+                                                    .submit = http2_on_submit,
+                                                    .waiting_bytes = http2_on_waiting_bytes,
+                                                    .await_drain = http2_on_await_drain,
+                                                    .hold = http2_on_hold};
 
 static struct buffer *http2_on_begin_piece(void *user)
 {
@@ -404,13 +404,13 @@ static void http2_on_pieces_finished(void *user, int status, struct bytes text)
     notify_output(call->client);
 }
 
-static const struct api_carrier body_carrier = {.begin = http2_on_begin_piece,
-                                                .sent = http2_on_piece_sent,
-                                                .count_memory = http2_on_count_memory,
-                                                .finish = http2_on_pieces_finished,
-                                                .submit = http2_on_submit,
-                                                .waiting_bytes = http2_on_waiting_bytes,
-                                                .await_drain = http2_on_await_drain};
+static const struct api_transport body_transport = {.begin = http2_on_begin_piece,
+                                                    .sent = http2_on_piece_sent,
+                                                    .count_memory = http2_on_count_memory,
+                                                    .finish = http2_on_pieces_finished,
+                                                    .submit = http2_on_submit,
+                                                    .waiting_bytes = http2_on_waiting_bytes,
+                                                    .await_drain = http2_on_await_drain};
 
 /* ---- gRPC calls ---- */
 
@@ -437,7 +437,7 @@ static void send_unary_response(struct http2_call *call, struct buffer *out)
 
 static void open_grpc_stream(struct http2_call *call)
 {
-    etcd_stream_open(call->client->clients->api, call->method, &call->caller, &grpc_carrier, call, &call->stream);
+    etcd_stream_open(call->client->clients->api, call->method, &call->caller, &grpc_transport, call, &call->stream);
     list_call(call);
 }
 
@@ -799,7 +799,7 @@ static void http2_begin_plain_request(void *user, struct http2_stream *stream, c
     plain->call = (struct http_call){
         .functions = &plain_functions,
         .client = client,
-        .api = {.carrier = &body_carrier, .carrier_user = call, .response = &plain->response},
+        .api = {.transport = &body_transport, .transport_user = call, .response = &plain->response},
     };
     http2_stream_set_user(stream, call);
     count_request(call, http1_request_bytes(request));

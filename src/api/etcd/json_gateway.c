@@ -170,7 +170,7 @@ struct etcd_text_stream {
     struct transcode_parts parts;
 };
 
-/* ---- the transport that the streaming method writes to (struct api_carrier) ---- */
+/* ---- the transport that the streaming method writes to (struct api_transport) ---- */
 
 static struct buffer *text_stream_on_begin(void *user)
 {
@@ -188,7 +188,7 @@ static struct buffer *begin_piece(struct etcd_text_stream *text, int status)
         call->status = status;
         call->content_type = text->format->content_type;
     }
-    return call->carrier->begin(call->carrier_user);
+    return call->transport->begin(call->transport_user);
 }
 
 static void text_stream_on_finish(void *user, int code, struct bytes problem)
@@ -200,9 +200,9 @@ static void text_stream_on_finish(void *user, int code, struct bytes problem)
     if (status != GRPC_OK || !text->begun) {
         struct buffer *out = begin_piece(text, etcd_error_http_status(status));
         if (status != GRPC_OK) text->format->write_error(status, problem, out);
-        call->carrier->sent(call->carrier_user);
+        call->transport->sent(call->transport_user);
     }
-    call->carrier->finish(call->carrier_user, code, problem);
+    call->transport->finish(call->transport_user, code, problem);
 }
 
 static bool text_stream_write_part(struct etcd_text_stream *text, struct bytes part, struct buffer *out,
@@ -229,7 +229,7 @@ static void text_stream_on_sent(void *user)
     bool is_last = false;
     bool good = text->part_bytes_left > 0 ? text_stream_write_part(text, response, out, &problem)
                                           : text->format->write(text->method, response, out, &is_last, &problem);
-    call->carrier->sent(call->carrier_user);
+    call->transport->sent(call->transport_user);
     CHECK(good); /* the conversion can't fail, because this node encoded the message itself */
     buffer_free(&problem);
     if (text->response.capacity > SPARE_BYTES_MAX) buffer_free(&text->response);
@@ -244,25 +244,25 @@ static void text_stream_on_announce(void *user, uint64_t size_bytes)
 static void text_stream_on_submit(void *user, const struct awaited_request *awaited_request)
 {
     struct api_call *call = ((struct etcd_text_stream *)user)->call;
-    call->carrier->submit(call->carrier_user, awaited_request);
+    call->transport->submit(call->transport_user, awaited_request);
 }
 
 static size_t text_stream_on_waiting_bytes(const void *user)
 {
     const struct api_call *call = ((const struct etcd_text_stream *)user)->call;
-    return call->carrier->waiting_bytes(call->carrier_user);
+    return call->transport->waiting_bytes(call->transport_user);
 }
 
 static void text_stream_on_await_drain(void *user, size_t bytes)
 {
     struct api_call *call = ((struct etcd_text_stream *)user)->call;
-    call->carrier->await_drain(call->carrier_user, bytes);
+    call->transport->await_drain(call->transport_user, bytes);
 }
 
 static void text_stream_on_count_memory(void *user, int64_t change_bytes)
 {
     struct api_call *call = ((struct etcd_text_stream *)user)->call;
-    call->carrier->count_memory(call->carrier_user, change_bytes);
+    call->transport->count_memory(call->transport_user, change_bytes);
 }
 
 /* ---- the client's requests ---- */
@@ -318,15 +318,15 @@ static void text_stream_on_hold(void *user, bool held)
     read_requests(text);
 }
 
-static const struct api_carrier to_text = {.begin = text_stream_on_begin,
-                                           .sent = text_stream_on_sent,
-                                           .announce = text_stream_on_announce,
-                                           .count_memory = text_stream_on_count_memory,
-                                           .finish = text_stream_on_finish,
-                                           .submit = text_stream_on_submit,
-                                           .waiting_bytes = text_stream_on_waiting_bytes,
-                                           .await_drain = text_stream_on_await_drain,
-                                           .hold = text_stream_on_hold};
+static const struct api_transport to_text = {.begin = text_stream_on_begin,
+                                             .sent = text_stream_on_sent,
+                                             .announce = text_stream_on_announce,
+                                             .count_memory = text_stream_on_count_memory,
+                                             .finish = text_stream_on_finish,
+                                             .submit = text_stream_on_submit,
+                                             .waiting_bytes = text_stream_on_waiting_bytes,
+                                             .await_drain = text_stream_on_await_drain,
+                                             .hold = text_stream_on_hold};
 
 void etcd_text_stream_open(struct api_call *call, const struct etcd_method *method,
                            const struct etcd_text_format *format)
@@ -400,7 +400,7 @@ void api_stream_tick(struct api_call *call, time_ns now)
         format->idle(call);
         if (!text->wrote) {
             buffer_append_string(begin_piece(text, 200), format->idle_text);
-            call->carrier->sent(call->carrier_user);
+            call->transport->sent(call->transport_user);
         }
     }
     if (text->wrote) text->quiet_since = now;

@@ -19,7 +19,7 @@ void etcd_json_reject(struct api_call *call, enum error error);
 
 /*
  * Text streams run streaming methods over plain HTTP. A text stream is the transport that the method writes to (struct
- * api_carrier): it formats each response message as text, and appends the text to the HTTP response body.
+ * api_transport): it formats each response message as text, and appends the text to the HTTP response body.
  *
  * The request body has arrived completely, and contains all messages as concatenated JSON objects, or exactly one
  * object if the method takes one request. The end of the body half-closes the stream. An error before the first
@@ -51,7 +51,7 @@ extern const struct etcd_text_format etcd_json_lines;
 extern const struct etcd_text_format etcd_json_object;
 
 /* Starts a streaming method with the JSON requests in `body`, which is borrowed until the function returns. Responses
-   are sent through call->carrier. */
+   are sent through call->transport. */
 enum api_wait etcd_text_stream_begin(struct api_call *call, const struct etcd_method *method,
                                      const struct etcd_text_format *format, struct bytes body);
 /* Starts the method without a JSON body. The caller sends the requests as protobuf, with etcd_text_stream_request. */

@@ -5,7 +5,7 @@
 #include "base/mem.h"
 
 void etcd_stream_open(struct api *api, const struct etcd_method *method, const struct caller *caller,
-                      const struct api_carrier *carrier, void *carrier_user, struct etcd_stream **out)
+                      const struct api_transport *transport, void *transport_user, struct etcd_stream **out)
 {
     const struct etcd_stream_kind *kind = method->stream != NULL ? method->stream : method->large;
     CHECK(kind != NULL && kind->bytes >= sizeof(struct etcd_stream));
@@ -14,8 +14,8 @@ void etcd_stream_open(struct api *api, const struct etcd_method *method, const s
     stream->method = method;
     stream->kind = kind;
     stream->caller = *caller;
-    stream->carrier = carrier;
-    stream->carrier_user = carrier_user;
+    stream->transport = transport;
+    stream->transport_user = transport_user;
     if (kind->open != NULL) kind->open(stream);
     if (api->host->is_witness && !method->for_witnesses) {
         etcd_stream_fail(stream, ETCD_ERROR_LEARNER);
@@ -161,23 +161,23 @@ void etcd_stream_tick(struct etcd_stream *stream, time_ns now)
 struct buffer *etcd_stream_begin(struct etcd_stream *stream)
 {
     CHECK(!stream->finished);
-    return stream->carrier->begin(stream->carrier_user);
+    return stream->transport->begin(stream->transport_user);
 }
 
 void etcd_stream_sent(struct etcd_stream *stream)
 {
     audit_responded(stream->caller.audit);
-    stream->carrier->sent(stream->carrier_user);
+    stream->transport->sent(stream->transport_user);
 }
 
 void etcd_stream_announce(struct etcd_stream *stream, uint64_t size_bytes)
 {
-    stream->carrier->announce(stream->carrier_user, size_bytes);
+    stream->transport->announce(stream->transport_user, size_bytes);
 }
 
 void etcd_stream_count_memory(struct etcd_stream *stream, int64_t change_bytes)
 {
-    stream->carrier->count_memory(stream->carrier_user, change_bytes);
+    stream->transport->count_memory(stream->transport_user, change_bytes);
 }
 
 void etcd_stream_finish(struct etcd_stream *stream, enum grpc_status status, const char *text)
@@ -185,7 +185,7 @@ void etcd_stream_finish(struct etcd_stream *stream, enum grpc_status status, con
     if (stream->finished) return;
     stream->finished = true;
     audit_rejected_grpc(stream->caller.audit, status, bytes_of_string(text));
-    stream->carrier->finish(stream->carrier_user, (int)status, bytes_of_string(text));
+    stream->transport->finish(stream->transport_user, (int)status, bytes_of_string(text));
 }
 
 void etcd_stream_fail(struct etcd_stream *stream, enum etcd_error error)
@@ -199,7 +199,7 @@ void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request
     CHECK(awaited_request->wait != API_PROPOSE || awaited_request->propose.command != NULL);
     struct awaited_request sent = *awaited_request;
     sent.caller = stream->caller;
-    stream->carrier->submit(stream->carrier_user, &sent);
+    stream->transport->submit(stream->transport_user, &sent);
 }
 
 void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command)
@@ -207,12 +207,12 @@ void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *comm
     CHECK(stream->finished);
     struct awaited_request awaited_request = {
         .wait = API_PROPOSE, .propose.command = command, .caller = stream->caller};
-    stream->carrier->submit(stream->carrier_user, &awaited_request);
+    stream->transport->submit(stream->transport_user, &awaited_request);
 }
 
 size_t etcd_stream_waiting_bytes(const struct etcd_stream *stream)
 {
-    return stream->carrier->waiting_bytes(stream->carrier_user);
+    return stream->transport->waiting_bytes(stream->transport_user);
 }
 
 bool etcd_stream_is_full(const struct etcd_stream *stream)
@@ -227,10 +227,10 @@ size_t etcd_stream_part_bytes(const struct etcd_stream *stream)
 
 void etcd_stream_await_drain(struct etcd_stream *stream)
 {
-    stream->carrier->await_drain(stream->carrier_user, etcd_stream_part_bytes(stream));
+    stream->transport->await_drain(stream->transport_user, etcd_stream_part_bytes(stream));
 }
 
 void etcd_stream_hold(struct etcd_stream *stream, bool held)
 {
-    stream->carrier->hold(stream->carrier_user, held);
+    stream->transport->hold(stream->transport_user, held);
 }

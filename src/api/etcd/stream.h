@@ -1,8 +1,8 @@
 /*
  * stream.h - streaming methods: those with several requests, several responses, or several awaited requests.
  *
- * Each method is a small state machine. It receives events, and acts through a transport called its carrier (struct
- * api_carrier, api.h): a gRPC call (server/connection_http2.c), or an HTTP response body (etcd/json_gateway.h). So one
+ * Each method is a small state machine. It receives events, and acts through a transport (struct
+ * api_transport, api.h): a gRPC call (server/connection_http2.c), or an HTTP response body (etcd/json_gateway.h). So one
  * implementation serves both protocols.
  *
  *      client ── etcd_stream_message, _half_closed ──▶ ┌────────┐ ──▶ etcd_stream_begin, _sent, _finish ──▶ client
@@ -51,8 +51,8 @@ struct etcd_stream {
     struct api *api;
     const struct etcd_method *method;
     const struct etcd_stream_kind *kind;
-    const struct api_carrier *carrier;
-    void *carrier_user;
+    const struct api_transport *transport;
+    void *transport_user;
     struct caller caller;  /* the user that called the method */
     bool has_request;      /* a message has arrived */
     bool awaits_recheck;   /* the caller was denied, and will be authorized again after a read barrier */
@@ -63,13 +63,13 @@ struct etcd_stream {
     bool finished; /* nothing more may be sent; the only remaining event is `close` */
 };
 
-/* ---- for the transport (struct api_carrier) ---- */
+/* ---- for the transport (struct api_transport) ---- */
 
-/* Opens a stream of the kind method->stream, or method->large if the method is unary. `carrier`, the transport, is
-   borrowed until etcd_stream_free. This function may already call the carrier's functions, but sets *out before it
+/* Opens a stream of the kind method->stream, or method->large if the method is unary. `transport` is
+   borrowed until etcd_stream_free. This function may already call the transport's functions, but sets *out before it
    does. */
 void etcd_stream_open(struct api *api, const struct etcd_method *method, const struct caller *caller,
-                      const struct api_carrier *carrier, void *carrier_user, struct etcd_stream **out);
+                      const struct api_transport *transport, void *transport_user, struct etcd_stream **out);
 /* Frees the stream after the call has finished or was canceled. The transport must then cancel all of the stream's
    awaited requests, including any that this function submits. `stream` may be NULL. */
 void etcd_stream_free(struct etcd_stream *stream);
@@ -99,9 +99,9 @@ void etcd_stream_tick(struct etcd_stream *stream, time_ns now);
 struct buffer *etcd_stream_begin(struct etcd_stream *stream);
 void etcd_stream_sent(struct etcd_stream *stream);
 /* Starts a message of `size_bytes` that is too large to buffer, and is sent in several pieces. See
-   api_carrier.announce. */
+   api_transport.announce. */
 void etcd_stream_announce(struct etcd_stream *stream, uint64_t size_bytes);
-/* See api_carrier.count_memory. */
+/* See api_transport.count_memory. */
 void etcd_stream_count_memory(struct etcd_stream *stream, int64_t change_bytes);
 /* Completes the call with a status. The `close` event follows later. */
 void etcd_stream_finish(struct etcd_stream *stream, enum grpc_status status, const char *text);

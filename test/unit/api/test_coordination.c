@@ -9,7 +9,7 @@
 #include "base/protobuf_wire.h"
 #include "base/random.h"
 #include "base/work.h"
-#include "fake_carrier.h"
+#include "fake_transport.h"
 #include "fixture.h"
 #include "proto/etcd/v3election.pb-c.h"
 #include "proto/etcd/v3lock.pb-c.h"
@@ -17,9 +17,9 @@
 #define CALLS 4u
 
 static struct fixture fixture;
-static struct fake_carrier calls[CALLS];
-static struct fake_carrier *const first = &calls[0], *const second = &calls[1], *const third = &calls[2],
-                                  *const observer = &calls[3];
+static struct fake_transport calls[CALLS];
+static struct fake_transport *const first = &calls[0], *const second = &calls[1], *const third = &calls[2],
+                                    *const observer = &calls[3];
 
 static int open_fixture(void **state)
 {
@@ -32,7 +32,7 @@ static int open_fixture(void **state)
 static int close_fixture(void **state)
 {
     (void)state;
-    for (uint32_t i = 0; i < CALLS; i++) fake_carrier_close(&calls[i]);
+    for (uint32_t i = 0; i < CALLS; i++) fake_transport_close(&calls[i]);
     fixture_close(&fixture);
     return 0;
 }
@@ -54,10 +54,10 @@ static void settle(void)
         busy = false;
         etcd_watch_pump(&fixture.api);
         for (uint32_t i = 0; i < CALLS; i++) {
-            struct fake_carrier *call = &calls[i];
+            struct fake_transport *call = &calls[i];
             if (call->first_request == call->request_count) continue;
             struct kv_result result = execute(&call->requests[call->first_request]);
-            fake_carrier_complete(call, &result);
+            fake_transport_complete(call, &result);
             busy = true;
         }
     }
@@ -81,7 +81,7 @@ static void expire(uint64_t lease)
 }
 
 /* Closes the call as if its client had disconnected, and applies the resulting cleanup commands. */
-static void disconnect(struct fake_carrier *call)
+static void disconnect(struct fake_transport *call)
 {
     uint32_t requested = call->request_count;
     etcd_stream_free(call->stream);
@@ -96,28 +96,29 @@ static void disconnect(struct fake_carrier *call)
 
 /* ---- what clients do ---- */
 
-static void call_with(struct fake_carrier *call, const char *path, const char *name, uint64_t lease, const char *value)
+static void call_with(struct fake_transport *call, const char *path, const char *name, uint64_t lease,
+                      const char *value)
 {
-    fake_carrier_open(call, &fixture.api, path);
+    fake_transport_open(call, &fixture.api, path);
     struct buffer message = {0};
     protobuf_append_bytes(&message, 1, bytes_of_string(name));
     protobuf_append_number(&message, 2, lease);
     protobuf_append_bytes(&message, 3, bytes_of_string(value));
-    fake_carrier_send(call, &message);
+    fake_transport_send(call, &message);
 }
 
-static void lock_named(struct fake_carrier *call, const char *name, uint64_t lease)
+static void lock_named(struct fake_transport *call, const char *name, uint64_t lease)
 {
     call_with(call, "/v3lockpb.Lock/Lock", name, lease, "");
     settle();
 }
 
-static void lock(struct fake_carrier *call, uint64_t lease)
+static void lock(struct fake_transport *call, uint64_t lease)
 {
     lock_named(call, "door", lease);
 }
 
-static void campaign(struct fake_carrier *call, uint64_t lease, const char *value)
+static void campaign(struct fake_transport *call, uint64_t lease, const char *value)
 {
     call_with(call, "/v3electionpb.Election/Campaign", "throne", lease, value);
     settle();
@@ -162,13 +163,13 @@ static struct buffer leader_message(const char *key, store_revision created, uin
 
 /* ---- what clients see ---- */
 
-static void assert_waits(struct fake_carrier *call)
+static void assert_waits(struct fake_transport *call)
 {
     assert_false(call->finished);
-    assert_null(fake_carrier_take(call));
+    assert_null(fake_transport_take(call));
 }
 
-static void assert_failed(const struct fake_carrier *call, const char *text)
+static void assert_failed(const struct fake_transport *call, const char *text)
 {
     assert_true(call->finished);
     assert_string_equal(call->text, text);
@@ -177,9 +178,9 @@ static void assert_failed(const struct fake_carrier *call, const char *text)
 }
 
 /* Returns the revision that the response carries. */
-static store_revision assert_locked(struct fake_carrier *call, const char *key)
+static store_revision assert_locked(struct fake_transport *call, const char *key)
 {
-    const V3lockpb__LockResponse *response = (const V3lockpb__LockResponse *)fake_carrier_take(call);
+    const V3lockpb__LockResponse *response = (const V3lockpb__LockResponse *)fake_transport_take(call);
     assert_non_null(response);
     assert_true(call->finished);
     assert_int_equal(call->status, GRPC_OK);
@@ -188,9 +189,9 @@ static store_revision assert_locked(struct fake_carrier *call, const char *key)
     return response->header->revision;
 }
 
-static store_revision assert_elected(struct fake_carrier *call, const char *key, uint64_t lease)
+static store_revision assert_elected(struct fake_transport *call, const char *key, uint64_t lease)
 {
-    const V3electionpb__CampaignResponse *response = (const V3electionpb__CampaignResponse *)fake_carrier_take(call);
+    const V3electionpb__CampaignResponse *response = (const V3electionpb__CampaignResponse *)fake_transport_take(call);
     assert_non_null(response);
     assert_true(call->finished);
     const V3electionpb__LeaderKey *leader = response->leader;
@@ -203,7 +204,7 @@ static store_revision assert_elected(struct fake_carrier *call, const char *key,
 
 static void assert_observed(const char *value)
 {
-    const V3electionpb__LeaderResponse *response = (const V3electionpb__LeaderResponse *)fake_carrier_take(observer);
+    const V3electionpb__LeaderResponse *response = (const V3electionpb__LeaderResponse *)fake_transport_take(observer);
     assert_non_null(response);
     assert_int_equal(response->kv->value.len, strlen(value));
     assert_memory_equal(response->kv->value.data, value, strlen(value));
@@ -314,7 +315,7 @@ TEST_WITH(test_names_within_names, open_fixture, close_fixture)
     assert_locked(second, "door/2");
     lock_named(third, "door", 3);
     assert_waits(third);
-    fake_carrier_close(second);
+    fake_transport_close(second);
     lock_named(second, "door/a", 4);
     assert_waits(second);
     unlock("door/2");
@@ -498,7 +499,7 @@ TEST_WITH(test_another_call_owns_the_key, open_fixture, close_fixture)
     execute(&observer->requests[0]);
     call_with(second, "/v3lockpb.Lock/Lock", "door", 3, "");
     struct kv_result entered = execute(&second->requests[0]);
-    fake_carrier_complete(second, &entered);
+    fake_transport_complete(second, &entered);
     disconnect(observer);
     assert_int_equal(keys(), 2);
     assert_waits(second);
@@ -559,7 +560,7 @@ TEST_WITH(test_an_observer_loses_its_role, open_fixture, close_fixture)
     fixture_change_users(&fixture, &(struct users_change){.kind = ROLE_DELETE, .name = bytes_of_string("all")});
     fixture_put(&fixture, bytes_of_string("throne/1"), bytes_of_string("secret"));
     settle();
-    assert_null(fake_carrier_take(observer));
+    assert_null(fake_transport_take(observer));
     assert_true(observer->finished);
     assert_string_equal(observer->text, "etcdserver: permission denied");
 }

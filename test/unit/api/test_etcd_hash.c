@@ -3,7 +3,7 @@
 
 #include "../unit.h"
 #include "base/protobuf_wire.h"
-#include "fake_carrier.h"
+#include "fake_transport.h"
 #include "fixture.h"
 #include "proto/etcd/rpc.pb-c.h"
 
@@ -12,7 +12,7 @@
 #define KEYS 20000
 
 static struct fixture fixture;
-static struct fake_carrier carrier;
+static struct fake_transport transport;
 static char value[300000];
 
 static void put(int number, size_t value_bytes)
@@ -26,8 +26,8 @@ static void request_hash(const char *path, store_revision revision)
 {
     struct buffer message = {0};
     protobuf_append_number(&message, 1, (uint64_t)revision);
-    fake_carrier_open(&carrier, &fixture.api, path);
-    fake_carrier_send(&carrier, &message);
+    fake_transport_open(&transport, &fixture.api, path);
+    fake_transport_send(&transport, &message);
 }
 
 static void change_the_store(unsigned iteration)
@@ -43,17 +43,17 @@ static void change_the_store(unsigned iteration)
 static uint32_t hash_at(const char *path, store_revision revision, bool among_changes, unsigned *iterations)
 {
     request_hash(path, revision);
-    for (*iterations = 0; !carrier.finished; ++*iterations) {
+    for (*iterations = 0; !transport.finished; ++*iterations) {
         if (among_changes) change_the_store(*iterations);
-        assert_int_equal(carrier.requests[carrier.first_request].wait, API_YIELD);
-        fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
+        assert_int_equal(transport.requests[transport.first_request].wait, API_YIELD);
+        fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
     }
-    assert_int_equal(carrier.status, GRPC_OK);
+    assert_int_equal(transport.status, GRPC_OK);
     assert_false(fixture_has_view(&fixture)); /* even though the client hasn't read the response */
-    const ProtobufCMessage *response = fake_carrier_take(&carrier);
+    const ProtobufCMessage *response = fake_transport_take(&transport);
     uint32_t hash = path[strlen(path) - 1] == 'V' ? ((const Etcdserverpb__HashKVResponse *)response)->hash
                                                   : ((const Etcdserverpb__HashResponse *)response)->hash;
-    fake_carrier_close(&carrier);
+    fake_transport_close(&transport);
     return hash;
 }
 
@@ -97,11 +97,11 @@ TEST(test_large_values)
 
 static void assert_failed(const char *text)
 {
-    assert_true(carrier.finished);
-    assert_int_equal(carrier.status, GRPC_OUT_OF_RANGE);
-    assert_string_equal(carrier.text, text);
+    assert_true(transport.finished);
+    assert_int_equal(transport.status, GRPC_OUT_OF_RANGE);
+    assert_string_equal(transport.text, text);
     assert_false(fixture_has_view(&fixture));
-    fake_carrier_close(&carrier);
+    fake_transport_close(&transport);
 }
 
 TEST(test_unavailable_revisions)
@@ -116,7 +116,7 @@ TEST(test_unavailable_revisions)
     /* A hash never waits for the client, but can still lose its view if the node is slow. */
     request_hash(HASH_KV, KEYS + 1);
     fixture_lose_views(&fixture);
-    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
+    fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
     assert_failed("etcdserver: mvcc: required revision has been compacted");
     fixture_close(&fixture);
 }

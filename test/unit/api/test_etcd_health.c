@@ -2,27 +2,27 @@
 
 #include "../unit.h"
 #include "base/protobuf_wire.h"
-#include "fake_carrier.h"
+#include "fake_transport.h"
 #include "fixture.h"
 #include "proto/etcd/health.pb-c.h"
 
 enum { SERVING = 1, NOT_SERVING = 2, SERVICE_UNKNOWN = 3 };
 
 static struct fixture fixture;
-static struct fake_carrier carrier;
+static struct fake_transport transport;
 
 static int open_watch(void **state)
 {
     (void)state;
     fixture_open(&fixture);
-    fake_carrier_open(&carrier, &fixture.api, "/grpc.health.v1.Health/Watch");
+    fake_transport_open(&transport, &fixture.api, "/grpc.health.v1.Health/Watch");
     return 0;
 }
 
 static int close_watch(void **state)
 {
     (void)state;
-    fake_carrier_close(&carrier);
+    fake_transport_close(&transport);
     fixture_close(&fixture);
     return 0;
 }
@@ -31,13 +31,13 @@ static void watch_service(const char *service)
 {
     struct buffer message = {0};
     protobuf_append_bytes(&message, 1, bytes_of_string(service));
-    fake_carrier_send(&carrier, &message);
+    fake_transport_send(&transport, &message);
 }
 
 /* Returns the status that was sent, or 0 if there was none. */
 static int sent_status(void)
 {
-    const ProtobufCMessage *response = fake_carrier_take(&carrier);
+    const ProtobufCMessage *response = fake_transport_take(&transport);
     return response == NULL ? 0 : (int)((const Grpc__Health__V1__HealthCheckResponse *)response)->status;
 }
 
@@ -45,20 +45,20 @@ TEST_WITH(test_each_change_is_sent_once, open_watch, close_watch)
 {
     watch_service("");
     assert_int_equal(sent_status(), SERVING);
-    etcd_stream_half_closed(carrier.stream);
-    etcd_stream_tick(carrier.stream, 1);
+    etcd_stream_half_closed(transport.stream);
+    etcd_stream_tick(transport.stream, 1);
     assert_int_equal(sent_status(), 0);
     fixture.host.log.diverged = true;
-    etcd_stream_tick(carrier.stream, 2);
-    etcd_stream_tick(carrier.stream, 3);
+    etcd_stream_tick(transport.stream, 2);
+    etcd_stream_tick(transport.stream, 3);
     assert_int_equal(sent_status(), NOT_SERVING);
     assert_int_equal(sent_status(), 0);
     fixture.host.log.diverged = false;
-    etcd_stream_tick(carrier.stream, 4);
+    etcd_stream_tick(transport.stream, 4);
     assert_int_equal(sent_status(), SERVING);
     watch_service(""); /* only a call's first request counts */
     assert_int_equal(sent_status(), 0);
-    assert_false(carrier.finished);
+    assert_false(transport.finished);
 }
 
 /* Otherwise clients would consider the entire cluster unhealthy during each election. */
@@ -68,7 +68,7 @@ TEST_WITH(test_an_election_is_no_reason_not_to_serve, open_watch, close_watch)
     watch_service("");
     assert_int_equal(sent_status(), SERVING);
     fixture.api.host->shutting_down = true;
-    etcd_stream_tick(carrier.stream, 1);
+    etcd_stream_tick(transport.stream, 1);
     assert_int_equal(sent_status(), NOT_SERVING);
 }
 
@@ -76,16 +76,16 @@ TEST_WITH(test_an_unknown_service, open_watch, close_watch)
 {
     watch_service("etcdserverpb.KV");
     assert_int_equal(sent_status(), SERVICE_UNKNOWN);
-    etcd_stream_tick(carrier.stream, 1);
+    etcd_stream_tick(transport.stream, 1);
     assert_int_equal(sent_status(), 0);
-    assert_false(carrier.finished);
+    assert_false(transport.finished);
 }
 
 TEST_WITH(test_no_request, open_watch, close_watch)
 {
-    etcd_stream_half_closed(carrier.stream);
-    assert_true(carrier.finished);
-    assert_int_equal(carrier.status, GRPC_INTERNAL);
+    etcd_stream_half_closed(transport.stream);
+    assert_true(transport.finished);
+    assert_int_equal(transport.status, GRPC_INTERNAL);
 }
 
 TEST_WITH(test_list, open_watch, close_watch)

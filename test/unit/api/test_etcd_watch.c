@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "base/protobuf_wire.h"
 #include "base/work.h"
-#include "fake_carrier.h"
+#include "fake_transport.h"
 #include "fixture.h"
 #include "proto/etcd/rpc.pb-c.h"
 #include "test/sim/checks/sim_check_store.h"
@@ -16,7 +16,7 @@
 #define MINUTE (60 * TIME_NS_PER_S)
 
 static struct fixture fixture;
-static struct fake_carrier first, second;
+static struct fake_transport first, second;
 
 /* Does the host's work of one iteration. */
 static void pump(void)
@@ -30,16 +30,16 @@ static int open_calls(void **state)
     (void)state;
     fixture_open(&fixture);
     fixture.host.watch_progress_interval = 10 * MINUTE;
-    fake_carrier_open(&first, &fixture.api, WATCH);
-    fake_carrier_open(&second, &fixture.api, WATCH);
+    fake_transport_open(&first, &fixture.api, WATCH);
+    fake_transport_open(&second, &fixture.api, WATCH);
     return 0;
 }
 
 static int close_calls(void **state)
 {
     (void)state;
-    fake_carrier_close(&first);
-    fake_carrier_close(&second);
+    fake_transport_close(&first);
+    fake_transport_close(&second);
     assert_int_equal(fixture.host.watch_streams, 0);
     assert_int_equal(watch_watcher_count(kv_watch_registry(fixture.kv)), 0);
     fixture_close(&fixture);
@@ -60,7 +60,7 @@ struct create_options {
     bool fragments, notifies;
 };
 
-static void create(struct fake_carrier *carrier, struct create_options create_options)
+static void create(struct fake_transport *transport, struct create_options create_options)
 {
     struct buffer request = {0}, message = {0};
     protobuf_append_bytes(&request, 1, bytes_of_string(create_options.key));
@@ -71,29 +71,29 @@ static void create(struct fake_carrier *carrier, struct create_options create_op
     protobuf_append_number(&request, 8, create_options.fragments);
     protobuf_append_bytes_present(&message, 1, buffer_bytes(&request));
     buffer_free(&request);
-    fake_carrier_send(carrier, &message);
+    fake_transport_send(transport, &message);
 }
 
-static void request_progress(struct fake_carrier *carrier)
+static void request_progress(struct fake_transport *transport)
 {
     struct buffer message = {0};
     protobuf_append_bytes_present(&message, 3, bytes_of(NULL, 0));
-    fake_carrier_send(carrier, &message);
+    fake_transport_send(transport, &message);
 }
 
 /* ---- what the client receives ---- */
 
-static const Etcdserverpb__WatchResponse *take(struct fake_carrier *carrier)
+static const Etcdserverpb__WatchResponse *take(struct fake_transport *transport)
 {
-    return (const Etcdserverpb__WatchResponse *)fake_carrier_take(carrier);
+    return (const Etcdserverpb__WatchResponse *)fake_transport_take(transport);
 }
 
 /* Returns the next response as text: "created 0", "0: a=1 b=2", "progress to 7", "cancelled 0, compacted to 5". */
-static const char *next(struct fake_carrier *carrier)
+static const char *next(struct fake_transport *transport)
 {
     static struct buffer text;
     buffer_free(&text);
-    const Etcdserverpb__WatchResponse *response = take(carrier);
+    const Etcdserverpb__WatchResponse *response = take(transport);
     if (response == NULL) return "nothing";
     long long id = response->watch_id, revision = response->header->revision;
     if (response->n_events > 0) {
@@ -266,7 +266,7 @@ TEST_WITH(test_progress_within_a_batch, open_calls, close_calls)
     put("a", (const char *)value.data);
     buffer_free(&value);
     assert_true(etcd_watch_pump(&fixture.api));
-    struct fake_carrier *served = first.first_message < first.message_count ? &first : &second;
+    struct fake_transport *served = first.first_message < first.message_count ? &first : &second;
     assert_int_equal(take(served)->n_events, 1);
     request_progress(served);
     assert_string_equal(next(served), "nothing");
@@ -321,8 +321,8 @@ TEST_WITH(test_compacted, open_calls, close_calls)
 TEST_WITH(test_closed_within_an_iteration, open_calls, close_calls)
 {
     struct watch_registry *registry = kv_watch_registry(fixture.kv);
-    static struct fake_carrier third;
-    fake_carrier_open(&third, &fixture.api, WATCH);
+    static struct fake_transport third;
+    fake_transport_open(&third, &fixture.api, WATCH);
     for (int i = 0; i < 3; i++) {
         create(&third, (struct create_options){.key = "a"});
         create(&second, (struct create_options){.key = "a"});
@@ -334,7 +334,7 @@ TEST_WITH(test_closed_within_an_iteration, open_calls, close_calls)
     struct watch_delivery delivery;
     watch_iteration_begin(registry);
     assert_true(watch_next(registry, &delivery));
-    fake_carrier_close(&third);
+    fake_transport_close(&third);
     pump();
     assert_string_equal(next(&first), "0: a=1");
     assert_string_equal(next(&first), "1: a=1");
@@ -359,7 +359,7 @@ TEST_WITH(test_the_headers_of_a_backlog_claim_only_what_was_sent, open_calls, cl
     for (size_t left = CHANGES, pumps = 0; left > 0; pumps++) {
         assert_true(pumps < 100);
         pump();
-        fake_carrier_read(&first);
+        fake_transport_read(&first);
         const Etcdserverpb__WatchResponse *response = take(&first);
         if (response == NULL) continue;
         parts++;
@@ -395,7 +395,7 @@ TEST_WITH(test_many_events, open_calls, close_calls)
             uint64_t begun = work_done();
             etcd_watch_pump(&fixture.api);
             assert_true(work_done() - begun < 3 * WORK_STEP_MAX);
-            fake_carrier_read(&second);
+            fake_transport_read(&second);
             /* One client disconnects in the middle. */
             if (++pumps == 5) etcd_stream_finish(first.stream, GRPC_CANCELLED, "");
         }
@@ -435,14 +435,14 @@ static void put_large_revision(void)
 }
 
 /* Reads until a message is complete. The server never has more than a little output queued. */
-static const Etcdserverpb__WatchResponse *take_in_parts(struct fake_carrier *carrier)
+static const Etcdserverpb__WatchResponse *take_in_parts(struct fake_transport *transport)
 {
-    for (unsigned reads = 0; carrier->first_message == carrier->message_count; reads++) {
-        assert_true(reads < 1000 && !carrier->finished);
-        assert_true(carrier->sent_bytes - carrier->read_bytes <= CLIENT_WINDOW_BYTES_MAX);
-        fake_carrier_read(carrier);
+    for (unsigned reads = 0; transport->first_message == transport->message_count; reads++) {
+        assert_true(reads < 1000 && !transport->finished);
+        assert_true(transport->sent_bytes - transport->read_bytes <= CLIENT_WINDOW_BYTES_MAX);
+        fake_transport_read(transport);
     }
-    return take(carrier);
+    return take(transport);
 }
 
 TEST_WITH(test_a_large_revision, open_calls, close_calls)
@@ -512,7 +512,7 @@ TEST_WITH(test_a_permission_ends_within_a_large_revision, open_calls, close_call
 
     size_t sent_bytes = first.sent_bytes;
     fixture_enable_auth(&fixture);
-    fake_carrier_read(&first);
+    fake_transport_read(&first);
     assert_int_equal(first.status, GRPC_UNAVAILABLE);
     assert_int_equal(first.sent_bytes, sent_bytes);
 }
@@ -561,13 +561,13 @@ TEST_WITH(test_a_new_role, open_calls, close_calls)
     assert_true(first.held);
     assert_string_equal(next(&first), "nothing");
     fixture_change_users(&fixture, &(struct users_change){.kind = USER_GRANT, .name = ann, .role = all});
-    fake_carrier_complete(&first, &(struct kv_result){.error = ERR_OK});
+    fake_transport_complete(&first, &(struct kv_result){.error = ERR_OK});
     assert_false(first.held);
     assert_string_equal(next(&first), "created 0");
 
     fixture_change_users(&fixture, &(struct users_change){.kind = USER_REVOKE, .name = ann, .role = all});
     create(&first, (struct create_options){.key = "a"});
-    fake_carrier_complete(&first, &(struct kv_result){.error = ERR_OK});
+    fake_transport_complete(&first, &(struct kv_result){.error = ERR_OK});
     assert_non_null(strstr(next(&first), "permission denied"));
     assert_false(first.held);
 }
@@ -640,14 +640,14 @@ TEST_WITH(test_a_duplicate_id, open_calls, close_calls)
     assert_string_equal(next(&first), "nothing");
 }
 
-static void cancel(struct fake_carrier *carrier, int64_t id)
+static void cancel(struct fake_transport *transport, int64_t id)
 {
     struct buffer request = {0}, message = {0};
     protobuf_append_number(&request, 1, (uint64_t)id);
     protobuf_append_bytes_present(&message, 2, buffer_bytes(&request));
     buffer_free(&request);
-    fake_carrier_send(carrier, &message);
-    assert_true(take(carrier)->canceled);
+    fake_transport_send(transport, &message);
+    assert_true(take(transport)->canceled);
 }
 
 /* Progress is reported again once the last watcher that starts at a future revision is canceled. */
@@ -670,7 +670,7 @@ TEST_WITH(test_a_request_that_unpacks_to_too_much_is_rejected_and_counted, open_
 {
     struct buffer message = {0};
     for (int i = 0; i < 500000; i++) protobuf_append_number_present(&message, 15, 0);
-    fake_carrier_send(&first, &message);
+    fake_transport_send(&first, &message);
     assert_string_equal(first.text, "etcdserver: request is too large");
     assert_int_equal(first.stream->api->host->rejections.totals[LIMIT_REQUEST_SIZE], 1);
 }

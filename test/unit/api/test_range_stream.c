@@ -6,7 +6,7 @@
 #include "../unit.h"
 #include "base/mem.h"
 #include "base/protobuf_wire.h"
-#include "fake_carrier.h"
+#include "fake_transport.h"
 #include "fixture.h"
 #include "proto/etcd/rpc.pb-c.h"
 
@@ -16,7 +16,7 @@
 #define VALUE_BYTES 100u
 
 static struct fixture fixture;
-static struct fake_carrier carrier;
+static struct fake_transport transport;
 static unsigned changes;
 
 static void put(int number, char fill, size_t value_bytes)
@@ -91,16 +91,16 @@ static struct buffer response_of(struct range_request request)
 /* Runs the call to completion, while the client reads and the store keeps changing. */
 static void run_to_the_end(void)
 {
-    for (unsigned step = 0; !carrier.finished; step++) {
+    for (unsigned step = 0; !transport.finished; step++) {
         assert_true(step < 100000);
-        assert_true(etcd_stream_waiting_bytes(carrier.stream) <= CLIENT_WINDOW_BYTES_MAX + 1000);
+        assert_true(etcd_stream_waiting_bytes(transport.stream) <= CLIENT_WINDOW_BYTES_MAX + 1000);
         change_the_store();
-        if (carrier.first_request < carrier.request_count) {
-            assert_int_equal(carrier.requests[carrier.first_request].wait, API_YIELD);
-            fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
+        if (transport.first_request < transport.request_count) {
+            assert_int_equal(transport.requests[transport.first_request].wait, API_YIELD);
+            fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
         } else {
-            assert_true(carrier.marked);
-            fake_carrier_read(&carrier);
+            assert_true(transport.marked);
+            fake_transport_read(&transport);
         }
     }
     assert_false(fixture_has_view(&fixture));
@@ -141,8 +141,8 @@ TEST(test_large_responses_are_the_same_in_parts)
         assert_int_equal(etcd_begin(&fixture.api, &call, method, buffer_bytes(&request), &out), API_READ);
         assert_int_equal(etcd_finish(&call, &(struct kv_result){.error = ERR_OK}, &out), API_STREAM);
         assert_int_equal(out.size, 0);
-        fake_carrier_open(&carrier, &fixture.api, RANGE);
-        etcd_stream_message(carrier.stream, buffer_bytes(&call.message));
+        fake_transport_open(&transport, &fixture.api, RANGE);
+        etcd_stream_message(transport.stream, buffer_bytes(&call.message));
         etcd_call_free(&call);
         protobuf_append_number(&request, SERIALIZABLE, 1);
         assert_int_equal(etcd_begin(&fixture.api, &call, method, buffer_bytes(&request), &out), API_STREAM);
@@ -150,10 +150,10 @@ TEST(test_large_responses_are_the_same_in_parts)
         buffer_free(&request);
 
         run_to_the_end();
-        assert_int_equal(carrier.status, GRPC_OK);
-        assert_int_equal(carrier.message_count, 1);
-        assert_same_bytes(&carrier.messages[0], &expected);
-        fake_carrier_close(&carrier);
+        assert_int_equal(transport.status, GRPC_OK);
+        assert_int_equal(transport.message_count, 1);
+        assert_same_bytes(&transport.messages[0], &expected);
+        fake_transport_close(&transport);
         end();
     }
 }
@@ -163,19 +163,19 @@ TEST(test_a_lost_role)
 {
     begin();
     struct buffer request = request_of(NULL);
-    fake_carrier_open(&carrier, &fixture.api, RANGE_STREAM);
-    carrier.stream->caller = fixture_enable_auth(&fixture);
-    fake_carrier_send(&carrier, &request);
-    while (!carrier.marked) fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
-    fake_carrier_read(&carrier);
-    assert_false(carrier.finished);
+    fake_transport_open(&transport, &fixture.api, RANGE_STREAM);
+    transport.stream->caller = fixture_enable_auth(&fixture);
+    fake_transport_send(&transport, &request);
+    while (!transport.marked) fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
+    fake_transport_read(&transport);
+    assert_false(transport.finished);
     fixture_change_users(&fixture, &(struct users_change){.kind = ROLE_DELETE, .name = bytes_of_string("all")});
-    size_t sent_bytes = carrier.sent_bytes;
-    fake_carrier_read(&carrier);
-    assert_true(carrier.finished);
-    assert_int_equal(carrier.status, GRPC_PERMISSION_DENIED);
-    assert_int_equal(carrier.sent_bytes, sent_bytes);
-    fake_carrier_close(&carrier);
+    size_t sent_bytes = transport.sent_bytes;
+    fake_transport_read(&transport);
+    assert_true(transport.finished);
+    assert_int_equal(transport.status, GRPC_PERMISSION_DENIED);
+    assert_int_equal(transport.sent_bytes, sent_bytes);
+    fake_transport_close(&transport);
     end();
 }
 
@@ -190,14 +190,14 @@ TEST(test_large_values)
     const struct etcd_method *method = etcd_method_of(bytes_of_string(RANGE));
     assert_int_equal(etcd_begin(&fixture.api, &call, method, buffer_bytes(&request), &out), API_STREAM);
     etcd_call_free(&call);
-    fake_carrier_open(&carrier, &fixture.api, RANGE);
-    fake_carrier_send(&carrier, &request);
-    while (!carrier.finished) {
-        assert_true(etcd_stream_waiting_bytes(carrier.stream) <= CLIENT_WINDOW_BYTES_MAX / 2 + 400100);
-        fake_carrier_read(&carrier);
+    fake_transport_open(&transport, &fixture.api, RANGE);
+    fake_transport_send(&transport, &request);
+    while (!transport.finished) {
+        assert_true(etcd_stream_waiting_bytes(transport.stream) <= CLIENT_WINDOW_BYTES_MAX / 2 + 400100);
+        fake_transport_read(&transport);
     }
-    assert_same_bytes(&carrier.messages[0], &expected);
-    fake_carrier_close(&carrier);
+    assert_same_bytes(&transport.messages[0], &expected);
+    fake_transport_close(&transport);
     end();
 }
 
@@ -218,16 +218,16 @@ TEST(test_range_stream)
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         begin();
         struct buffer request = request_of(cases[i].numbers), expected = response_of(cases[i].request), joined = {0};
-        fake_carrier_open(&carrier, &fixture.api, RANGE_STREAM);
-        fake_carrier_send(&carrier, &request);
-        assert_int_equal(carrier.requests[0].wait, API_READ);
-        fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
+        fake_transport_open(&transport, &fixture.api, RANGE_STREAM);
+        fake_transport_send(&transport, &request);
+        assert_int_equal(transport.requests[0].wait, API_READ);
+        fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
         run_to_the_end();
-        assert_int_equal(carrier.status, GRPC_OK);
-        assert_true(carrier.message_count > (cases[i].request.limit == 5000 ? 3 : 0));
+        assert_int_equal(transport.status, GRPC_OK);
+        assert_true(transport.message_count > (cases[i].request.limit == 5000 ? 3 : 0));
         size_t header_bytes = 0;
-        for (uint32_t j = 0; j < carrier.message_count; j++) {
-            struct protobuf_reader reader = protobuf_reader_of(buffer_bytes(&carrier.messages[j]));
+        for (uint32_t j = 0; j < transport.message_count; j++) {
+            struct protobuf_reader reader = protobuf_reader_of(buffer_bytes(&transport.messages[j]));
             struct protobuf_field chunk, field;
             assert_true(protobuf_next(&reader, &chunk));
             reader = protobuf_reader_of(chunk.bytes);
@@ -235,7 +235,7 @@ TEST(test_range_stream)
             while (protobuf_next(&reader, &field)) {
                 size_t size = (size_t)(reader.at - at);
                 uint32_t number = protobuf_field_number(&field);
-                assert_true(number == 2 || j == carrier.message_count - 1);
+                assert_true(number == 2 || j == transport.message_count - 1);
                 if (number == 1) {
                     header_bytes = size;
                     assert_memory_equal(at, expected.data, size);
@@ -249,7 +249,7 @@ TEST(test_range_stream)
         buffer_consume(&expected, header_bytes);
         assert_same_bytes(&joined, &expected);
         buffer_free(&joined);
-        fake_carrier_close(&carrier);
+        fake_transport_close(&transport);
         end();
     }
 }
@@ -257,16 +257,16 @@ TEST(test_range_stream)
 static void begin_call(const char *path, const uint64_t *numbers)
 {
     struct buffer request = request_of(numbers);
-    fake_carrier_open(&carrier, &fixture.api, path);
-    fake_carrier_send(&carrier, &request);
+    fake_transport_open(&transport, &fixture.api, path);
+    fake_transport_send(&transport, &request);
 }
 
 static void assert_failed(enum grpc_status status, const char *text)
 {
-    assert_true(carrier.finished);
-    assert_int_equal(carrier.status, status);
-    assert_string_equal(carrier.text, text);
-    fake_carrier_close(&carrier);
+    assert_true(transport.finished);
+    assert_int_equal(transport.status, status);
+    assert_string_equal(transport.text, text);
+    fake_transport_close(&transport);
 }
 
 /* The client got this revision from a member that is ahead of this one. */
@@ -275,16 +275,16 @@ TEST(test_a_future_revision)
     fixture_open(&fixture);
     put(1, 'a', 10);
     begin_call(RANGE_STREAM, (uint64_t[]){SERIALIZABLE, 1, REVISION, 3, 0});
-    assert_int_equal(carrier.requests[0].wait, API_READ);
+    assert_int_equal(transport.requests[0].wait, API_READ);
     put(2, 'b', 10);
-    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
-    fake_carrier_read(&carrier);
-    assert_true(carrier.finished);
-    assert_int_equal(carrier.status, GRPC_OK);
+    fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
+    fake_transport_read(&transport);
+    assert_true(transport.finished);
+    assert_int_equal(transport.status, GRPC_OK);
     const Etcdserverpb__RangeStreamResponse *chunk =
-        (const Etcdserverpb__RangeStreamResponse *)fake_carrier_take(&carrier);
+        (const Etcdserverpb__RangeStreamResponse *)fake_transport_take(&transport);
     assert_int_equal(chunk->range_response->count, 2);
-    fake_carrier_close(&carrier);
+    fake_transport_close(&transport);
     end();
 }
 
@@ -298,13 +298,13 @@ TEST(test_what_is_rejected)
     begin_call(RANGE_STREAM, (uint64_t[]){ORDER, 5, 0});
     assert_failed(GRPC_INVALID_ARGUMENT, "etcdserver: invalid sort option");
     begin_call(RANGE_STREAM, (uint64_t[]){SERIALIZABLE, 1, REVISION, 2 * KEYS, 0});
-    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
+    fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
     assert_failed(GRPC_OUT_OF_RANGE, "etcdserver: mvcc: required revision is a future revision");
     store_compact(fixture_store(&fixture), 9);
     begin_call(RANGE_STREAM, (uint64_t[]){SERIALIZABLE, 1, REVISION, 8, 0});
     assert_failed(GRPC_OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted");
     begin_call(RANGE_STREAM, NULL);
-    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_NO_LEADER});
+    fake_transport_complete(&transport, &(struct kv_result){.error = ERR_NO_LEADER});
     assert_failed(GRPC_UNAVAILABLE, "etcdserver: no leader");
     end();
 }
@@ -318,18 +318,18 @@ TEST(test_slow_and_disconnecting_clients)
     for (int kind = 0; kind < 8; kind++) {
         begin_call(RANGE, kind & 1 ? sorted : NULL); /* the call waits for a loop iteration, or for the client */
         assert_true(fixture_has_view(&fixture));
-        assert_true(!carrier.finished);
+        assert_true(!transport.finished);
         if (kind & 2) {
-            fake_carrier_close(&carrier);
+            fake_transport_close(&transport);
             continue;
         }
         fixture_lose_views(&fixture);
         if (kind & 4) {
-            etcd_stream_tick(carrier.stream, 1);
-        } else if (carrier.request_count > 0) {
-            fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
+            etcd_stream_tick(transport.stream, 1);
+        } else if (transport.request_count > 0) {
+            fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
         } else {
-            fake_carrier_read(&carrier);
+            fake_transport_read(&transport);
         }
         assert_false(fixture_has_view(&fixture)); /* even if the client receives the error late */
         assert_failed(GRPC_OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted");
@@ -364,19 +364,19 @@ static void request_lease_keys(struct caller caller)
     struct buffer request = {0};
     protobuf_append_number(&request, 1, LEASE);
     protobuf_append_number(&request, 2, true);
-    fake_carrier_open(&carrier, &fixture.api, "/etcdserverpb.Lease/LeaseTimeToLive");
-    carrier.stream->caller = caller;
-    fake_carrier_send(&carrier, &request);
+    fake_transport_open(&transport, &fixture.api, "/etcdserverpb.Lease/LeaseTimeToLive");
+    transport.stream->caller = caller;
+    fake_transport_send(&transport, &request);
 }
 
 static const Etcdserverpb__LeaseTimeToLiveResponse *take_lease_response(void)
 {
-    while (carrier.first_request < carrier.request_count) {
-        fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK, .ttl_s = 60});
+    while (transport.first_request < transport.request_count) {
+        fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK, .ttl_s = 60});
     }
-    fake_carrier_read(&carrier);
-    assert_true(carrier.finished);
-    return (const Etcdserverpb__LeaseTimeToLiveResponse *)fake_carrier_take(&carrier);
+    fake_transport_read(&transport);
+    assert_true(transport.finished);
+    return (const Etcdserverpb__LeaseTimeToLiveResponse *)fake_transport_take(&transport);
 }
 
 static void permit_reading(struct bytes key, struct bytes range_end)
@@ -405,7 +405,7 @@ TEST(test_listing_a_lease_needs_permission_for_every_key)
     permit_reading(bytes_of_string("050"), bytes_of(NULL, 0));
     request_lease_keys(ann);
     assert_int_equal(take_lease_response()->n_keys, LEASE_KEYS);
-    fake_carrier_close(&carrier);
+    fake_transport_close(&transport);
     end();
 }
 
@@ -419,9 +419,9 @@ TEST(test_a_lease_is_revoked_before_it_is_listed)
     entry_unref(revoke);
 
     const Etcdserverpb__LeaseTimeToLiveResponse *response = take_lease_response();
-    assert_int_equal(carrier.status, GRPC_OK);
+    assert_int_equal(transport.status, GRPC_OK);
     assert_int_equal(response->ttl, -1);
     assert_int_equal(response->n_keys, 0);
-    fake_carrier_close(&carrier);
+    fake_transport_close(&transport);
     end();
 }

@@ -53,13 +53,13 @@ static void on_hold(void *user, bool held)
     (void)held;
 }
 
-static const struct api_carrier carrier = {.begin = on_begin,
-                                           .sent = on_sent,
-                                           .finish = on_finish,
-                                           .waiting_bytes = on_waiting_bytes,
-                                           .await_drain = on_await_drain,
-                                           .count_memory = on_count_memory,
-                                           .hold = on_hold};
+static const struct api_transport transport = {.begin = on_begin,
+                                               .sent = on_sent,
+                                               .finish = on_finish,
+                                               .waiting_bytes = on_waiting_bytes,
+                                               .await_drain = on_await_drain,
+                                               .count_memory = on_count_memory,
+                                               .hold = on_hold};
 
 /* Does the host's work of one iteration. */
 static void pump(void)
@@ -72,7 +72,7 @@ static int open_fixture(void **state)
 {
     (void)state;
     fixture_open(&fixture);
-    fixture.call.carrier = &carrier;
+    fixture.call.transport = &transport;
     marked = finished = false;
     waiting_bytes = 0;
     return 0;

@@ -2,7 +2,7 @@
 
 #include "../unit.h"
 #include "base/mem.h"
-#include "fake_carrier.h"
+#include "fake_transport.h"
 #include "fixture.h"
 #include "proto/etcd/rpc.pb-c.h"
 
@@ -19,7 +19,7 @@ struct snapshot_download {
 };
 
 static struct fixture fixture;
-static struct fake_carrier carrier;
+static struct fake_transport transport;
 static struct snapshot_download host;
 
 static struct snapshot_download *open_download(void *user, struct api_snapshot_kind kind)
@@ -58,13 +58,13 @@ static const struct api_snapshots snapshots = {.open = open_download, .next = re
 
 static bool wants_step(void)
 {
-    return !carrier.finished && carrier.first_request < carrier.request_count;
+    return !transport.finished && transport.first_request < transport.request_count;
 }
 
 /* Gives the call its next time slice. */
 static void deliver(void)
 {
-    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
+    fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
 }
 
 static void begin(void)
@@ -72,28 +72,28 @@ static void begin(void)
     fixture_open(&fixture);
     fixture.api.snapshots = &snapshots;
     fixture.api.snapshots_host = &host;
-    fake_carrier_open(&carrier, &fixture.api, METHOD);
-    fake_carrier_send(&carrier, &(struct buffer){.data = NULL});
-    assert_int_equal(carrier.request_count, 1);
-    assert_int_equal(carrier.requests[0].wait, API_READ);
+    fake_transport_open(&transport, &fixture.api, METHOD);
+    fake_transport_send(&transport, &(struct buffer){.data = NULL});
+    assert_int_equal(transport.request_count, 1);
+    assert_int_equal(transport.requests[0].wait, API_READ);
 }
 
 static void end(void)
 {
-    fake_carrier_close(&carrier);
+    fake_transport_close(&transport);
     fixture_close(&fixture);
 }
 
 static size_t waiting_bytes(void)
 {
-    return etcd_stream_waiting_bytes(carrier.stream);
+    return etcd_stream_waiting_bytes(transport.stream);
 }
 
 /* The client reads nothing until the server stops sending, and then reads one message at a time. */
 TEST(test_pieces_for_a_slow_client)
 {
     begin();
-    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
+    fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
     uint64_t at = 0;
     const Etcdserverpb__SnapshotResponse *piece;
     for (;;) {
@@ -101,7 +101,7 @@ TEST(test_pieces_for_a_slow_client)
             deliver();
             assert_true(waiting_bytes() <= CLIENT_WINDOW_BYTES_MAX);
         }
-        piece = (const Etcdserverpb__SnapshotResponse *)fake_carrier_take(&carrier);
+        piece = (const Etcdserverpb__SnapshotResponse *)fake_transport_take(&transport);
         assert_non_null(piece);
         assert_string_equal(piece->version, "3.7.0");
         if (at == FILE_BYTES) break;
@@ -113,8 +113,8 @@ TEST(test_pieces_for_a_slow_client)
     assert_int_equal(piece->remaining_bytes, 0);
     assert_int_equal(piece->blob.len, 32);
     assert_memory_equal(piece->blob.data, DIGEST, 32);
-    assert_null(fake_carrier_take(&carrier));
-    assert_true(carrier.finished && carrier.status == GRPC_OK);
+    assert_null(fake_transport_take(&transport));
+    assert_true(transport.finished && transport.status == GRPC_OK);
     end();
     assert_true(host.closed);
 }
@@ -124,15 +124,15 @@ TEST(test_pieces_for_a_slow_client)
 static uint32_t seconds_until_the_end(uint32_t pieces)
 {
     begin();
-    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
+    fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
     uint32_t seconds = 0;
-    for (; !carrier.finished && seconds < 1000; seconds++) {
+    for (; !transport.finished && seconds < 1000; seconds++) {
         for (uint32_t i = 0; i < pieces; i++) {
             while (wants_step()) deliver();
-            fake_carrier_take(&carrier);
+            fake_transport_take(&transport);
         }
         while (wants_step()) deliver();
-        etcd_stream_tick(carrier.stream, (1000 + seconds) * TIME_NS_PER_S);
+        etcd_stream_tick(transport.stream, (1000 + seconds) * TIME_NS_PER_S);
     }
     return seconds;
 }
@@ -140,14 +140,14 @@ static uint32_t seconds_until_the_end(uint32_t pieces)
 TEST(test_a_client_that_is_too_slow)
 {
     assert_in_range(seconds_until_the_end(0), 10, 12);
-    assert_true(carrier.status == GRPC_RESOURCE_EXHAUSTED);
+    assert_true(transport.status == GRPC_RESOURCE_EXHAUSTED);
     assert_true(host.closed); /* the file is closed before the call is */
     end();
     assert_in_range(seconds_until_the_end(1), 12, 20);
-    assert_true(carrier.status == GRPC_RESOURCE_EXHAUSTED);
+    assert_true(transport.status == GRPC_RESOURCE_EXHAUSTED);
     end();
     seconds_until_the_end(5);
-    assert_true(carrier.status == GRPC_OK);
+    assert_true(transport.status == GRPC_OK);
     end();
 }
 
@@ -155,13 +155,13 @@ TEST(test_a_client_that_is_too_slow)
 TEST(test_a_lost_role)
 {
     begin();
-    carrier.stream->caller = fixture_enable_auth(&fixture);
-    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
-    assert_false(carrier.finished);
+    transport.stream->caller = fixture_enable_auth(&fixture);
+    fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
+    assert_false(transport.finished);
     fixture_change_users(&fixture, &(struct users_change){.kind = ROLE_DELETE, .name = bytes_of_string("all")});
-    while (fake_carrier_take(&carrier) != NULL) continue;
-    assert_true(carrier.finished);
-    assert_int_equal(carrier.status, GRPC_PERMISSION_DENIED);
+    while (fake_transport_take(&transport) != NULL) continue;
+    assert_true(transport.finished);
+    assert_int_equal(transport.status, GRPC_PERMISSION_DENIED);
     assert_false(wants_step());
     end();
     assert_true(host.closed);
@@ -170,22 +170,22 @@ TEST(test_a_lost_role)
 TEST(test_failures)
 {
     begin();
-    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_NO_LEADER});
-    assert_string_equal(carrier.text, "etcdserver: no leader");
+    fake_transport_complete(&transport, &(struct kv_result){.error = ERR_NO_LEADER});
+    assert_string_equal(transport.text, "etcdserver: no leader");
     end();
 
     begin();
-    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
+    fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
     host.error = ERR_NO_MEMORY;
-    fake_carrier_read(&carrier);
+    fake_transport_read(&transport);
     deliver();
-    assert_int_equal(carrier.status, GRPC_RESOURCE_EXHAUSTED);
+    assert_int_equal(transport.status, GRPC_RESOURCE_EXHAUSTED);
     end();
     assert_true(host.closed);
 
     /* The client disconnects between two steps. */
     begin();
-    fake_carrier_complete(&carrier, &(struct kv_result){.error = ERR_OK});
+    fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
     end();
     assert_true(host.closed);
 }

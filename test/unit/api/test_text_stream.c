@@ -3,17 +3,17 @@
 #include "../commands.h"
 #include "../unit.h"
 #include "codec/json.h"
-#include "fake_carrier.h"
+#include "fake_transport.h"
 #include "fixture.h"
 
 static struct fixture fixture;
-static struct fake_carrier body;
+static struct fake_transport body;
 
 static int open_fixture(void **state)
 {
     (void)state;
     fixture_open(&fixture);
-    fake_carrier_take_body(&body, &fixture.call);
+    fake_transport_take_body(&body, &fixture.call);
     return 0;
 }
 
@@ -21,7 +21,7 @@ static int close_fixture(void **state)
 {
     (void)state;
     api_stream_close(&fixture.call);
-    fake_carrier_close(&body);
+    fake_transport_close(&body);
     fixture_close(&fixture);
     return 0;
 }
@@ -59,7 +59,7 @@ TEST_WITH(test_no_json, open_fixture, close_fixture)
         assert_int_equal(body.request_count, 0);
         api_stream_close(&fixture.call);
         buffer_free(&body.messages[0]);
-        fake_carrier_take_body(&body, &fixture.call);
+        fake_transport_take_body(&body, &fixture.call);
     }
 }
 
@@ -127,7 +127,7 @@ TEST_WITH(test_limit_on_requests_in_a_body, open_fixture, close_fixture)
     assert_false(body.finished);
     api_stream_close(&fixture.call);
 
-    fake_carrier_take_body(&body, &fixture.call);
+    fake_transport_take_body(&body, &fixture.call);
     requests.size--;
     buffer_append(&requests, "{}", 3);
     assert_int_equal(post("/v3/watch", (const char *)requests.data), API_STREAM);

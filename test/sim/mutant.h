@@ -140,7 +140,7 @@
     X(SNAPSHOT_HIDES_DISK, "a disk that writes a snapshot counts as instant when others are compared with it")         \
     X(FUTILE_MOVES_REMEMBERED, "the pause after futile changes of leader holds for later faults of any kind")          \
     X(STALL_POSTPONES_ELECTION, "a candidate waits for votes as long as its own save has stalled")                     \
-    X(SLOW_SUCCESSOR, "a leader that must hand over ignores the handicaps of its successor")                           \
+    X(SLOW_SUCCESSOR, "a leader that must hand over ignores the penalties of its successor")                           \
     X(BARRIERS_PILE_UP, "read barriers begin at the same rate, however many are in flight")                            \
     X(BURSTS_IGNORED, "a member that is slow for one second at a time is never judged slow")                           \
     X(WATCH_OUTLIVES_PERMISSION, "a watch continues after its permission was removed")

@@ -101,7 +101,7 @@ static void monitor_measure(struct replog *replog)
         (struct health_statement){.is_settled = caught_up_at != 0 && now >= caught_up_at + SETTLING_TIME,
                                   .has_leader = replog->current.leader != 0,
                                   .sheds = replog->current.sheds,
-                                  .handicaps = leadership_own_handicaps(replog),
+                                  .penalties = leadership_own_penalties(replog),
                                   .against = own->against,
                                   .hanging = monitor_write_age(replog) >= HANGING_TIME ? monitor_write_age(replog) : 0};
     for (enum health_span span = 0; span < HEALTH_SPAN_COUNT; span++) {
@@ -303,8 +303,8 @@ static void monitor_yield(struct replog *replog, enum health_cause cause, struct
 static member_id monitor_choose_successor(struct replog *replog, member_set successors)
 {
     /* These aren't slow now, but may have been just before. */
-    uint8_t tolerated = HANDICAP_TIGHT_MEMORY | HANDICAP_BEHIND | HANDICAP_BAD_LINK | HANDICAP_SLOW;
-    tolerated |= leadership_handicaps(replog, replog->current.leader) & (HANDICAP_FULL_MEMORY | HANDICAP_FULL_DISK);
+    uint8_t tolerated = PENALTY_TIGHT_MEMORY | PENALTY_BEHIND | PENALTY_BAD_LINK | PENALTY_SLOW;
+    tolerated |= leadership_penalties(replog, replog->current.leader) & (PENALTY_FULL_MEMORY | PENALTY_FULL_DISK);
     return leadership_choose_successor(replog, successors, tolerated);
 }
 

@@ -48,7 +48,7 @@ void health_statement_encode(const struct health_statement *from, struct buffer 
         buffer_append_byte(out, from->links[i].must_shed);
     }
 
-    buffer_append_byte(out, from->handicaps);
+    buffer_append_byte(out, from->penalties);
     append_figure(out, from->disk[HEALTH_LONG]);
     append_figure(out, from->lag[HEALTH_LONG]);
     append_figure(out, from->pause[HEALTH_LONG]);
@@ -77,7 +77,7 @@ bool health_statement_decode(struct bytes data, struct health_statement *out)
         out->links[i].must_shed = reader_u8(&reader) & 1;
     }
 
-    out->handicaps = reader_u8(&reader);
+    out->penalties = reader_u8(&reader);
     out->disk[HEALTH_LONG] = read_figure(&reader);
     out->lag[HEALTH_LONG] = read_figure(&reader);
     out->pause[HEALTH_LONG] = read_figure(&reader);

@@ -9,16 +9,16 @@
 #include "replog/core/health.h"
 
 /* What speaks against a member as the next leader. Each outweighs all that precede it. Members send each other these. */
-enum handicap {
-    HANDICAP_TIGHT_MEMORY = 1 << 0,
-    HANDICAP_BEHIND = 1 << 1,   /* it lacks entries that are an election timeout old */
-    HANDICAP_BAD_LINK = 1 << 2, /* to a member that the leader reaches, which includes a slow leader itself */
-    HANDICAP_SLOW = 1 << 3,
-    HANDICAP_FULL_MEMORY = 1 << 4,
-    HANDICAP_FULL_DISK = 1 << 5,
-    HANDICAP_SILENT = 1 << 6, /* it doesn't respond, or waits for a snapshot */
-    HANDICAP_UNABLE = 1 << 7, /* it has diverged, is recovering, or has stopped */
-    HANDICAPS_ALL = 0xff,
+enum penalty {
+    PENALTY_TIGHT_MEMORY = 1 << 0,
+    PENALTY_BEHIND = 1 << 1,   /* it lacks entries that are an election timeout old */
+    PENALTY_BAD_LINK = 1 << 2, /* to a member that the leader reaches, which includes a slow leader itself */
+    PENALTY_SLOW = 1 << 3,
+    PENALTY_FULL_MEMORY = 1 << 4,
+    PENALTY_FULL_DISK = 1 << 5,
+    PENALTY_SILENT = 1 << 6, /* it doesn't respond, or waits for a snapshot */
+    PENALTY_UNABLE = 1 << 7, /* it has diverged, is recovering, or has stopped */
+    PENALTIES_ALL = 0xff,
 };
 
 struct stated_link {
@@ -31,7 +31,7 @@ struct stated_link {
 struct health_statement {
     bool is_settled, has_leader, sheds;
     bool is_pausing;   /* it would replace the leader, but has done so too recently */
-    uint8_t handicaps; /* those that it knows itself */
+    uint8_t penalties; /* those that it knows itself */
     member_id against; /* the leader that it wants to depose, or 0 */
     time_ns hanging;   /* the age of its write in flight, if that is unusually old; otherwise 0 */
     struct health_figure disk[HEALTH_SPAN_COUNT], lag[HEALTH_SPAN_COUNT], pause[HEALTH_SPAN_COUNT];

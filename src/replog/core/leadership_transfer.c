@@ -1,7 +1,7 @@
 /*
  * leadership_transfer.c - chooses the next leader, and decides when to transfer leadership.
  *
- * Unless an operator names one, leadership_choose_successor picks the member with the least handicaps (enum handicap),
+ * Unless an operator names one, leadership_choose_successor picks the member with the least penalties (enum penalty),
  * then the highest priority, and then the longest log. If a transfer fails, the others that could take over get their
  * turn first. The reason for the move only says who is good enough:
  *
@@ -10,7 +10,7 @@
  *      has a full or hung disk                        anybody with disk space
  *      has full memory                                slow
  *      is slow (health_monitor.c)                     behind, or as full as the leader
- *      has a lower priority                           only a member without a handicap
+ *      has a lower priority                           only a member without a penalty
  *
  * A leader with a full disk must reject writes, even if a majority has free space. Members therefore report in their
  * acknowledgments whether their disk is full, and the leader transfers to one of them once a quorum has space. Without
@@ -104,26 +104,26 @@ void leadership_suspend_priority(struct replog *replog)
               leadership_back_off(replog, PRIORITY_SUSPENSION_PAUSES, &replog->suspension_count));
 }
 
-static uint8_t space_handicaps(bool is_disk_full, enum memory_level memory)
+static uint8_t space_penalties(bool is_disk_full, enum memory_level memory)
 {
-    return (uint8_t)(is_disk_full * HANDICAP_FULL_DISK | (memory >= MEMORY_TIGHT) * HANDICAP_TIGHT_MEMORY |
-                     (memory >= MEMORY_FULL) * HANDICAP_FULL_MEMORY);
+    return (uint8_t)(is_disk_full * PENALTY_FULL_DISK | (memory >= MEMORY_TIGHT) * PENALTY_TIGHT_MEMORY |
+                     (memory >= MEMORY_FULL) * PENALTY_FULL_MEMORY);
 }
 
-uint8_t leadership_own_handicaps(const struct replog *replog)
+uint8_t leadership_own_penalties(const struct replog *replog)
 {
-    uint8_t handicaps = space_handicaps(replog->current.disk_full, replog->current.memory.level);
-    if (replog_disk_hangs(replog)) handicaps |= HANDICAP_SLOW;
+    uint8_t penalties = space_penalties(replog->current.disk_full, replog->current.memory.level);
+    if (replog_disk_hangs(replog)) penalties |= PENALTY_SLOW;
     if (replog->stopped || replog->current.diverged || raft_status(replog->raft).recovering)
-        handicaps |= HANDICAP_UNABLE;
-    return handicaps;
+        penalties |= PENALTY_UNABLE;
+    return penalties;
 }
 
 /* Returns the priority that this member reports: its configured one, or 0 if it shouldn't lead now. */
 static uint32_t claimed_priority(const struct replog *replog)
 {
     if (replog->config.priority == 0 || timer_is_running(replog->priority_suspension, replog->current.now)) return 0;
-    if (leadership_own_handicaps(replog) != 0) return 0;
+    if (leadership_own_penalties(replog) != 0) return 0;
     bool applies_late = raft_status(replog->raft).unapplied_bytes > replog->config.raft.unapplied_bytes_max / 2;
     return applies_late ? 0 : replog->config.priority;
 }
@@ -212,48 +212,48 @@ struct replog_memory replog_cluster_memory(const struct replog *replog)
 
 /* ---- the successor ---- */
 
-uint8_t leadership_handicaps(struct replog *replog, member_id id)
+uint8_t leadership_penalties(struct replog *replog, member_id id)
 {
     const struct peer_view *view = replog_peer_view(replog, id);
     const struct member_health *health = view != NULL ? &view->health : &replog->health.own;
-    uint8_t handicaps = health->statement.handicaps;
+    uint8_t penalties = health->statement.penalties;
     uint8_t judged =
-        (health->is_unfit ? HANDICAP_BAD_LINK : 0) | (health->verdict.cause != HEALTH_OK ? HANDICAP_SLOW : 0);
-    if (replog->config.avoids_slow_members) handicaps |= judged;
-    if (view == NULL || replog->current.leader != replog->config.raft.self) return handicaps;
+        (health->is_unfit ? PENALTY_BAD_LINK : 0) | (health->verdict.cause != HEALTH_OK ? PENALTY_SLOW : 0);
+    if (replog->config.avoids_slow_members) penalties |= judged;
+    if (view == NULL || replog->current.leader != replog->config.raft.self) return penalties;
 
     /* The leader knows more, from the acknowledgments. */
     struct raft_peer_status peer = raft_peer_status(replog->raft, id);
-    if (!peer.caught_up) handicaps |= HANDICAP_BEHIND;
-    if (!peer_is_healthy(&peer)) handicaps |= HANDICAP_SILENT;
-    if (view->state.differs_since != 0) handicaps |= HANDICAP_UNABLE;
-    return handicaps | space_handicaps(view->is_full, view->memory.level);
+    if (!peer.caught_up) penalties |= PENALTY_BEHIND;
+    if (!peer_is_healthy(&peer)) penalties |= PENALTY_SILENT;
+    if (view->state.differs_since != 0) penalties |= PENALTY_UNABLE;
+    return penalties | space_penalties(view->is_full, view->memory.level);
 }
 
 struct candidate {
     member_id id;
-    uint32_t failed_count, handicaps, priority;
+    uint32_t failed_count, penalties, priority;
     raft_index match;
 };
 
 static bool candidate_is_better(const struct candidate *one, const struct candidate *other)
 {
-    if ((one->handicaps ^ other->handicaps) >= HANDICAP_SILENT) return one->handicaps < other->handicaps;
+    if ((one->penalties ^ other->penalties) >= PENALTY_SILENT) return one->penalties < other->penalties;
     if (one->failed_count != other->failed_count) return one->failed_count < other->failed_count;
-    if (one->handicaps != other->handicaps) return one->handicaps < other->handicaps;
+    if (one->penalties != other->penalties) return one->penalties < other->penalties;
     return one->priority != other->priority ? one->priority > other->priority : one->match > other->match;
 }
 
 member_id leadership_choose_successor(struct replog *replog, member_set among, uint8_t tolerated)
 {
     const struct configuration *members = raft_members(replog->raft);
-    struct candidate best = {.handicaps = UINT32_MAX};
+    struct candidate best = {.penalties = UINT32_MAX};
     for (uint32_t i = 0; i < members->count; i++) {
         member_id id = members->items[i].id;
         if (!(among >> i & 1) || id == replog->current.leader || !configuration_may_lead(members, id)) continue;
-        struct candidate candidate = {.id = id, .handicaps = leadership_handicaps(replog, id)};
+        struct candidate candidate = {.id = id, .penalties = leadership_penalties(replog, id)};
 
-        /* Followers go by the handicaps alone, which they all know, so that they don't split the vote. */
+        /* Followers go by the penalties alone, which they all know, so that they don't split the vote. */
         if (replog->current.leader == replog->config.raft.self) {
             const struct peer_view *view = replog_peer_view(replog, id); /* NULL if the peer was just added */
             struct raft_peer_status peer = raft_peer_status(replog->raft, id);
@@ -262,7 +262,7 @@ member_id leadership_choose_successor(struct replog *replog, member_set among, u
             candidate.priority = view->priority;
             candidate.match = peer.match;
         }
-        if ((candidate.handicaps & ~tolerated) == 0 && candidate_is_better(&candidate, &best)) best = candidate;
+        if ((candidate.penalties & ~tolerated) == 0 && candidate_is_better(&candidate, &best)) best = candidate;
     }
     return best.id;
 }
@@ -279,7 +279,7 @@ bool leadership_transfer(struct replog *replog, member_id successor, struct repl
 
 /* ---- a full or hung disk, and full memory ---- */
 
-/* Returns the successor among the peers with disk space and at most these handicaps, or 0 unless they are a quorum. */
+/* Returns the successor among the peers with disk space and at most these penalties, or 0 unless they are a quorum. */
 static member_id successor_with_space(struct replog *replog, uint8_t tolerated, bool counts_witness)
 {
     const struct configuration *members = raft_members(replog->raft);
@@ -288,7 +288,7 @@ static member_id successor_with_space(struct replog *replog, uint8_t tolerated, 
         const struct peer_view *view = &replog->peer_views[i];
         if (!view->has_space || (!counts_witness && configuration_is_witness(members, view->id))) continue;
         /* A diverged member can't lead, but its log counts. */
-        if ((leadership_handicaps(replog, view->id) & ~(tolerated | HANDICAP_UNABLE)) == 0)
+        if ((leadership_penalties(replog, view->id) & ~(tolerated | PENALTY_UNABLE)) == 0)
             with_space |= configuration_set_of(members, view->id);
     }
     return configuration_is_quorum(members, with_space) ? leadership_choose_successor(replog, with_space, tolerated)
@@ -298,7 +298,7 @@ static member_id successor_with_space(struct replog *replog, uint8_t tolerated, 
 static bool leadership_leave_memory(struct replog *replog, struct replog_effects *effects)
 {
     /* A member that is behind doesn't know yet whether the data fits. */
-    member_id successor = successor_with_space(replog, HANDICAP_BAD_LINK | HANDICAP_SLOW, false);
+    member_id successor = successor_with_space(replog, PENALTY_BAD_LINK | PENALTY_SLOW, false);
     if (successor == 0) return false;
     PROBE(MEMORY_TRANSFER);
     logger_info(replog->logger, "memory is full; transferring leadership to a member with more memory",
@@ -316,7 +316,7 @@ static bool has_slow_disk(const struct replog *replog, const struct raft_status 
 
 static bool leadership_leave_disk(struct replog *replog, struct replog_effects *effects)
 {
-    member_id target = successor_with_space(replog, HANDICAP_FULL_DISK - 1, true);
+    member_id target = successor_with_space(replog, PENALTY_FULL_DISK - 1, true);
     if (target == 0) return false;
     if (replog->current.disk_full) {
         PROBE(FULL_DISK_TRANSFER);
@@ -340,7 +340,7 @@ static bool leadership_track_eligibility(struct replog *replog, struct peer_view
 {
     struct raft_peer_status peer = raft_peer_status(replog->raft, peer_view->id);
     bool is_eligible =
-        peer_view->priority > replog->config.priority && leadership_handicaps(replog, peer_view->id) == 0;
+        peer_view->priority > replog->config.priority && leadership_penalties(replog, peer_view->id) == 0;
     if (!is_eligible || peer.connected_since > peer_view->eligible_since) peer_view->eligible_since = 0;
     if (!is_eligible || peer.connected_since == TIME_NS_NEVER) return false;
     if (peer_view->eligible_since == 0) peer_view->eligible_since = replog->current.now;
@@ -391,7 +391,7 @@ void leadership_check(struct replog *replog, struct replog_effects *effects)
     if (raft_must_transfer(replog->raft)) {
         if (configuration_find(raft_members(replog->raft), replog->config.raft.self) == NULL)
             PROBE(LEADER_REMOVED_ITSELF);
-        leadership_transfer(replog, leadership_choose_successor(replog, MEMBERS_ALL, HANDICAPS_ALL), effects);
+        leadership_transfer(replog, leadership_choose_successor(replog, MEMBERS_ALL, PENALTIES_ALL), effects);
         return;
     }
     leadership_follow_priorities(replog, effects);

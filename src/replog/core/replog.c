@@ -252,7 +252,7 @@ static void replog_on_raft_event(struct replog *replog, const struct replog_even
         if (peer_view != NULL) peer_view->release = event->peer_release;
         proposals_retransmit(replog, raft->connected.peer, effects);
     } else if (raft->type == RAFT_TRANSFER && raft->target == 0) {
-        leadership_transfer(replog, leadership_choose_successor(replog, MEMBERS_ALL, HANDICAPS_ALL), effects);
+        leadership_transfer(replog, leadership_choose_successor(replog, MEMBERS_ALL, PENALTIES_ALL), effects);
         return;
     } else if (raft->type == RAFT_LOG_READ && raft->log_read.entry_count == 0) {
         /* Entries for a follower couldn't be read from the WAL. Normally the follower is then sent the snapshot, but in

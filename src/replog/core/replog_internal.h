@@ -475,10 +475,10 @@ void leadership_receive(struct replog *replog, const struct peer_message *messag
 void leadership_reset(struct replog *replog);
 /* Makes this member report priority 0 for a while, and twice as long each time. */
 void leadership_suspend_priority(struct replog *replog);
-/* These return enum handicap bits: what this member reports of itself, and all that it knows of any member. */
-uint8_t leadership_own_handicaps(const struct replog *replog);
-uint8_t leadership_handicaps(struct replog *replog, member_id id);
-/* Returns the best next leader from `among` that has no handicaps but the `tolerated` ones, or 0 if there is none. */
+/* These return enum penalty bits: what this member reports of itself, and all that it knows of any member. */
+uint8_t leadership_own_penalties(const struct replog *replog);
+uint8_t leadership_penalties(struct replog *replog, member_id id);
+/* Returns the best next leader from `among` that has no penalties but the `tolerated` ones, or 0 if there is none. */
 member_id leadership_choose_successor(struct replog *replog, member_set among, uint8_t tolerated);
 /* Begins a transfer, and returns true, unless `successor` is 0, this member doesn't lead, or one is in progress. */
 bool leadership_transfer(struct replog *replog, member_id successor, struct replog_effects *effects);

@@ -260,7 +260,7 @@ TEST(an_idle_link_is_loaded_until_it_has_shown_to_be_no_better)
 TEST(a_statement_survives_its_encoding)
 {
     struct health_statement sent = {.is_settled = true,
-                                    .handicaps = HANDICAP_FULL_DISK,
+                                    .penalties = PENALTY_FULL_DISK,
                                     .against = 7,
                                     .hanging = TIME_NS_NEVER,
                                     .link_count = 1},
@@ -279,6 +279,6 @@ TEST(a_statement_survives_its_encoding)
                 read.link_count == 1);
     assert_true(read.links[0].id == 9 && read.links[0].time[HEALTH_SHORT].usual == HEALTH_DOWN &&
                 read.links[0].must_shed);
-    assert_true(read.handicaps == HANDICAP_FULL_DISK && read.links[0].time[HEALTH_LONG].high == MS);
+    assert_true(read.penalties == PENALTY_FULL_DISK && read.links[0].time[HEALTH_LONG].high == MS);
     buffer_free(&bytes);
 }

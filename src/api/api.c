@@ -62,7 +62,7 @@ enum error api_check_state(const struct api *api, enum api_needs needs)
 bool api_is_worth_waiting(const struct api *api, enum api_needs needs)
 {
     /* Clients come to a removed node until its probes have failed. They should try another node at once. */
-    if (api->host->is_dormant || api_is_unavailable(api)) return false;
+    if (api->host->is_out_of_service || api_is_unavailable(api)) return false;
 
     enum error error = api_check_state(api, needs);
     return error == ERR_NO_LEADER || error == ERR_NOT_READY;

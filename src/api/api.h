@@ -72,7 +72,7 @@ struct api_host {
     struct raft_peer_status log_peers[MEMBERS_MAX];
     uint32_t log_peer_count;
     struct slow_members slow; /* api.refresh_host updates it */
-    bool is_dormant;          /* member_is_dormant */
+    bool is_out_of_service;   /* member_is_out_of_service */
     bool shutting_down;
     time_ns wall_clock, wall_clock_start;  /* Unix time now, and at startup */
     bool is_witness;                       /* the node stores neither keys nor users */

@@ -145,7 +145,7 @@ static bool should_repeat_without_leader(const struct call_failover *call)
     /* An etcd serves nothing until it has had a leader. So its watches outlast a restart of all members, also if these
        start one after the other. A client with a password logs in for each of its streams. */
     bool opens_stream = method->resumes || etcd_is_login(method);
-    if (opens_stream && !api->caught_up && !api->host->is_dormant) return true;
+    if (opens_stream && !api->caught_up && !api->host->is_out_of_service) return true;
 
     bool is_read = method->large == &etcd_large_range && !call->proposed;
     return !call->needs_leader && !is_read;

@@ -368,7 +368,7 @@ void connection_yield(struct client_connection *client);
 
 /* ---- connection_usage.c ---- */
 /* Establishes a guest if that is possible now, or makes a connection a guest again if client->flow.owner is 0. */
-void connection_update_standing(struct client_connection *client);
+void connection_update_guest_status(struct client_connection *client);
 /* Recomputes client->usage in O(1). A dead connection has none. */
 void connection_update_usage(struct client_connection *client);
 /* Does that, and also asks the kernel what it keeps for the socket. */

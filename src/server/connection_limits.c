@@ -135,7 +135,7 @@ bool connections_evict_one(struct connections *clients)
     } else {
         connection_drop(victim);
     }
-    if (guest != NULL) connection_update_standing(guest);
+    if (guest != NULL) connection_update_guest_status(guest);
     return true;
 }
 

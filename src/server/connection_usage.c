@@ -30,7 +30,7 @@ static void move_connection(struct client_connection *client, bool is_establishe
     }
 }
 
-void connection_update_standing(struct client_connection *client)
+void connection_update_guest_status(struct client_connection *client)
 {
     const struct connections *clients = client->clients;
     bool has_owner = client->flow.owner != 0;
@@ -67,7 +67,7 @@ void connection_update_usage(struct client_connection *client)
 {
     struct connections *clients = client->clients;
     struct client_memory *memory = &clients->api->memory;
-    connection_update_standing(client);
+    connection_update_guest_status(client);
 
     struct connection_usage before = client->usage;
     client->usage = client->dead ? (struct connection_usage){0} : estimate_usage(client);

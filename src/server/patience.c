@@ -2,7 +2,8 @@
 
 bool patience_awaits_cluster(const struct api *api)
 {
-    return api_is_unavailable(api) && !api->host->is_witness && !api->host->is_dormant && !api->host->shutting_down;
+    return api_is_unavailable(api) && !api->host->is_witness && !api->host->is_out_of_service &&
+           !api->host->shutting_down;
 }
 
 time_ns patience_hold_time(const struct api *api, const struct etcd_method *method, client_traits traits,

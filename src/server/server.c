@@ -225,7 +225,7 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
 static void request_startup_read(struct server *server)
 {
     if (server->api.replog == NULL || server->api.caught_up || server->awaits_read_index) return;
-    if (kv_awaits_jump(server->kv) || server->host.is_dormant) return;
+    if (kv_awaits_jump(server->kv) || server->host.is_out_of_service) return;
     server->awaits_read_index = true;
     member_step(server->member, &(struct replog_event){REPLOG_READ, .request = {.id = OWN_REQUEST}});
 }
@@ -233,7 +233,7 @@ static void request_startup_read(struct server *server)
 static void on_startup_read(struct server *server, enum error error)
 {
     server->awaits_read_index = false;
-    if (error != ERR_OK || kv_awaits_jump(server->kv) || server->host.is_dormant) return;
+    if (error != ERR_OK || kv_awaits_jump(server->kv) || server->host.is_out_of_service) return;
     server->api.caught_up = true;
     server->was_deferring = api_awaits_auth(&server->api);
     connections_serve(server->clients);
@@ -600,9 +600,9 @@ static bool continue_shutdown(struct server *server)
 
 /* Stops serving data, because a fork has removed this member. Its clients must reconnect, or their watches would wait
    here for ever. Probes, metrics and diagnostics still get responses. */
-static void server_become_dormant(struct server *server)
+static void server_go_out_of_service(struct server *server)
 {
-    server->host.is_dormant = true;
+    server->host.is_out_of_service = true;
     server->api.caught_up = server->host.is_witness;
     connections_drop_all(server->clients);
 }
@@ -631,7 +631,7 @@ static void server_on_iteration_end(void *user)
     /* Then react to the resulting changes of the membership and of the node's state. */
     member_end_iteration(server->member);
     if (member_was_removed(server->member) || member_wants_fork(server->member)) server_stop(server);
-    if (member_is_dormant(server->member) && !server->host.is_dormant) server_become_dormant(server);
+    if (member_is_out_of_service(server->member) && !server->host.is_out_of_service) server_go_out_of_service(server);
     announce_ready(server);
     announce_waiting(server);
     if (server->api.kv != NULL) log_rejections(server);
@@ -791,7 +791,7 @@ enum error server_start(struct server *server, char text[static ERROR_TEXT_BYTES
     enum error error = member_start(server->member, text);
     if (error != ERR_OK) return error;
     if (member_replog(server->member) != NULL) connect_api(server);
-    server->host.is_dormant = member_is_dormant(server->member);
+    server->host.is_out_of_service = member_is_out_of_service(server->member);
     const struct net *net = server->ports.net;
     error = member_listen(server->member);
     if (error == ERR_OK) {

@@ -448,7 +448,7 @@ enum api_wait api_diagnostics(struct api_call *call, const struct http1_request 
     struct member_report reports[MEMBERS_MAX];
     struct diagnostics *diagnostics = mem_alloc(sizeof *diagnostics);
     struct buffer body = {0};
-    if (has_log && !api->host->is_dormant) {
+    if (has_log && !api->host->is_out_of_service) {
         collect_cluster_state(api, &state, reports);
         collect_private_state(call, hides_prefixes, &state);
     }

@@ -39,7 +39,7 @@ static const char *health_problem(const struct api *api, struct bytes query, boo
 {
     if (api->kv == NULL) return "WAITING FOR MEMBERS";
     if (api->host->shutting_down) return "SHUTTING DOWN";
-    if (api->host->is_dormant) return "REMOVED";
+    if (api->host->is_out_of_service) return "REMOVED";
     struct alarms alarms = api_alarms(api);
     if (alarms_any(&alarms, ALARM_NO_SPACE) && !is_excluded(query, "NOSPACE")) return "ALARM NOSPACE";
     if (alarms_any(&alarms, ALARM_CORRUPT) && !is_excluded(query, "CORRUPT")) return "ALARM CORRUPT";
@@ -118,7 +118,7 @@ static const char *check_problem(const struct api *api, enum check check, bool l
         if (api->host->serves_as_learner && configuration_is_learner(log->members, log->self)) return NULL;
         return api_vote_problem(log);
     default:
-        if (!live && api->host->is_dormant) return obstacle_sentence(OBSTACLE_REMOVED);
+        if (!live && api->host->is_out_of_service) return obstacle_sentence(OBSTACLE_REMOVED);
         if (!live && !api_has_store(api)) return "the node is loading a snapshot";
         if (!live && api_awaits_auth(api)) return API_AWAITS_AUTH_TEXT;
         return live || api->caught_up ? NULL : "the node hasn't caught up since it started";

@@ -91,7 +91,7 @@ void log_survey_take(const struct member *member, struct log_survey *out)
 bool member_has_working_leader(const struct member *member)
 {
     struct raft_status status = replog_consensus(member->replog);
-    if (status.leader == 0 || member_is_dormant(member)) return false;
+    if (status.leader == 0 || member_is_out_of_service(member)) return false;
     if (replog_current(member->replog)->applied_term == status.term) return true;
 
     /* Recovering members can elect a leader, but it commits nothing with them. */

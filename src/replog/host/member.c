@@ -544,7 +544,7 @@ void member_tick(struct member *member)
         return;
     }
     recover_request_tick(member);
-    if (member->standing == STANDING_STARTED_REMOVED) return;
+    if (member->removal_state == REMOVAL_BEFORE_START) return;
     wal_tick(member->wal);
     snapshot_create_await_log(member->snapshots);
     snapshot_store_tick(member->snapshots);
@@ -563,7 +563,7 @@ time_ns member_deadline(const struct member *member)
     if (member->verification.phase == VERIFICATION_COLLECTING && !member->closing)
         next = time_earlier(next, timer_deadline(member->verification.timeout));
     next = time_earlier(next, recover_request_deadline(member));
-    if (member->replog == NULL || member->standing == STANDING_STARTED_REMOVED)
+    if (member->replog == NULL || member->removal_state == REMOVAL_BEFORE_START)
         return time_earlier(next, timer_deadline(member->obstacle_log.check));
 
     next = time_earlier(next, replog_deadline(member->replog));
@@ -685,7 +685,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     peers_set_members(member->peers, member->state.member, membership_rules(&member->membership).latest,
                       member->replog == NULL);
     if (member->state.removed) {
-        member->standing = STANDING_STARTED_REMOVED;
+        member->removal_state = REMOVAL_BEFORE_START;
     } else if (member->replog != NULL) {
         member_step(member, &(struct replog_event){.type = REPLOG_TICK});
     }
@@ -699,7 +699,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
 enum error member_listen(struct member *member)
 {
     if (member->config->stands_by) return ERR_OK;
-    enum error error = member->standing == STANDING_MEMBER ? peers_listen(member->peers) : ERR_OK;
+    enum error error = member->removal_state == REMOVAL_NONE ? peers_listen(member->peers) : ERR_OK;
     if (error == ERR_OK) peers_start(member->peers);
     return error;
 }
@@ -795,7 +795,7 @@ static void member_check_without_log(const struct member *member)
     /* The node only looks for its cluster. It opens the log in the same event in which it enters one. */
     CHECK(member->membership.phase <= MEMBERSHIP_JOINING && member->state.cluster_id == 0);
     CHECK(!member->stepped && member->write_number == 0);
-    CHECK(member->standing == STANDING_MEMBER && !member->removal_notice.lifetime.is_set);
+    CHECK(member->removal_state == REMOVAL_NONE && !member->removal_notice.lifetime.is_set);
     CHECK(member->verification.phase != VERIFICATION_DONE && !member->recover.has_job);
 }
 
@@ -818,7 +818,7 @@ static void member_check_with_log(const struct member *member)
     /* A member follows no leader before it has asked its peers what it has missed. */
     bool follows = status.raft.leader != 0 && status.raft.leader != state->member;
     CHECK(!follows || member->verification.phase >= VERIFICATION_CHECKING);
-    CHECK(member->standing != STANDING_STARTED_REMOVED || status.raft.role != RAFT_LEADER);
+    CHECK(member->removal_state != REMOVAL_BEFORE_START || status.raft.role != RAFT_LEADER);
 }
 
 void member_check_invariants(const struct member *member)

@@ -92,7 +92,7 @@ const char *member_failure(const struct member *member);
 bool member_was_removed(const struct member *member);
 /* Returns true if the node only reports its status: it stands by, was removed before it started, or has heard that a
    fork has removed it. The caller must then serve no data. */
-bool member_is_dormant(const struct member *member);
+bool member_is_out_of_service(const struct member *member);
 /* Says why this node doesn't take part in its cluster. Call it after member_start. */
 void member_get_obstacle(const struct member *member, struct obstacle *out);
 /* Returns true once the member has accepted a request of `coracle recover --run`. The caller must then stop it, and start

@@ -27,14 +27,14 @@
 #include "replog/recovery/startup_recovery.h"
 #include "replog/snapshot/snapshot_store.h"
 
-/* Whether a node with a log takes part in its cluster. Only STANDING_MEMBER can change without a restart. */
-enum member_standing {
-    STANDING_MEMBER,
-    STANDING_REMOVED, /* it has just learned of its removal, and is about to be stopped */
+/* Whether a node with a log was removed from its cluster, and how. Only REMOVAL_NONE can change without a restart. */
+enum removal_state {
+    REMOVAL_NONE,
+    REMOVAL_JUST_LEARNED, /* it has just learned of its removal, and is about to be stopped */
     /* Its files showed its removal when it started. It takes no part in Raft, and accepts no peers. It only dials them, so
        that `coracle recover` can tell whether they still run. */
-    STANDING_STARTED_REMOVED,
-    STANDING_FORKED, /* a fork has removed it (removal_notice.c) */
+    REMOVAL_BEFORE_START,
+    REMOVAL_BY_FORK, /* a fork has removed it (removal_notice.c) */
 };
 
 /* The logs of this member and its peers (log_survey.c). The sets and `logs` are indexed like `members`. */
@@ -140,7 +140,7 @@ struct member {
 
     uint64_t members_version; /* raft_status.members_version when `peers` was last updated */
     member_id joining_member; /* the last node that asked to be added */
-    enum member_standing standing;
+    enum removal_state removal_state;
     struct {
         struct timer lifetime; /* runs while a node of another fork keeps responding at a listed address */
         struct member_url address;

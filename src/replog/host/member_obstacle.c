@@ -187,7 +187,7 @@ static void describe_other_fork(const struct member *member, struct obstacle *ou
 {
     char address[ADDRESS_TEXT_BYTES];
     address_format(address, sizeof address, member->other_fork.address.host, member->other_fork.address.port);
-    out->reason = member->standing == STANDING_FORKED ? OBSTACLE_FORKED : OBSTACLE_SPLIT;
+    out->reason = member->removal_state == REMOVAL_BY_FORK ? OBSTACLE_FORKED : OBSTACLE_SPLIT;
     obstacle_explain(out, "The %sfork runs at %.100s. ", out->reason == OBSTACLE_SPLIT ? "other " : "", address);
 }
 
@@ -197,11 +197,11 @@ static void find_obstacle(const struct member *member, struct obstacle *out)
         out->reason = OBSTACLE_STANDING_BY;
     } else if (member->replog == NULL) {
         find_obstacle_without_log(member, out);
-    } else if (member->standing == STANDING_REMOVED || member->standing == STANDING_STARTED_REMOVED) {
+    } else if (member->removal_state == REMOVAL_JUST_LEARNED || member->removal_state == REMOVAL_BEFORE_START) {
         out->reason = OBSTACLE_REMOVED;
     } else if (replog_current(member->replog)->diverged) {
         out->reason = OBSTACLE_DIVERGED;
-    } else if (member->standing == STANDING_FORKED ||
+    } else if (member->removal_state == REMOVAL_BY_FORK ||
                timer_is_running(member->other_fork.lifetime, member_now(member))) {
         describe_other_fork(member, out);
     } else if (!member_has_working_leader(member)) {

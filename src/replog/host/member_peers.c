@@ -133,15 +133,15 @@ static bool member_learn_members(struct member *member, const struct peer_identi
     return peer->members != NULL && is_believed && member_adopt_members(member, peer->members);
 }
 
-bool member_is_dormant(const struct member *member)
+bool member_is_out_of_service(const struct member *member)
 {
-    return member->config->stands_by || member->standing == STANDING_STARTED_REMOVED ||
-           member->standing == STANDING_FORKED;
+    return member->config->stands_by || member->removal_state == REMOVAL_BEFORE_START ||
+           member->removal_state == REMOVAL_BY_FORK;
 }
 
 bool member_was_removed(const struct member *member)
 {
-    return member->standing == STANDING_REMOVED;
+    return member->removal_state == REMOVAL_JUST_LEARNED;
 }
 
 static void member_check_fork_of_hello(struct member *member, const struct peer_identity *peer)
@@ -503,7 +503,7 @@ static void member_respond_to_question(struct member *member, const struct peer_
 static void member_on_peer_message(void *user, const struct peer_message *message)
 {
     struct member *member = user;
-    if (member->replog == NULL || member->failed || member_is_dormant(member)) return;
+    if (member->replog == NULL || member->failed || member_is_out_of_service(member)) return;
     if (message->type == PEER_QUESTION) {
         member_respond_to_question(member, message);
         return;

@@ -16,9 +16,9 @@
 
 void member_mark_removed(struct member *member)
 {
-    if (member->standing != STANDING_MEMBER) return;
+    if (member->removal_state != REMOVAL_NONE) return;
     PROBE(MEMBER_REMOVED);
-    member->standing = STANDING_REMOVED;
+    member->removal_state = REMOVAL_JUST_LEARNED;
     logger_warn(member->ports.logger, "this member was removed from the cluster; it serves no more requests", "node=%s",
                 member->config->node_id);
 }
@@ -74,7 +74,7 @@ void removal_notice_receive(struct member *member, const struct peer_identity *p
 void removal_notice_obey(struct member *member)
 {
     const struct removal_notice *notice = &member->removal_notice;
-    if (member->standing != STANDING_MEMBER || !timer_is_running(notice->lifetime, member_now(member))) return;
+    if (member->removal_state != REMOVAL_NONE || !timer_is_running(notice->lifetime, member_now(member))) return;
 
     /* A member that has just started first asks the others, which may know that the sender was itself removed. */
     if (member->verification.phase != VERIFICATION_DONE) return;
@@ -86,7 +86,7 @@ void removal_notice_obey(struct member *member)
         member_mark_removed(member);
         return;
     }
-    member->standing = STANDING_FORKED;
+    member->removal_state = REMOVAL_BY_FORK;
     peers_stop(member->peers);
     member_step(member, &(struct replog_event){.type = REPLOG_STOP});
 }

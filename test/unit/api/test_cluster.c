@@ -177,7 +177,7 @@ TEST_WITH(test_a_node_that_stands_by_defers_no_request, setup, teardown)
     struct api without_log = {.host = &fixture.host};
     assert_true(api_is_worth_waiting(&without_log, API_NEEDS_CATCH_UP));
 
-    fixture.host.is_dormant = true;
+    fixture.host.is_out_of_service = true;
     assert_false(api_is_worth_waiting(&without_log, API_NEEDS_CATCH_UP));
     assert_int_equal(api_check_state(&without_log, API_NEEDS_CATCH_UP), ERR_NOT_READY);
 }

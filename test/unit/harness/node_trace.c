@@ -210,7 +210,7 @@ void node_trace_status(struct node_trace *trace, const struct script_node *node)
         if (members->fork_id != 0)
             buffer_append_format(&trace->text, ", fork %u", fork_number(trace, members->fork_id));
         if (node->data[0] != 0) buffer_append_format(&trace->text, ", data %s", node->data);
-        if (member_is_dormant(member)) buffer_append_string(&trace->text, ", dormant");
+        if (member_is_out_of_service(member)) buffer_append_string(&trace->text, ", out of service");
         if (member_wants_fork(member)) buffer_append_string(&trace->text, ", wants to fork");
     }
 

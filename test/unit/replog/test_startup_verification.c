@@ -186,7 +186,7 @@ TEST(an_empty_node_holds_a_key_that_another_member_has_not_pinned)
     assert_true(holds(scene, LIAR, false));
 }
 
-TEST(whatever_was_revoked_is_held_in_any_standing)
+TEST(whatever_was_revoked_is_held_in_any_state)
 {
     for (enum peer_cluster_state cluster_state = PEER_BOOTSTRAPPING; cluster_state <= PEER_IN_CLUSTER;
          cluster_state++) {

@@ -42,10 +42,10 @@ enum lease_request_state {
 /* A renewal or time-to-live request in flight. Both are idempotent, so they are resent until a reply arrives. */
 struct lease_request {
     enum lease_request_state state;
-    bool renew;       /* false for a time-to-live request */
-    bool is_patient;  /* as in struct replog_request */
-    uint64_t request; /* for a local client: the request ID to report in struct kv_result */
-    uint64_t owner;   /* the user or client host whose request limit is charged; 0 for a forwarded request */
+    bool renew;           /* false for a time-to-live request */
+    bool waits_for_ready; /* as in struct replog_request */
+    uint64_t request;     /* for a local client: the request ID to report in struct kv_result */
+    uint64_t owner;       /* the user or client host whose request limit is charged; 0 for a forwarded request */
     /* `from` is the member that forwarded the request, or 0 if the client is local. The reply to a forwarding member
        echoes `peer_sequence` and `incarnation`. */
     member_id from;

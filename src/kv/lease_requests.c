@@ -249,7 +249,7 @@ void lease_requests_add(void *machine, const struct replog_request *submitted, s
     }
     struct lease_request request = {.state = LEASE_UNSENT,
                                     .renew = payload->renew,
-                                    .is_patient = submitted->is_patient,
+                                    .waits_for_ready = submitted->waits_for_ready,
                                     .request = submitted->id,
                                     .owner = submitted->owner,
                                     .lease = payload->lease,
@@ -451,7 +451,7 @@ void lease_requests_reject_all(void *machine, enum error error, struct replog_ef
     struct lease_requests *requests = &kv->lease_requests;
     for (uint32_t i = requests->head; i < requests->count; i++) {
         struct lease_request *request = &requests->items[i];
-        if (request->state == LEASE_DONE || replog_request_outlasts(request->is_patient, error)) continue;
+        if (request->state == LEASE_DONE || replog_request_outlasts(request->waits_for_ready, error)) continue;
         lease_request_reject(kv, request, error, effects);
     }
 }

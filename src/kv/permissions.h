@@ -35,7 +35,7 @@ struct caller {
        ERR_NOT_READY, so that the client retries. */
     bool unchecked;
     /* How to treat the client; see server/known_clients.h. */
-    bool is_patient;         /* an unavailable member keeps its streams open, and lets its requests wait */
+    bool waits_for_ready;    /* an unavailable member keeps its streams open, and lets its requests wait */
     bool takes_progress;     /* a watch that is ended gets a progress notification first */
     bool needs_whole_chunks; /* the JSON gateway doesn't split a watch response to save memory */
     /* The audit record of the RPC (api/audit/audit.h), or NULL. Borrowed until the RPC completes. */

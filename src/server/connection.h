@@ -28,8 +28,8 @@
 #include "server/authenticator.h"
 #include "server/awaited_requests.h"
 #include "server/failover_check.h"
-#include "server/patience.h"
 #include "server/server_config.h"
+#include "server/wait_for_ready.h"
 
 struct client_connection;
 struct http_call;

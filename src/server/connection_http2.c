@@ -515,7 +515,8 @@ static bool begin_grpc_call(struct http2_call *call, struct bytes token)
 static bool should_hold_call(const struct http2_call *call, time_ns now)
 {
     const struct connections *clients = call->client->clients;
-    time_ns hold_time = patience_hold_time(clients->api, call->method, call->traits, clients->config->api_timeout);
+    time_ns hold_time =
+        wait_for_ready_hold_time(clients->api, call->method, call->traits, clients->config->api_timeout);
     if (now - call->began < hold_time) return now < call->deadline;
     if (clients->stopped || !api_is_worth_waiting(clients->api, call->method->needs)) return false;
     /* The node has no replog yet, so defer the call indefinitely. The client hasn't received the HTTP/2 server preface,

@@ -112,11 +112,10 @@ static time_ns hold_time(const struct connections *clients, const struct http1_r
     time_ns timeout = clients->config->api_timeout;
     if (api_should_wait(clients->api, request)) return timeout;
 
-    const struct etcd_method *method =
-        patience_awaits_cluster(clients->api) ? etcd_method_of_json(request->path) : NULL;
+    const struct etcd_method *method = wait_for_ready_applies(clients->api) ? etcd_method_of_json(request->path) : NULL;
     if (method == NULL) return 0;
-    return patience_hold_time(clients->api, method, known_client_traits(request->headers, request->header_count),
-                              timeout);
+    return wait_for_ready_hold_time(clients->api, method, known_client_traits(request->headers, request->header_count),
+                                    timeout);
 }
 
 static void begin_or_defer(struct http_call *call, const struct http1_request *request)

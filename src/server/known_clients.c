@@ -57,7 +57,7 @@ client_traits known_client_traits(const struct http1_header *headers, size_t cou
 
 void known_client_describe(client_traits traits, struct caller *caller)
 {
-    caller->is_patient = !(traits & CLIENT_RETRIES);
+    caller->waits_for_ready = !(traits & CLIENT_RETRIES);
     caller->takes_progress = traits & CLIENT_TAKES_PROGRESS;
     caller->needs_whole_chunks = traits & CLIENT_NEEDS_WHOLE_CHUNKS;
 }

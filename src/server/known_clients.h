@@ -16,8 +16,8 @@
 
 enum client_trait {
     /* A member that can't serve rejects the client's requests at once, and ends its watches and keep-alive streams. The
-       client tries again, perhaps at another member, or it has asked for the error. All others are *patient*: they get
-       no error until their request times out, and their streams stay open (patience.h). */
+       client tries again, perhaps at another member, or it has asked for the error. All others wait for ready: they get
+       no error until their request times out, and their streams stay open (wait_for_ready.h). */
     CLIENT_RETRIES = 1 << 0,
     /* A member that can't serve holds each of its requests until the timeout, even one that it could serve. */
     CLIENT_EXPECTS_TIMEOUT = 1 << 1,

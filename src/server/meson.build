@@ -16,11 +16,11 @@ server_sources = files(
     'http_call.c',
     'jwt.c',
     'known_clients.c',
-    'patience.c',
     'peer_questions.c',
     'scheduler.c',
     'server.c',
     'server_config.c',
     'snapshot_download.c',
     'trusted_proxies.c',
+    'wait_for_ready.c',
 )

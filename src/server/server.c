@@ -21,10 +21,10 @@
 #include "replog/host/member.h"
 #include "server/authenticator.h"
 #include "server/connections.h"
-#include "server/patience.h"
 #include "server/peer_questions.h"
 #include "server/server_config.h"
 #include "server/snapshot_download.h"
+#include "server/wait_for_ready.h"
 
 #include <inttypes.h>
 #include <sys/param.h>
@@ -189,7 +189,7 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
         return ERR_OK;
     }
     enum error unavailable = replog_unavailable_error(server->api.replog);
-    if (unavailable != ERR_OK && !(request->caller.is_patient && patience_awaits_cluster(&server->api))) {
+    if (unavailable != ERR_OK && !(request->caller.waits_for_ready && wait_for_ready_applies(&server->api))) {
         if (request->wait == API_PROPOSE) entry_unref(request->propose.command);
         return unavailable;
     }
@@ -200,7 +200,7 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
     struct kv_lease_request lease;
     struct replog_event event = {types[request->wait], .request = {.id = number,
                                                                    .deadline = deadline,
-                                                                   .is_patient = request->caller.is_patient,
+                                                                   .waits_for_ready = request->caller.waits_for_ready,
                                                                    .owner = caller_owner(&request->caller),
                                                                    .requester = kv_requester(&request->caller)}};
     if (request->wait == API_PROPOSE) {

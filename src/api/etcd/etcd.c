@@ -52,11 +52,11 @@ bool etcd_ends_when_unavailable(const struct api *api, const struct etcd_method 
     return method->resumes && api_is_unavailable(api) && !etcd_is_learner(api);
 }
 
-bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, bool is_patient,
+bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, bool waits_for_ready,
                             enum etcd_error *out)
 {
     enum error error = api_check_state(api, method->needs);
-    if (error == ERR_OK && etcd_ends_when_unavailable(api, method) && !is_patient)
+    if (error == ERR_OK && etcd_ends_when_unavailable(api, method) && !waits_for_ready)
         error = replog_unavailable_error(api->replog);
     if (error == ERR_OK) return false;
 

@@ -55,9 +55,9 @@ const struct etcd_method *etcd_method_of(struct bytes path);
 /* Returns true if this member is unavailable, and sends the method's streams elsewhere. A learner doesn't: at a second
    site, its clients have no other member, and their watches continue once the link is back. */
 bool etcd_ends_when_unavailable(const struct api *api, const struct etcd_method *method);
-/* Returns true, and sets *out, if api_check_state rejects a call of this method. `is_patient` is as in struct
+/* Returns true, and sets *out, if api_check_state rejects a call of this method. `waits_for_ready` is as in struct
    caller. */
-bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, bool is_patient,
+bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, bool waits_for_ready,
                             enum etcd_error *out);
 /* Returns true if a slow member may send the call to another one: it is about keys or leases, and not about this member. */
 bool etcd_is_sheddable(const struct etcd_method *method);

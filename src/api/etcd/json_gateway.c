@@ -89,7 +89,7 @@ static bool gateway_rejects_unparsed(const struct api_call *call, const struct e
     if (method->stream == NULL && body_bytes <= API_ANONYMOUS_BYTES_MAX) return false;
     *out = ETCD_ERROR_LEARNER;
     if (call->api->host->is_witness ||
-        etcd_rejects_for_state(call->api, method, call->awaited_request.caller.is_patient, out))
+        etcd_rejects_for_state(call->api, method, call->awaited_request.caller.waits_for_ready, out))
         return true;
     *out = etcd_error_of(api_check_request_size(call->api, &call->awaited_request.caller, body_bytes));
     if (*out == ETCD_ERROR_REQUEST_TOO_LARGE)

@@ -58,7 +58,7 @@ static void deliver_stream_message(struct etcd_stream *stream, struct bytes mess
     /* The store may have been released since the call began. Watch and keep-alive streams outlast that. */
     enum etcd_error rejection;
     if (stream->method->one_request &&
-        etcd_rejects_for_state(stream->api, stream->method, stream->caller.is_patient, &rejection)) {
+        etcd_rejects_for_state(stream->api, stream->method, stream->caller.waits_for_ready, &rejection)) {
         etcd_stream_fail(stream, rejection);
         return;
     }
@@ -150,7 +150,7 @@ void etcd_stream_stop(struct etcd_stream *stream)
 
 void etcd_stream_tick(struct etcd_stream *stream, time_ns now)
 {
-    if (!stream->caller.is_patient && etcd_ends_when_unavailable(stream->api, stream->method))
+    if (!stream->caller.waits_for_ready && etcd_ends_when_unavailable(stream->api, stream->method))
         etcd_stream_send_away(stream, ETCD_ERROR_ELSEWHERE);
     if (!stream->finished && stream->kind->tick != NULL) stream->kind->tick(stream, now);
     load_call_flush(stream->caller.load);

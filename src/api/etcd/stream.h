@@ -84,7 +84,7 @@ void etcd_stream_stop(struct etcd_stream *stream);
 
 /* These functions deliver events to the method, unless it has finished. If the method has one_request set, it gets only
    the first message. The client's permissions are checked again (etcd_check_caller) before each message, result and
-   `drained` event. While the member is unavailable, a tick sends the stream away, unless caller.is_patient. */
+   `drained` event. While the member is unavailable, a tick sends the stream away, unless caller.waits_for_ready. */
 void etcd_stream_message(struct etcd_stream *stream, struct bytes message);
 void etcd_stream_half_closed(struct etcd_stream *stream);
 void etcd_stream_result(struct etcd_stream *stream, uint64_t tag, const struct kv_result *result);

@@ -6,8 +6,8 @@
  * commit index. Being slow is no reason to reject calls: the member may be the only one that a client knows. But one
  * that has just started, or has been unavailable, must first get within five election timeouts of the leader.
  *
- * Requests wait for a while before the member gives up, so that an election causes no errors. A patient
- * request, whose client might not try another endpoint, waits until its deadline.
+ * Requests wait for a while before the member gives up, so that an election causes no errors. A request whose client
+ * might not try another endpoint waits until its deadline (replog_request.waits_for_ready).
  */
 #include "base/probe.h"
 #include "replog/core/replog_internal.h"

@@ -47,7 +47,7 @@ static void reader_list_fail(struct replog *replog, struct reader_list *list, en
 {
     uint32_t kept = 0;
     for (uint32_t i = 0; i < list->count; i++) {
-        if (replog_request_outlasts(list->items[i].is_patient, error)) {
+        if (replog_request_outlasts(list->items[i].waits_for_ready, error)) {
             list->items[kept++] = list->items[i];
         } else {
             reader_fail(replog, &list->items[i], error, effects);
@@ -84,14 +84,16 @@ void reads_add(struct replog *replog, const struct replog_request *request, enum
                                                    .owner = request->owner,
                                                    .deadline = replog_request_deadline(replog, request),
                                                    .kind = kind,
-                                                   .is_patient = request->is_patient});
+                                                   .waits_for_ready = request->waits_for_ready});
 }
 
 void replog_check_leadership(struct replog *replog, uint64_t request, time_ns deadline)
 {
-    /* The check may belong to a patient request. If reads_fail_all failed it, that request would start another one. */
-    reader_enqueue(replog, (struct pending_reader){
-                               .request = request, .deadline = deadline, .kind = READER_LEADER, .is_patient = true});
+    /* The check may belong to a request that waits for ready. If reads_fail_all failed the check, that request would
+       start another one. */
+    reader_enqueue(replog,
+                   (struct pending_reader){
+                       .request = request, .deadline = deadline, .kind = READER_LEADER, .waits_for_ready = true});
 }
 
 /* Fails the queued requests from replog_check_leadership. Unlike reads, these don't wait for a leader to be elected. */

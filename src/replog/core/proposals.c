@@ -307,7 +307,7 @@ void proposals_submit(struct replog *replog, const struct replog_request *reques
                                 .entry = request->proposal.entry,
                                 .requester = request->requester,
                                 .deadline = replog_request_deadline(replog, request),
-                                .is_patient = request->is_patient,
+                                .waits_for_ready = request->waits_for_ready,
                                 .owner = request->owner};
     write_budgets_weigh(&replog->config, &proposal, request->proposal.work);
     if (replog->current.diverged) rejected = ERR_DIVERGED;
@@ -708,7 +708,7 @@ void proposals_reject_waiting(struct replog *replog, enum error error)
     struct waiting_proposals *waiting = &replog->waiting_proposals;
     uint32_t kept = 0;
     for (uint32_t i = 0; i < waiting->count; i++) {
-        if (replog_request_outlasts(waiting->items[i].is_patient, error)) {
+        if (replog_request_outlasts(waiting->items[i].waits_for_ready, error)) {
             waiting->items[kept++] = waiting->items[i];
         } else {
             proposal_fail_waiting(replog, &waiting->items[i], error);

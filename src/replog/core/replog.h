@@ -15,7 +15,8 @@
  *
  * The host identifies each request by an ID of its choice. Each request gets exactly one response, no later than its
  * deadline. Without a leader, a request waits for the next one, so an election delays requests but doesn't fail them. If
- * that lasts, the member becomes unavailable, and the waiting requests fail, except for patient ones (availability.c).
+ * that lasts, the member becomes unavailable, and the waiting requests fail, unless they wait for ready
+ * (availability.c).
  *
  * A command that times out (ERR_TIMEOUT) may still be applied: its outcome is unknown, and it is never retried. A
  * command that is known not to be in any log is retried with a new identity until its deadline, and then fails with
@@ -85,7 +86,7 @@ struct replog_current {
     bool disk_exhausted; /* it rejects all commands: the log has only space for elections */
     /* The largest snapshot.estimate with which the disk wouldn't be tight (host/disk_reserve.h); 0 if unknown. */
     uint64_t disk_state_bytes_max;
-    bool unavailable;     /* the host rejects requests, unless patient, with replog_unavailable_error */
+    bool unavailable;     /* the host rejects requests that fail fast with replog_unavailable_error */
     bool sheds;           /* this member is slow, so the host should send away the clients that have other endpoints */
     time_ns pause;        /* for how long this process has recently been paused at a time (health.h) */
     time_ns paused_total; /* the sum of its pauses that lasted at least an election timeout */
@@ -140,7 +141,7 @@ struct replog_request {
     /* Identifies the user for authorization. Only the state machine interprets this value. It is forwarded to the
        leader with the request, and is 0 if the leader has nothing to authorize. */
     uint64_t requester;
-    bool is_patient; /* it keeps waiting for a leader when the member becomes unavailable */
+    bool waits_for_ready; /* it keeps waiting for a leader when the member becomes unavailable */
     union {
         struct {
             struct entry *entry; /* moved; its identity isn't set yet */
@@ -152,9 +153,9 @@ struct replog_request {
 };
 
 /* Returns true if a waiting request is spared when all of them fail with `error`. */
-static inline bool replog_request_outlasts(bool is_patient, enum error error)
+static inline bool replog_request_outlasts(bool waits_for_ready, enum error error)
 {
-    return is_patient && (error == ERR_NO_LEADER || error == ERR_NOT_READY); /* see replog_unavailable_error */
+    return waits_for_ready && (error == ERR_NO_LEADER || error == ERR_NOT_READY); /* see replog_unavailable_error */
 }
 
 /* An estimate of the size that a snapshot would have. */

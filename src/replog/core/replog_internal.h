@@ -40,7 +40,7 @@ struct proposal {
     struct entry *entry; /* kept until it is applied, in case it must be retried */
     uint64_t requester;
     time_ns deadline;
-    bool is_patient;
+    bool waits_for_ready;
     uint64_t owner;
     uint64_t weight;               /* how many requests this counts as in write_shares, by size and estimated work */
     uint64_t waiting_bytes;        /* what it counts as in waiting_shares */
@@ -82,7 +82,7 @@ struct pending_reader {
     uint64_t barrier; /* in `in_round`: the context of the first RAFT_READ since the read was queued */
     raft_index index; /* the read index; 0 until the leader has confirmed it */
     enum reader_kind kind;
-    bool is_patient;
+    bool waits_for_ready;
 };
 
 /* A request that waits for a snapshot at or after an index. */

@@ -38,7 +38,7 @@ void peer_connection_open(struct peer_connection *connection, const struct membe
     connection->outgoing = true;
     connection->url = *url;
     if (cached != NULL) connection->cached_key = cached->key;
-    timer_set(&connection->lookup_check, peers_now(peers) + PEERS_LOOKUP_PATIENCE(peers->config->rpc_timeout));
+    timer_set(&connection->lookup_check, peers_now(peers) + PEERS_LOOKUP_FALLBACK_DELAY(peers->config->rpc_timeout));
     connection->stream = net_connect_at(peers->ports->net, url->host, cached != NULL ? cached->address : NULL,
                                         url->port, peers->stream_handler, connection);
 }

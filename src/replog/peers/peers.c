@@ -256,7 +256,7 @@ static void dial_beside_lookup(struct peer_connection *waiting)
     timer_stop(&waiting->lookup_check);
     if (cached == NULL) return;
 
-    timer_set(&waiting->lookup_check, peers_now(peers) + PEERS_LOOKUP_PATIENCE(peers->config->rpc_timeout));
+    timer_set(&waiting->lookup_check, peers_now(peers) + PEERS_LOOKUP_FALLBACK_DELAY(peers->config->rpc_timeout));
     const struct peer_connection *other;
     LIST_FOREACH (other, &peers->connections, in_peers) {
         const struct public_key *key = peer_connection_is_identified(other) ? &other->identity.key : &other->cached_key;

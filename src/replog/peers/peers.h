@@ -52,7 +52,7 @@
    such dials to one address. */
 #define PEERS_DIAL_BACK_INTERVAL (100 * TIME_NS_PER_MS)
 /* How long a lookup may take before the cached address is dialed beside it. */
-#define PEERS_LOOKUP_PATIENCE(rpc_timeout) ((rpc_timeout) / 4)
+#define PEERS_LOOKUP_FALLBACK_DELAY(rpc_timeout) ((rpc_timeout) / 4)
 
 struct peers;
 

@@ -1,15 +1,15 @@
-#include "server/patience.h"
+#include "server/wait_for_ready.h"
 
-bool patience_awaits_cluster(const struct api *api)
+bool wait_for_ready_applies(const struct api *api)
 {
     return api_is_unavailable(api) && !api->host->is_witness && !api->host->is_out_of_service &&
            !api->host->shutting_down;
 }
 
-time_ns patience_hold_time(const struct api *api, const struct etcd_method *method, client_traits traits,
-                           time_ns timeout)
+time_ns wait_for_ready_hold_time(const struct api *api, const struct etcd_method *method, client_traits traits,
+                                 time_ns timeout)
 {
-    if (!patience_awaits_cluster(api)) return 0;
+    if (!wait_for_ready_applies(api)) return 0;
     if (traits & CLIENT_EXPECTS_TIMEOUT) return etcd_is_sheddable(method) || etcd_is_login(method) ? timeout : 0;
     if (traits & CLIENT_RETRIES || api_check_state(api, method->needs) == ERR_OK) return 0;
 

@@ -377,7 +377,7 @@ static bool has_certificate_for_address(const struct peer_connection *connection
     const struct admission_decision *admitted = &connection->identity.admitted;
     if (admitted->credential == ADMITTED_BY_CERTIFICATE && !connection->evidence.has_node_certificate)
         peer = peers_find(connection->peers, admitted->member);
-    if (peer == NULL || peer->guest)
+    if (peer == NULL || peer->is_non_member)
         return net_certificate_covers_host(net, connection->stream, connection->identity.hello.peer_url.host);
     const struct peer_identity *identity = &connection->identity;
     struct member_urls found = {is_known_member(identity) && identity->found_at.host[0] != 0, {identity->found_at}};
@@ -455,17 +455,16 @@ static bool has_offered(const struct peer_connection *accepted)
     return false;
 }
 
-/* Adds a guest: a peer that is authenticated, but isn't in the configuration. Returns NULL if there are too many
-   guests. */
-static struct peer *add_guest(struct peers *peers, const struct peer_hello *hello)
+/* Adds a peer that is authenticated, but isn't in the configuration. Returns NULL if there are too many of these. */
+static struct peer *add_non_member(struct peers *peers, const struct peer_hello *hello)
 {
-    uint32_t guest_count = 0;
-    for (uint32_t i = 0; i < peers->count; i++) guest_count += peers->peers[i]->guest;
-    if (guest_count >= PEERS_GUESTS_MAX || peers->count == ARRAY_COUNT(peers->peers)) return NULL;
+    uint32_t non_member_count = 0;
+    for (uint32_t i = 0; i < peers->count; i++) non_member_count += peers->peers[i]->is_non_member;
+    if (non_member_count >= PEERS_NON_MEMBERS_MAX || peers->count == ARRAY_COUNT(peers->peers)) return NULL;
 
     struct peer *peer = mem_alloc_zero(sizeof *peer);
     peer->id = peer->member.id = hello->member;
-    peer->guest = true;
+    peer->is_non_member = true;
     peer->lost_at = peers_now(peers);
     memcpy(peer->member.node_id, hello->node_id, sizeof peer->member.node_id);
     peers->peers[peers->count++] = peer;
@@ -477,8 +476,8 @@ static bool has_valid_name(struct peer_connection *connection, const struct peer
 {
     const struct peer_hello *hello = &connection->identity.hello;
     bool may_know_better = connection->peers->assumed && hello->cluster_state == PEER_IN_CLUSTER;
-    bool is_named = peer != NULL && !peer->guest && configured_member_has_started(&peer->member) && !may_know_better &&
-                    !is_known_member(&connection->identity);
+    bool is_named = peer != NULL && !peer->is_non_member && configured_member_has_started(&peer->member) &&
+                    !may_know_better && !is_known_member(&connection->identity);
     if (hello->member != connection->peers->self && !(is_named && strcmp(peer->member.node_id, hello->node_id) != 0))
         return true;
     reject_named_peer(connection, &(struct peer_reject){.reason = ERR_UNKNOWN_MEMBER});
@@ -505,7 +504,7 @@ static bool may_adopt_connection(struct peer_connection *connection, struct peer
     return !handshake_is_closed(connection);
 }
 
-/* Makes the connection the active one of `peer`, or of a new guest if that is NULL. */
+/* Makes the connection the active one of `peer`, or of a new non-member if that is NULL. */
 static void adopt_connection(struct peer_connection *connection, struct peer *peer)
 {
     struct peers *peers = connection->peers;
@@ -513,7 +512,7 @@ static void adopt_connection(struct peer_connection *connection, struct peer *pe
     connection->identity.is_located = true;
     enum handshake_state state = evaluate_peer(connection);
     if (state == HANDSHAKE_CLOSED) return;
-    if (peer == NULL) peer = add_guest(peers, hello);
+    if (peer == NULL) peer = add_non_member(peers, hello);
     if (peer == NULL) {
         /* The dialed node might be a real member, locked out by impostors. */
         for (uint32_t i = 0; i < peers->count && connection->outgoing; i++) {
@@ -664,7 +663,7 @@ void handshake_give_up(struct peer_connection *connection)
         return;
     }
 
-    bool is_listed = peer != NULL && !peer->guest;
+    bool is_listed = peer != NULL && !peer->is_non_member;
     if (is_listed && is_known_member(&connection->identity)) location_record_copy(&peer->copy, connection);
     bool has_log = !connection->peers->assumed;
     const struct member_url *url = is_listed && has_log ? &peer->member.peer_urls.items[0] : &hello->peer_url;

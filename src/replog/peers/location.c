@@ -155,7 +155,8 @@ void location_dial_unlisted(struct peers *peers, const struct configuration *nod
         bool is_dialed = strcmp(node->node_id, peers->config->node_id) == 0;
         for (uint32_t j = 0; j < peers->count; j++) {
             const struct peer *peer = peers->peers[j];
-            is_dialed |= !peer->guest && member_urls_find_common(&peer->member.peer_urls, &node->peer_urls) != NULL;
+            is_dialed |=
+                !peer->is_non_member && member_urls_find_common(&peer->member.peer_urls, &node->peer_urls) != NULL;
         }
         const struct peer_connection *connection;
         LIST_FOREACH (connection, &peers->connections, in_peers) {

@@ -104,7 +104,7 @@ bool peer_should_dial_us(const struct peers *peers, const struct peer *peer)
 
 void peer_schedule_retry(struct peers *peers, struct peer *peer)
 {
-    if (peers->stopped || peer->guest) return;
+    if (peers->stopped || peer->is_non_member) return;
     time_ns backoff = PEERS_BACKOFF_MIN << (peer->failures < 7 ? peer->failures : 7);
     if (backoff > PEERS_BACKOFF_MAX) backoff = PEERS_BACKOFF_MAX;
     if (peer_should_dial_us(peers, peer)) backoff = 2 * PEER_MISSING_TIMEOUTS * peers->config->rpc_timeout;
@@ -119,7 +119,7 @@ void peer_record_failure(struct peers *peers, struct peer *peer, bool responded)
     /* Normally, warn after connect_attempts_max failures. If the peer is responsible for dialing, warn after the first
        failure: this node dials such a peer only after it has already waited for a while. */
     bool missed = peer->failures >= peers->config->connect_attempts_max || peer_should_dial_us(peers, peer);
-    if (responded || !missed || peer->unreachable_logged || peer->guest) return;
+    if (responded || !missed || peer->unreachable_logged || peer->is_non_member) return;
     peer->unreachable_logged = true;
     char address[ADDRESS_TEXT_BYTES];
     const struct member_url *url = &peer->member.peer_urls.items[0];
@@ -302,8 +302,8 @@ static void peer_check_invariants(const struct peers *peers, const struct peer *
     CHECK(peer->id == peer->member.id);
     CHECK(connection == NULL || (connection->peer == peer && connection->state >= HANDSHAKE_CONNECTING));
     CHECK(!peer->duplicate_logged || peer->duplicate_grace.is_set);
-    if (peer->guest) {
-        /* A guest is never dialed. */
+    if (peer->is_non_member) {
+        /* A non-member is never dialed. */
         CHECK(!peer->retry.is_set && (connection == NULL || peer_connection_is_identified(connection)));
     } else if (peers->started && !peers->stopped) {
         /* A member is never given up: it has either a connection, or a time for the next dial. */

@@ -94,8 +94,8 @@ static inline struct admission_claim peer_claim_of(const struct peer_hello *hell
         .member = hello->member, .node_id = hello->node_id, .is_in_cluster = hello->cluster_state == PEER_IN_CLUSTER};
 }
 
-/* The maximum number of guests: authenticated nodes that aren't in the configuration. */
-#define PEERS_GUESTS_MAX 8u
+/* The maximum number of non-members: authenticated nodes that aren't in the configuration. */
+#define PEERS_NON_MEMBERS_MAX 8u
 
 /* The result of the last attempt to connect to a member's address. */
 enum dial_result {
@@ -116,7 +116,7 @@ struct peer_survey {
         enum dial_result last_dial;
         enum name_state name;
         bool is_kept_out_by_dns; /* it runs, but one side can't dial the other back */
-    } items[MEMBERS_MAX + PEERS_GUESTS_MAX];
+    } items[MEMBERS_MAX + PEERS_NON_MEMBERS_MAX];
     uint32_t count;
 };
 

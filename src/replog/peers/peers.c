@@ -312,7 +312,7 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
         struct peer *peer = peers->peers[i - 1];
         /* A joining node takes its own entry for a peer's until it adopts that ID. */
         if (peer->id != self && configuration_find(members, peer->id) != NULL) continue;
-        peer->guest = true;
+        peer->is_non_member = true;
         timer_stop(&peer->retry);
         if (!peer_connection_is_identified(peer->connection)) remove_peer(peers, i - 1);
     }
@@ -320,13 +320,13 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
         const struct configured_member *member = &members->items[i];
         struct peer *peer = peers_find(peers, member->id);
         if (member->id == self || (peer == NULL && peers->count == ARRAY_COUNT(peers->peers))) continue;
-        bool is_new = peer == NULL || peer->guest;
+        bool is_new = peer == NULL || peer->is_non_member;
         if (peer == NULL) {
             peer = peers->peers[peers->count++] = mem_alloc_zero(sizeof *peer);
             *peer = (struct peer){.id = member->id, .lost_at = peers_now(peers)};
         }
         peer->member = *member;
-        peer->guest = false;
+        peer->is_non_member = false;
         if (is_new && peers->started && !peers->stopped && peer->connection == NULL) dial_or_await_peer(peers, peer);
     }
 }
@@ -391,7 +391,7 @@ void peers_send(struct peers *peers, const struct peer_message *message)
 bool peers_may_exchange_questions(struct peers *peers, member_id member)
 {
     const struct peer *peer = peers_find(peers, member);
-    if (peer == NULL || peer->guest || peer->member.witness) return false;
+    if (peer == NULL || peer->is_non_member || peer->member.witness) return false;
     const struct peer_connection *connection = peer->connection;
     if (connection == NULL || connection->state != HANDSHAKE_ESTABLISHED) return false;
 
@@ -407,7 +407,7 @@ void peers_flush(struct peers *peers)
     }
     peer_connections_free_closed(peers);
     for (uint32_t i = peers->count; i > 0; i--) {
-        if (peers->peers[i - 1]->guest && peers->peers[i - 1]->connection == NULL) remove_peer(peers, i - 1);
+        if (peers->peers[i - 1]->is_non_member && peers->peers[i - 1]->connection == NULL) remove_peer(peers, i - 1);
     }
 }
 
@@ -510,7 +510,7 @@ struct peer_survey peers_survey(const struct peers *peers)
         const struct peer *peer = peers->peers[i];
         const struct peer_identity *identity =
             peer_connection_is_identified(peer->connection) ? &peer->connection->identity : NULL;
-        if (peer->guest && identity == NULL) continue;
+        if (peer->is_non_member && identity == NULL) continue;
         bool is_kept_out_by_dns = timer_is_running(peer->dns_rejection, peers_now(peers));
         survey.items[survey.count++] = (struct surveyed_peer){.id = peer->id,
                                                               .identity = identity,
@@ -542,7 +542,7 @@ uint32_t peers_get_stats(const struct peers *peers, struct peer_stats *out)
     uint32_t count = 0;
     for (uint32_t i = 0; i < peers->count; i++) {
         const struct peer *peer = peers->peers[i];
-        if (peer->guest) continue;
+        if (peer->is_non_member) continue;
         bool reachable = peer_connection_is_up(peer->connection);
         time_ns unreachable_for = reachable ? 0 : peers_now(peers) - peer->lost_at;
         time_ns disconnected_time = peer->disconnected_time + unreachable_for;

@@ -99,7 +99,7 @@ void peers_free(struct peers *peers);
 
 /*
  * Sets the members to keep connections with. If a connected node is no longer listed, its connection stays open, as
- * that of a guest (a non-member), until either side closes it. `assumed` is true if the member IDs are provisional,
+ * that of a non-member, until either side closes it. `assumed` is true if the member IDs are provisional,
  * because this node isn't in a cluster yet. Don't call this from a peers_handler callback.
  */
 void peers_set_members(struct peers *peers, member_id self, const struct configuration *members, bool assumed);

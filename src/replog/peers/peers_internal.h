@@ -86,7 +86,7 @@ struct deferred_rejection {
 struct peer {
     struct configured_member member;
     member_id id;
-    bool guest;
+    bool is_non_member;
     struct peer_connection *connection; /* the active connection, or the attempt in progress */
     struct copy_sighting copy;
     char version[PEER_VERSION_BYTES]; /* of the member's binary; "" if not known yet */
@@ -119,7 +119,7 @@ struct peers {
        that credential. */
     struct key_pair keys[PROOF_PURPOSE_COUNT];
     struct net_listener *listeners[MEMBER_URLS_MAX];
-    struct peer *peers[MEMBERS_MAX + PEERS_GUESTS_MAX];
+    struct peer *peers[MEMBERS_MAX + PEERS_NON_MEMBERS_MAX];
     uint32_t count;
     bool assumed;             /* the member ids are provisional, because this node isn't in a cluster yet */
     bool unnamed;             /* this node's name isn't in the configuration yet */

@@ -4,8 +4,8 @@
  * A configuration takes effect as soon as it is appended, and is rolled back if its entry is truncated. So Raft keeps
  * the latest committed configuration and all later ones.
  *
- * `peers` has a progress record for every other member, and for guests: members of a configuration that this log
- * doesn't have yet, or no longer has. A guest may be the leader and may request votes, but its own votes and
+ * `peers` has a progress record for every other member, and for non-members: members of a configuration that this log
+ * doesn't have yet, or no longer has. A non-member may be the leader and may request votes, but its own votes and
  * acknowledgments don't count here.
  */
 #include <inttypes.h>
@@ -84,7 +84,7 @@ static struct progress *raft_add_peer(struct raft *raft, member_id id, uint32_t 
     return peer;
 }
 
-struct progress *raft_add_guest(struct raft *raft, member_id id)
+struct progress *raft_add_non_member(struct raft *raft, member_id id)
 {
     return raft_add_peer(raft, id, MEMBERS_MAX);
 }

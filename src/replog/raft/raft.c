@@ -189,7 +189,7 @@ static void raft_fail_forwarded_reads(struct raft *raft, member_id peer, struct 
 static void raft_on_peer_connected(struct raft *raft, const struct raft_event *event, struct raft_effects *effects)
 {
     const struct progress *peer = raft_peer(raft, event->connected.peer);
-    if (peer == NULL) peer = raft_add_guest(raft, event->connected.peer);
+    if (peer == NULL) peer = raft_add_non_member(raft, event->connected.peer);
     if (peer->incarnation_record.incarnation != event->connected.incarnation)
         raft_forget_votes(raft, event->connected.peer);
     leader_peer_connected(raft, event);

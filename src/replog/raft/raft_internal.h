@@ -131,7 +131,7 @@ struct inflight {
 };
 
 /* The maximum number of progress records: the other members, plus connected nodes that aren't in the configuration
-   (guests; see effective_configuration.c). */
+   (non-members; see effective_configuration.c). */
 #define RAFT_PEERS_MAX (2u * MEMBERS_MAX)
 
 /* What this member knows about a peer. Most fields are a leader's view of a follower. */
@@ -388,8 +388,8 @@ void progress_record_sent_commit(const struct raft *raft, struct progress *peer,
 void progress_record_acknowledged(const struct raft *raft, struct progress *peer);
 
 /* ---- effective_configuration.c ---- */
-/* Adds a record for a guest: a peer that isn't in the configuration. It may displace another guest. */
-struct progress *raft_add_guest(struct raft *raft, member_id id);
+/* Adds a record for a peer that isn't in the configuration. It may displace another such record. */
+struct progress *raft_add_non_member(struct raft *raft, member_id id);
 void raft_members_init(struct raft *raft, const struct configuration *members);
 void raft_members_free(struct raft *raft);
 /* Puts the entry's configuration into effect, if it has one. */

@@ -545,11 +545,11 @@ TEST(test_a_stricter_policy_closes_connections)
 TEST(test_a_new_secret_closes_connections)
 {
     begin(&sim_keys);
-    struct fake_script guest = fake_script_of("guest", &peer_fixture_unknown_key);
-    guest.keys[PROOF_OF_CLUSTER_SECRET] = member.keys[PROOF_OF_CLUSTER_SECRET] = &peer_fixture_secret;
-    const struct fake_peer *pinned = connect_and_settle(&member), *identified = connect_and_settle(&guest);
-    guest.hello.member = 0;
-    const struct fake_peer *waiting = connect_and_settle(&guest);
+    struct fake_script non_member = fake_script_of("extra", &peer_fixture_unknown_key);
+    non_member.keys[PROOF_OF_CLUSTER_SECRET] = member.keys[PROOF_OF_CLUSTER_SECRET] = &peer_fixture_secret;
+    const struct fake_peer *pinned = connect_and_settle(&member), *identified = connect_and_settle(&non_member);
+    non_member.hello.member = 0;
+    const struct fake_peer *waiting = connect_and_settle(&non_member);
     assert_true(identified->stream != NULL && waiting->stream != NULL);
 
     fixture.members.secret_key.bytes[0]++;

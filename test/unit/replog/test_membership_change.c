@@ -392,12 +392,12 @@ TEST(test_a_new_leader_does_not_count_on_a_member_that_has_not_responded)
 }
 
 /* Peers of configurations that a member doesn't know displace each other, and never a member. */
-TEST(test_many_guests)
+TEST(test_many_non_members)
 {
     struct harness *harness = begin_cluster(ADMISSION_ADDRESSES);
-    for (member_id guest = 100; guest < 100 + 3 * MEMBERS_MAX; guest++) {
+    for (member_id non_member = 100; non_member < 100 + 3 * MEMBERS_MAX; non_member++) {
         struct replog_event event = {REPLOG_RAFT,
-                                     .raft = {RAFT_PEER_CONNECTED, .connected = {guest, .incarnation = 1}}};
+                                     .raft = {RAFT_PEER_CONNECTED, .connected = {non_member, .incarnation = 1}}};
         harness_step(harness, harness_follower(harness), &event);
     }
     assert_leader_responds(harness, &(struct member_change){.kind = MEMBER_ADD, .member = member_at(4, 4)}, ERR_OK);

@@ -147,16 +147,16 @@ TEST(a_crowd_evicts_its_own_connections_first)
 }
 
 /* Otherwise an impostor could silence the members that contradict it (join/startup_verification.h). */
-TEST(a_dialed_node_without_a_guest_slot_is_still_awaited)
+TEST(a_dialed_node_without_a_non_member_slot_is_still_awaited)
 {
     begin(true);
     peer_fixture_start(&fixture);
-    struct fake_script guest = holder_of_secret("guest");
-    for (guest.hello.member = 1; guest.hello.member <= PEERS_GUESTS_MAX; guest.hello.member++)
-        fake_connect(&fixture, HOST_THIRD, &guest);
+    struct fake_script non_member = holder_of_secret("extra");
+    for (non_member.hello.member = 1; non_member.hello.member <= PEERS_NON_MEMBERS_MAX; non_member.hello.member++)
+        fake_connect(&fixture, HOST_THIRD, &non_member);
     peer_fixture_settle(&fixture);
 
-    fake_listen(&fixture, &guest);
+    fake_listen(&fixture, &non_member);
     struct peer_survey survey;
     survey = peers_survey(fixture.peers);
     for (unsigned i = 0; i < 100 && survey.items[0].last_dial <= DIAL_FOUND_NOTHING; i++) {
@@ -167,19 +167,20 @@ TEST(a_dialed_node_without_a_guest_slot_is_still_awaited)
     peer_fixture_free(&fixture);
 }
 
-TEST(guests_leave_capacity_for_members)
+TEST(non_members_leave_capacity_for_members)
 {
     begin(false);
     peer_fixture_start(&fixture);
-    struct fake_script guest = holder_of_secret("guest");
-    for (guest.hello.member = 1; guest.hello.member <= MEMBERS_MAX + PEERS_GUESTS_MAX; guest.hello.member++)
-        fake_connect(&fixture, HOST_THIRD, &guest);
+    struct fake_script non_member = holder_of_secret("extra");
+    for (non_member.hello.member = 1; non_member.hello.member <= MEMBERS_MAX + PEERS_NON_MEMBERS_MAX;
+         non_member.hello.member++)
+        fake_connect(&fixture, HOST_THIRD, &non_member);
     peer_fixture_settle(&fixture);
     unsigned rejected_count = 0;
     for (unsigned i = 0; i < fixture.fake_count; i++)
         rejected_count += fake_rejection(fixture.fakes[i]) == ERR_OVERLOADED;
-    assert_int_equal(fixture.fake_count - rejected_count, PEERS_GUESTS_MAX);
-    assert_int_equal(fake_rejection(connect_and_settle(&guest)), ERR_OVERLOADED);
+    assert_int_equal(fixture.fake_count - rejected_count, PEERS_NON_MEMBERS_MAX);
+    assert_int_equal(fake_rejection(connect_and_settle(&non_member)), ERR_OVERLOADED);
 
     struct configured_member *added = &fixture.members.items[fixture.members.count++];
     configured_member_set_name(added, "node-3");

@@ -11,7 +11,7 @@ cli_sources = files(
     'bench/bench_content.c',
     'bench/bench_grpc.c',
     'bench/bench_http1.c',
-    'bench/bench_load.c',
+    'bench/bench_generator.c',
     'bench/histogram.c',
     'call.c',
     'call_table.c',

@@ -8,7 +8,7 @@
 #include "api/etcd/kv_codec.h"
 #include "backup/archive/change_feed.h"
 #include "base/check.h"
-#include "client/load_calls.h"
+#include "client/generator_calls.h"
 #include "codec/protobuf_message.h"
 #include "http/grpc.h"
 #include "proto/binary.h"
@@ -190,23 +190,23 @@ static ProtobufCMessage *draw_response(struct source *source, struct etcd_header
 }
 
 /* What the load generator has read. */
-struct load_results {
-    struct load_response items[LIST_MAX + 2];
+struct generator_results {
+    struct generator_response items[LIST_MAX + 2];
     size_t count;
 };
 
-static void collect(void *user, struct load_caller *caller, const struct load_response *result)
+static void collect(void *user, struct generator_caller *caller, const struct generator_response *result)
 {
     (void)caller;
-    struct load_results *results = user;
+    struct generator_results *results = user;
     CHECK(results->count < ARRAY_COUNT(results->items));
     results->items[results->count++] = *result;
 }
 
-static struct load_results read_as_load(enum client_method method, struct bytes response)
+static struct generator_results read_as_generator(enum client_method method, struct bytes response)
 {
-    struct load_results results = {.count = 0};
-    load_caller_handle_response(&(struct load_caller){.method = method}, response, collect, &results);
+    struct generator_results results = {.count = 0};
+    generator_caller_handle_response(&(struct generator_caller){.method = method}, response, collect, &results);
     return results;
 }
 
@@ -216,14 +216,14 @@ static const Mvccpb__KeyValue *last_kv(const Etcdserverpb__RangeResponse *range)
     return range->n_kvs > 0 ? range->kvs[range->n_kvs - 1] : NULL;
 }
 
-static void check_load(enum txn_op_kind kind, struct bytes response, const void *theirs)
+static void check_generator(enum txn_op_kind kind, struct bytes response, const void *theirs)
 {
     if (kind == TXN_PUT) {
         const Etcdserverpb__PutResponse *put = theirs;
-        CHECK(read_as_load(ETCD_PUT, response).items[0].revision == (uint64_t)put->header->revision);
+        CHECK(read_as_generator(ETCD_PUT, response).items[0].revision == (uint64_t)put->header->revision);
     } else if (kind == TXN_RANGE) {
         const Mvccpb__KeyValue *kv = last_kv(theirs);
-        struct bytes value = read_as_load(ETCD_RANGE, response).items[0].value;
+        struct bytes value = read_as_generator(ETCD_RANGE, response).items[0].value;
         CHECK(kv == NULL ? value.data == NULL : value.data != NULL && bytes_equal(value, proto_bytes(kv->value)));
     } else if (kind == TXN_NESTED) {
         const Etcdserverpb__TxnResponse *txn = theirs;
@@ -231,7 +231,7 @@ static void check_load(enum txn_op_kind kind, struct bytes response, const void 
         bool has_range = op != NULL && op->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
         const Mvccpb__KeyValue *kv = has_range ? last_kv(op->response_range) : NULL;
         int64_t revision = txn->succeeded ? txn->header->revision : kv != NULL ? kv->mod_revision : 0;
-        struct load_response result = read_as_load(ETCD_TXN, response).items[0];
+        struct generator_response result = read_as_generator(ETCD_TXN, response).items[0];
         CHECK(result.updated == txn->succeeded && result.revision == (uint64_t)revision);
     }
 }
@@ -245,7 +245,7 @@ static void check_response(struct source *source)
     struct buffer out = {0}, part = {0};
     etcd_append_response(&out, &header, &ours);
     check_bytes(buffer_bytes(&out), theirs);
-    check_load(ours.kind, buffer_bytes(&out), theirs);
+    check_generator(ours.kind, buffer_bytes(&out), theirs);
 
     if (ours.kind == TXN_RANGE) {
         Etcdserverpb__RangeStreamResponse stream = ETCDSERVERPB__RANGE_STREAM_RESPONSE__INIT;
@@ -331,12 +331,12 @@ static void check_archiver(struct source *source, store_revision revision_before
     change_feed_free(&feed);
 }
 
-static void check_load_watcher(const Etcdserverpb__WatchResponse *response)
+static void check_generator_watcher(const Etcdserverpb__WatchResponse *response)
 {
     struct buffer packed = {0};
     protobuf_pack(&response->base, &packed);
-    struct load_results results = read_as_load(ETCD_WATCH, buffer_bytes(&packed));
-    const struct load_response *next = results.items;
+    struct generator_results results = read_as_generator(ETCD_WATCH, buffer_bytes(&packed));
+    const struct generator_response *next = results.items;
     CHECK(results.count == (size_t)(response->created + response->canceled) + response->n_events);
     if (response->created) CHECK(next++->created);
     if (response->canceled) CHECK(next++->status == GRPC_CANCELLED);
@@ -380,7 +380,7 @@ static void check_watch_response(struct source *source)
     theirs.created = draw(source, 2);
     theirs.canceled = draw(source, 4) == 1;
     if (theirs.canceled) theirs.compact_revision = (int64_t)draw_number(source);
-    check_load_watcher(&theirs);
+    check_generator_watcher(&theirs);
     check_archiver(source, revision_before, &theirs);
 }
 

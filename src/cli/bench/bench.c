@@ -1,5 +1,5 @@
 /*
- * bench.c - `coracle bench`: flags, leader discovery, the report and cleanup. The load generator is in bench_load.c.
+ * bench.c - `coracle bench`: flags, leader discovery, the report and cleanup. The load generator is in bench_generator.c.
  */
 #include "cli/cli.h"
 #include "cli/commands.h"
@@ -10,7 +10,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "cli/bench/bench_load.h"
+#include "cli/bench/bench_generator.h"
 #include "cli/cluster/node_view.h"
 #include "cli/remote.h"
 #include "codec/json.h"
@@ -134,24 +134,24 @@ static void read_usage(const struct bench_nodes *nodes, struct process_usage *ou
 /* ---- the report ---- */
 
 /* Returns node i's CPU time per successful request in microseconds, or -1 if it is unknown. */
-static double node_cpu_us(const struct bench_nodes *nodes, uint32_t i, const struct bench_load_result *result)
+static double node_cpu_us(const struct bench_nodes *nodes, uint32_t i, const struct bench_generator_result *result)
 {
     double before = nodes->before[i].cpu_s, after = nodes->after[i].cpu_s;
     return before < 0 || after < before || result->good == 0 ? -1 : (after - before) * 1e6 / (double)result->good;
 }
 
-static double per_second(uint64_t count, const struct bench_load_result *result)
+static double per_second(uint64_t count, const struct bench_generator_result *result)
 {
     return result->elapsed > 0 ? (double)count * 1e9 / (double)result->elapsed : 0;
 }
 
-static double percentile_us(const struct bench_load_result *result, uint32_t per_million)
+static double percentile_us(const struct bench_generator_result *result, uint32_t per_million)
 {
     return (double)histogram_percentile(&result->latency, per_million) / 1e3;
 }
 
 static void print_watchers(const struct bench_options *options, const struct bench_nodes *nodes,
-                           const struct bench_load_result *result)
+                           const struct bench_generator_result *result)
 {
     printf("  %.0f puts/s   %" PRIu64 " watcher%s, created after %.3f s", per_second(result->puts, result),
            options->watchers, cli_plural(options->watchers), (double)result->watchers_made / 1e9);
@@ -162,7 +162,7 @@ static void print_watchers(const struct bench_options *options, const struct ben
 }
 
 static void bench_print_text(const struct bench_options *options, enum bench_operation operation,
-                             const struct bench_nodes *nodes, const struct bench_load_result *result)
+                             const struct bench_nodes *nodes, const struct bench_generator_result *result)
 {
     printf("%s: %" PRIu64 " in %.2f s on %" PRIu64 " x %" PRIu64 " connections to %s%s\n", operation_names[operation],
            result->good, (double)result->elapsed / 1e9, options->connections, options->outstanding, nodes->names[0],
@@ -203,7 +203,7 @@ static void append_node_stats(const struct bench_nodes *nodes, const double stat
 }
 
 static void bench_print_json(const struct bench_options *options, enum bench_operation operation,
-                             const struct bench_nodes *nodes, const struct bench_load_result *result)
+                             const struct bench_nodes *nodes, const struct bench_generator_result *result)
 {
     struct buffer out = {0};
     double cpu_us[CLIENT_ENDPOINTS_MAX];
@@ -256,8 +256,8 @@ static void bench_on_prepared(void *user)
 static int run_operation(const struct bench_options *options, enum bench_operation operation, struct bench_nodes *nodes,
                          struct bench_content *content)
 {
-    static struct bench_load_result result;
-    struct bench_load_options load = {
+    static struct bench_generator_result result;
+    struct bench_generator_options generator = {
         .operation = operation,
         .endpoints = nodes->endpoints,
         .endpoint_count = nodes->count,
@@ -278,12 +278,12 @@ static int run_operation(const struct bench_options *options, enum bench_operati
         .progress = !options->quiet && isatty(STDERR_FILENO),
         .content = content,
     };
-    if (operation == BENCH_FILL || operation == BENCH_VERIFY) load.duration = 0, load.rate = 0;
+    if (operation == BENCH_FILL || operation == BENCH_VERIFY) generator.duration = 0, generator.rate = 0;
     struct os_tls *tls;
     if (!remote_tls_new(&options->remote, options->grpc ? "h2" : "http/1.1", &tls)) return CLI_USAGE;
-    if (tls != NULL) load.security = os_tls_security(tls);
+    if (tls != NULL) generator.security = os_tls_security(tls);
     read_usage(nodes, nodes->before);
-    bool done = bench_load_run(&load, &result);
+    bool done = bench_generator_run(&generator, &result);
     os_tls_free(tls);
     read_usage(nodes, nodes->after);
     if (options->remote.json) {

@@ -1,18 +1,18 @@
-#include "cli/bench/bench_load.h"
+#include "cli/bench/bench_generator.h"
 
 #include <string.h>
 
-#include "client/load_http1.h"
+#include "client/generator_http1.h"
 
 /* ---- requests ---- */
 
-static void bench_http1_on_open(struct bench_load *load, struct bench_connection *connection)
+static void bench_http1_on_open(struct bench_generator *generator, struct bench_connection *connection)
 {
-    const struct client_endpoint *endpoint = &load_options(load)->endpoints[connection->endpoint];
-    uint32_t value_bytes = load_options(load)->content->value_bytes;
+    const struct client_endpoint *endpoint = &generator_options(generator)->endpoints[connection->endpoint];
+    uint32_t value_bytes = generator_options(generator)->content->value_bytes;
     char key[BENCH_KEY_BYTES + 1] = "", host[ADDRESS_TEXT_BYTES];
     struct buffer authorization = {0};
-    const char *token = load_options(load)->token;
+    const char *token = generator_options(generator)->token;
     if (token != NULL) buffer_append_format(&authorization, "Authorization: Bearer %s\r\n", token);
     memset(key, '0', BENCH_KEY_BYTES);
     address_format(host, sizeof host, endpoint->host, endpoint->port);
@@ -35,9 +35,9 @@ static void bench_http1_on_close(struct bench_connection *connection)
     buffer_clear(&connection->received);
 }
 
-static void bench_http1_on_request(struct bench_load *load, struct lane *lane)
+static void bench_http1_on_request(struct bench_generator *generator, struct lane *lane)
 {
-    struct bench_content *content = load_options(load)->content;
+    struct bench_content *content = generator_options(generator)->content;
     struct bench_connection *connection = lane->connection;
     struct buffer *request = &connection->get;
     if (lane->is_put) {
@@ -65,21 +65,22 @@ static struct bytes extract_json_value(struct bytes body)
     return end != NULL ? bytes_of(at, (size_t)(end - at)) : bytes_of("", 0);
 }
 
-static bool bench_http1_on_receive(struct bench_load *load, struct bench_connection *connection, struct bytes bytes)
+static bool bench_http1_on_receive(struct bench_generator *generator, struct bench_connection *connection,
+                                   struct bytes bytes)
 {
     struct buffer *received = &connection->received;
     buffer_append(received, bytes.data, bytes.size);
-    struct load_http1_response response;
-    enum error error = load_http1_parse(buffer_bytes(received), &response);
+    struct generator_http1_response response;
+    enum error error = generator_http1_parse(buffer_bytes(received), &response);
     if (error != ERR_OK) return error == ERR_NOT_READY;
 
     struct lane *lane = connection->lanes;
     if (response.status == 200) {
-        bench_on_response(load, lane, lane->is_put ? response.body : extract_json_value(response.body));
+        bench_on_response(generator, lane, lane->is_put ? response.body : extract_json_value(response.body));
     } else if (response.status == 404 && !lane->is_put) {
-        bench_on_response(load, lane, bytes_of(NULL, 0));
+        bench_on_response(generator, lane, bytes_of(NULL, 0));
     } else {
-        bench_on_rejection(load, lane, response.status);
+        bench_on_rejection(generator, lane, response.status);
     }
     buffer_clear(received);
     return !response.closes;

@@ -117,7 +117,7 @@ WIRE_FORMAT_USERS = {
     "src/api/etcd/kv_codec.c",  # fuzz_kv_requests, fuzz_kv_responses
     "src/backup/archive/change_feed.c",  # fuzz_kv_responses
     "src/backup/archive/change_file.c",  # fuzz_kv_responses
-    "src/client/load_calls.c",  # fuzz_kv_responses
+    "src/client/generator_calls.c",  # fuzz_kv_responses
     "src/replog/peers/peer_codec.c",  # fuzz_peer_frame
     # These aren't specific to a message. They follow protobuf-c's descriptors, to bound what it unpacks and to translate JSON.
     "src/codec/protobuf_message.c",

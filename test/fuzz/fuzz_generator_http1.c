@@ -3,17 +3,17 @@
  * input, and the same response without its last byte must be incomplete.
  */
 #include "base/check.h"
-#include "client/load_http1.h"
+#include "client/generator_http1.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct load_http1_response response;
-    if (load_http1_parse(bytes_of(data, size), &response) != ERR_OK) return 0;
+    struct generator_http1_response response;
+    if (generator_http1_parse(bytes_of(data, size), &response) != ERR_OK) return 0;
 
     size_t head_bytes = (size_t)(response.body.data - data);
     CHECK(head_bytes <= size && response.body.size <= size - head_bytes);
-    CHECK(load_http1_parse(bytes_of(data, head_bytes + response.body.size - 1), &response) == ERR_NOT_READY);
+    CHECK(generator_http1_parse(bytes_of(data, head_bytes + response.body.size - 1), &response) == ERR_NOT_READY);
     return 0;
 }

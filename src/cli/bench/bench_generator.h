@@ -1,17 +1,17 @@
 /*
- * bench_load.h - the load generator of `coracle bench`: many concurrent requests on many connections, in one epoll
+ * bench_generator.h - the load generator of `coracle bench`: many concurrent requests on many connections, in one epoll
  * loop.
  *
  * It doesn't use src/client, because its own overhead must be negligible: two system calls per connection and loop
  * iteration, and a few microseconds per request.
  */
-#ifndef CORACLE_CLI_BENCH_BENCH_LOAD_H
-#define CORACLE_CLI_BENCH_BENCH_LOAD_H
+#ifndef CORACLE_CLI_BENCH_BENCH_GENERATOR_H
+#define CORACLE_CLI_BENCH_BENCH_GENERATOR_H
 
 #include "cli/bench/bench_content.h"
 #include "cli/bench/histogram.h"
 #include "client/client.h"
-#include "client/load_calls.h"
+#include "client/generator_calls.h"
 #include "os/net/socket.h"
 
 enum bench_operation {
@@ -25,7 +25,7 @@ enum bench_operation {
     BENCH_WATCH, /* gRPC: puts random keys; a put is done when all watchers of the key have its event */
 };
 
-struct bench_load_options {
+struct bench_generator_options {
     enum bench_operation operation;
     const struct client_endpoint *endpoints;
     uint32_t endpoint_count;
@@ -59,7 +59,7 @@ struct bench_load_options {
 
 #define BENCH_BAD_SHOWN 5u
 
-struct bench_load_result {
+struct bench_generator_result {
     /* Latencies of successful requests; with a rate limit, measured from when a request was due. */
     struct histogram latency;
     uint64_t good;    /* successful responses (2xx, or 404 for a get); for BENCH_WATCH, events received */
@@ -83,12 +83,12 @@ struct bench_load_result {
 
 /* Runs until all requests are done. Returns false if a host can't be resolved, no request succeeds for 30 s, a watcher
    is lost, or SIGINT arrives. */
-bool bench_load_run(const struct bench_load_options *options, struct bench_load_result *out);
+bool bench_generator_run(const struct bench_generator_options *options, struct bench_generator_result *out);
 
 /* ==== between the engine and the protocols ==== */
 
 /*
- * bench_load.c schedules requests, owns the sockets and counts responses. A struct bench_protocol encodes requests and
+ * bench_generator.c schedules requests, owns the sockets and counts responses. A struct bench_protocol encodes requests and
  * decodes responses.
  *
  * A lane is a sequential client: it has one request in flight at a time. Each key belongs to one lane, except in
@@ -109,7 +109,7 @@ struct lane {
     uint64_t key;      /* the key of the request in flight */
     uint64_t next_key; /* the next key, for fill and verify */
     /* gRPC */
-    struct load_caller caller;
+    struct generator_caller caller;
     uint64_t revision; /* for BENCH_TXN: the revision of last_key in the latest response */
     uint64_t last_key;
     /* For BENCH_WATCH. `put` identifies the put in flight, and is embedded in the written value as its generation
@@ -136,41 +136,41 @@ struct bench_connection {
     struct buffer get; /* the request template for gets */
     struct buffer received;
     /* gRPC */
-    struct bench_load *load;
-    struct load_calls *calls;
-    struct load_caller watching; /* receives the responses for all of this connection's watchers */
+    struct bench_generator *generator;
+    struct generator_calls *calls;
+    struct generator_caller watching; /* receives the responses for all of this connection's watchers */
     uint64_t first_watcher, end_watcher;
 };
 
-struct bench_load;
+struct bench_generator;
 
 struct bench_protocol {
     bool server_sends_first; /* the server sends a preface, which shows that the connection is ready */
     /* Called when the socket is open. */
-    void (*open)(struct bench_load *load, struct bench_connection *connection);
-    /* Called when the connection is closed. The protocol needn't fail the requests in flight: bench_load.c does
+    void (*open)(struct bench_generator *generator, struct bench_connection *connection);
+    /* Called when the connection is closed. The protocol needn't fail the requests in flight: bench_generator.c does
        that. */
     void (*close)(struct bench_connection *connection);
     /* Queues the lane's request, according to lane->is_put and lane->key. */
-    void (*request)(struct bench_load *load, struct lane *lane);
+    void (*request)(struct bench_generator *generator, struct lane *lane);
     /* Consumes received bytes. Returns false if they are malformed, or if the connection must be closed. */
-    bool (*receive)(struct bench_load *load, struct bench_connection *connection, struct bytes bytes);
+    bool (*receive)(struct bench_generator *generator, struct bench_connection *connection, struct bytes bytes);
     /* Moves pending output into connection->out. NULL if `request` writes there directly. */
     void (*gather)(struct bench_connection *connection);
 };
 
-const struct bench_load_options *load_options(const struct bench_load *load);
+const struct bench_generator_options *generator_options(const struct bench_generator *generator);
 
 /* bench_on_response: the request succeeded, and the lane starts its next one. `value` is the result of a get; its data
    is NULL if the key was missing. bench_on_rejection: the request failed with `status`, and the lane backs off. */
-void bench_on_response(struct bench_load *load, struct lane *lane, struct bytes value);
-void bench_on_rejection(struct bench_load *load, struct lane *lane, int status);
+void bench_on_response(struct bench_generator *generator, struct lane *lane, struct bytes value);
+void bench_on_rejection(struct bench_generator *generator, struct lane *lane, int status);
 
 /* Callbacks for BENCH_WATCH. They report that a watcher was created, received an event, or was lost. A lost watcher
    aborts the run. */
-void bench_watcher_created(struct bench_load *load);
-void bench_event(struct bench_load *load, struct bytes value);
-void bench_watcher_lost(struct bench_load *load);
+void bench_watcher_created(struct bench_generator *generator);
+void bench_event(struct bench_generator *generator, struct bytes value);
+void bench_watcher_lost(struct bench_generator *generator);
 
 /*
  * The etcd v3 API, with many lanes per connection. It also works against etcd.

@@ -1,4 +1,4 @@
-#include "client/load_http1.h"
+#include "client/generator_http1.h"
 
 #include <string.h>
 
@@ -20,15 +20,15 @@ static bool parse_status_line(struct bytes line, int *status)
     return true;
 }
 
-enum error load_http1_parse(struct bytes input, struct load_http1_response *out)
+enum error generator_http1_parse(struct bytes input, struct generator_http1_response *out)
 {
-    size_t searched_bytes = min_u64(input.size, LOAD_HTTP1_HEAD_BYTES_MAX);
+    size_t searched_bytes = min_u64(input.size, GENERATOR_HTTP1_HEAD_BYTES_MAX);
     const uint8_t *end = input.size > 0 ? memmem(input.data, searched_bytes, HEAD_END, strlen(HEAD_END)) : NULL;
-    if (end == NULL) return input.size < LOAD_HTTP1_HEAD_BYTES_MAX ? ERR_NOT_READY : ERR_TOO_LARGE;
+    if (end == NULL) return input.size < GENERATOR_HTTP1_HEAD_BYTES_MAX ? ERR_NOT_READY : ERR_TOO_LARGE;
     struct bytes head = bytes_of(input.data, (size_t)(end - input.data));
     struct bytes rest = http_skip(input, head.size + strlen(HEAD_END));
 
-    *out = (struct load_http1_response){0};
+    *out = (struct generator_http1_response){0};
     if (!parse_status_line(http_split(&head, '\n'), &out->status)) return ERR_BAD_PROTOCOL;
 
     uint64_t body_bytes = 0;
@@ -40,7 +40,7 @@ enum error load_http1_parse(struct bytes input, struct load_http1_response *out)
         if (http1_equals(name, "connection") && http1_equals(value, "close")) out->closes = true;
     }
 
-    if (body_bytes > LOAD_HTTP1_BODY_BYTES_MAX) return ERR_TOO_LARGE;
+    if (body_bytes > GENERATOR_HTTP1_BODY_BYTES_MAX) return ERR_TOO_LARGE;
     if (body_bytes > rest.size) return ERR_NOT_READY;
     out->body = bytes_of(rest.data, body_bytes);
     return ERR_OK;

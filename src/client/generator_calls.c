@@ -1,25 +1,26 @@
-#include "client/load_calls.h"
+#include "client/generator_calls.h"
 
 #include "base/mem.h"
 #include "base/protobuf_wire.h"
 #include "http/http2_client.h"
 
 #define MESSAGE_BYTES_MAX (64u * 1024 * 1024)
-/* The maximum number of bytes that one call of load_calls_out produces. The load generator sends them before it calls
+/* The maximum number of bytes that one call of generator_calls_out produces. The load generator sends them before it calls
    that function again. */
 #define OUT_BYTES_MAX (256u * 1024)
 
-struct load_calls {
+struct generator_calls {
     struct http2 *http2;
     const char *token; /* NULL if there is none */
-    load_response_callback *on_response;
+    generator_response_callback *on_response;
     void *user;
     bool closing;
 };
 
 /* ---- requests ---- */
 
-static void load_open_call(struct load_calls *calls, struct load_caller *caller, enum client_method method)
+static void generator_open_call(struct generator_calls *calls, struct generator_caller *caller,
+                                enum client_method method)
 {
     struct bytes path = bytes_of_string(client_method_row(method)->path);
     caller->method = method;
@@ -30,23 +31,24 @@ static void load_open_call(struct load_calls *calls, struct load_caller *caller,
 
 /* Sends a message on the caller's gRPC stream. Opens the stream if necessary, and leaves it open for further
    messages. */
-static void send_on_stream(struct load_calls *calls, struct load_caller *caller, enum client_method method,
+static void send_on_stream(struct generator_calls *calls, struct generator_caller *caller, enum client_method method,
                            const ProtobufCMessage *request)
 {
-    if (caller->call == NULL) load_open_call(calls, caller, method);
+    if (caller->call == NULL) generator_open_call(calls, caller, method);
     protobuf_pack(request, grpc_message_begin(caller->call));
     grpc_message_end(caller->call);
 }
 
-static void send_unary(struct load_calls *calls, struct load_caller *caller, enum client_method method,
+static void send_unary(struct generator_calls *calls, struct generator_caller *caller, enum client_method method,
                        const ProtobufCMessage *request)
 {
-    load_open_call(calls, caller, method);
+    generator_open_call(calls, caller, method);
     send_on_stream(calls, caller, method, request);
     http2_finish(caller->call, NULL, 0);
 }
 
-void load_call_put(struct load_calls *calls, struct load_caller *caller, struct bytes key, struct bytes value)
+void generator_call_put(struct generator_calls *calls, struct generator_caller *caller, struct bytes key,
+                        struct bytes value)
 {
     Etcdserverpb__PutRequest request = ETCDSERVERPB__PUT_REQUEST__INIT;
     request.key = proto_binary(key);
@@ -54,7 +56,8 @@ void load_call_put(struct load_calls *calls, struct load_caller *caller, struct 
     send_unary(calls, caller, ETCD_PUT, &request.base);
 }
 
-void load_call_get(struct load_calls *calls, struct load_caller *caller, struct bytes key, bool serializable)
+void generator_call_get(struct generator_calls *calls, struct generator_caller *caller, struct bytes key,
+                        bool serializable)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = proto_binary(key);
@@ -62,8 +65,8 @@ void load_call_get(struct load_calls *calls, struct load_caller *caller, struct 
     send_unary(calls, caller, ETCD_RANGE, &request.base);
 }
 
-void load_call_update(struct load_calls *calls, struct load_caller *caller, struct bytes key, struct bytes value,
-                      uint64_t expected_revision)
+void generator_call_update(struct generator_calls *calls, struct generator_caller *caller, struct bytes key,
+                           struct bytes value, uint64_t expected_revision)
 {
     Etcdserverpb__Compare compare = ETCDSERVERPB__COMPARE__INIT;
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
@@ -88,7 +91,7 @@ void load_call_update(struct load_calls *calls, struct load_caller *caller, stru
     send_unary(calls, caller, ETCD_TXN, &request.base);
 }
 
-void load_call_lease(struct load_calls *calls, struct load_caller *caller, uint64_t ttl_s)
+void generator_call_lease(struct generator_calls *calls, struct generator_caller *caller, uint64_t ttl_s)
 {
     if (caller->lease == 0) {
         Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
@@ -101,7 +104,8 @@ void load_call_lease(struct load_calls *calls, struct load_caller *caller, uint6
     send_on_stream(calls, caller, ETCD_LEASE_KEEP_ALIVE, &renewal.base);
 }
 
-void load_call_watch(struct load_calls *calls, struct load_caller *caller, struct bytes key, uint64_t from_revision)
+void generator_call_watch(struct generator_calls *calls, struct generator_caller *caller, struct bytes key,
+                          uint64_t from_revision)
 {
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     create.key = proto_binary(key);
@@ -128,7 +132,7 @@ static uint64_t header_revision_in(struct bytes message)
     return protobuf_number_in(protobuf_bytes_in(message, 1), 3);
 }
 
-/* Returns the key's current revision from the TxnResponse of load_call_update. If the put ran, that is the revision in
+/* Returns the key's current revision from the TxnResponse of generator_call_update. If the put ran, that is the revision in
    the header. Otherwise it is the mod_revision that the transaction has read. */
 static uint64_t revision_in(struct bytes message, bool updated)
 {
@@ -148,14 +152,14 @@ static uint64_t lease_in(struct bytes message)
 }
 
 /* Handles a WatchResponse, which reports a created or canceled watcher, or events. */
-static void handle_watch_response(struct load_caller *caller, struct bytes message, load_response_callback *on_response,
-                                  void *user)
+static void handle_watch_response(struct generator_caller *caller, struct bytes message,
+                                  generator_response_callback *on_response, void *user)
 {
     enum { CREATED = 3, CANCELED = 4, EVENTS = 11, EVENT_KV = 2 };
     struct protobuf_reader reader = protobuf_reader_of(message);
     struct protobuf_field field;
     while (protobuf_next(&reader, &field)) {
-        struct load_response response = {0};
+        struct generator_response response = {0};
         uint32_t number = protobuf_field_number(&field);
         if (number != CREATED && number != CANCELED && number != EVENTS) continue;
         if (number == CREATED) response.created = true;
@@ -165,14 +169,14 @@ static void handle_watch_response(struct load_caller *caller, struct bytes messa
     }
 }
 
-void load_caller_handle_response(struct load_caller *caller, struct bytes message, load_response_callback *on_response,
-                                 void *user)
+void generator_caller_handle_response(struct generator_caller *caller, struct bytes message,
+                                      generator_response_callback *on_response, void *user)
 {
     if (caller->method == ETCD_WATCH) {
         handle_watch_response(caller, message, on_response, user);
         return;
     }
-    struct load_response response = {0};
+    struct generator_response response = {0};
     if (caller->method != ETCD_LEASE_KEEP_ALIVE) caller->call = NULL;
     if (caller->method == ETCD_PUT) response.revision = header_revision_in(message);
     if (caller->method == ETCD_RANGE) response.value = value_in(message);
@@ -186,31 +190,31 @@ void load_caller_handle_response(struct load_caller *caller, struct bytes messag
 
 /* A unary call is completed as soon as its response message arrives, because the status that follows a message is
    always OK. */
-static void load_calls_on_message(void *user, struct http2_stream *call, struct bytes message)
+static void generator_calls_on_message(void *user, struct http2_stream *call, struct bytes message)
 {
-    struct load_calls *calls = user;
-    struct load_caller *caller = http2_stream_user(call);
-    if (caller->call == call) load_caller_handle_response(caller, message, calls->on_response, calls->user);
+    struct generator_calls *calls = user;
+    struct generator_caller *caller = http2_stream_user(call);
+    if (caller->call == call) generator_caller_handle_response(caller, message, calls->on_response, calls->user);
 }
 
-static void load_calls_on_closed(void *user, struct http2_stream *call, const struct http2_client_outcome *outcome)
+static void generator_calls_on_closed(void *user, struct http2_stream *call, const struct http2_client_outcome *outcome)
 {
-    struct load_calls *calls = user;
-    struct load_caller *caller = http2_stream_user(call);
+    struct generator_calls *calls = user;
+    struct generator_caller *caller = http2_stream_user(call);
     if (caller->call != call) return;
     caller->call = NULL;
-    struct load_response response = {.status = outcome->status != GRPC_OK ? (int)outcome->status : GRPC_INTERNAL};
+    struct generator_response response = {.status = outcome->status != GRPC_OK ? (int)outcome->status : GRPC_INTERNAL};
     if (!calls->closing) calls->on_response(calls->user, caller, &response);
 }
 
 /* ---- the connection ---- */
 
-struct load_calls *load_calls_new(const char *authority, bool secured, const char *token,
-                                  load_response_callback *on_response, void *user)
+struct generator_calls *generator_calls_new(const char *authority, bool secured, const char *token,
+                                            generator_response_callback *on_response, void *user)
 {
-    static const struct http2_client_handler handler = {.message = load_calls_on_message,
-                                                        .closed = load_calls_on_closed};
-    struct load_calls *calls = mem_alloc_zero(sizeof *calls);
+    static const struct http2_client_handler handler = {.message = generator_calls_on_message,
+                                                        .closed = generator_calls_on_closed};
+    struct generator_calls *calls = mem_alloc_zero(sizeof *calls);
     calls->token = token;
     calls->on_response = on_response;
     calls->user = user;
@@ -218,7 +222,7 @@ struct load_calls *load_calls_new(const char *authority, bool secured, const cha
     return calls;
 }
 
-void load_calls_free(struct load_calls *calls)
+void generator_calls_free(struct generator_calls *calls)
 {
     if (calls == NULL) return;
     calls->closing = true;
@@ -226,18 +230,18 @@ void load_calls_free(struct load_calls *calls)
     mem_free(calls);
 }
 
-bool load_calls_feed(struct load_calls *calls, struct bytes bytes)
+bool generator_calls_feed(struct generator_calls *calls, struct bytes bytes)
 {
     http2_feed(calls->http2, bytes, UINT64_MAX, 0);
     return !http2_client_done(calls->http2);
 }
 
-bool load_calls_is_draining(const struct load_calls *calls)
+bool generator_calls_is_draining(const struct generator_calls *calls)
 {
     return http2_client_is_draining(calls->http2);
 }
 
-void load_calls_out(struct load_calls *calls, struct buffer *out)
+void generator_calls_out(struct generator_calls *calls, struct buffer *out)
 {
     http2_out(calls->http2, out, OUT_BYTES_MAX, 0);
 }

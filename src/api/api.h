@@ -145,9 +145,9 @@ struct api {
     const struct replog *replog;
     struct kv *kv; /* NULL while `replog` is NULL */
     /* True once the node has caught up after startup: it has applied the log up to a read index that a quorum confirmed
-       (Raft dissertation §6.4). See api_check_state. Losing the quorum doesn't clear the flag. The server clears it only
-       when a fork has removed this member, which then serves no more data. A witness has no data, so it counts as caught
-       up from the time that it has a replog. */
+       (Raft dissertation §6.4). See api_check_state. Losing the quorum doesn't clear the flag. The server clears it
+       only when a fork has removed this member, which then serves no more data. A witness has no data, so it counts as
+       caught up from the time that it has a replog. */
     bool caught_up;
     struct api_host *host;
     struct audit *audit; /* NULL if there is no audit log */
@@ -304,8 +304,9 @@ uint32_t api_txn_total_ops_max(const struct api *api);
  * the keys ahead of a request, to estimate its cost or to prefetch them, must get the store from here. With NULL, treat
  * the request as a cheap one: it is denied when it is executed or proposed.
  *
- * It isn't enough to keep an estimate out of the response. If an expensive request is denied later than a cheap one, the
- * order of two denials tells a client whether a range is empty, and a binary search then finds the name of each key.
+ * It isn't enough to keep an estimate out of the response. If an expensive request is denied later than a cheap one,
+ * the order of two denials tells a client whether a range is empty, and a binary search then finds the name of each
+ * key.
  */
 const struct store *api_store_if_permitted(const struct api *api, const struct caller *caller, const struct txn *txn);
 /* Returns ERR_TOO_LARGE if the transaction would exceed the limits in txn_cost.h, and ERR_NO_MEMORY if its response
@@ -352,8 +353,8 @@ struct api_transport {
     /* Requests one `drained` event, to be delivered when at most `bytes` are queued for the client. The event is always
        asynchronous, even if the queue is already that short. */
     void (*await_drain)(void *user, size_t bytes);
-    /* Reports roughly by how much the stream's memory has grown or shrunk, such as by a watch. The changes must add up to
-       0 when the stream is closed. The server ranks connections by them when memory is short. */
+    /* Reports roughly by how much the stream's memory has grown or shrunk, such as by a watch. The changes must add up
+       to 0 when the stream is closed. The server ranks connections by them when memory is short. */
     void (*count_memory)(void *user, int64_t change_bytes);
     /* Pauses the delivery of client messages while `held` is true. This function is NULL for an HTTP response, because
        the request body has already arrived completely. */
@@ -400,8 +401,8 @@ struct api_call {
     struct awaited_request awaited_request; /* what the call waits for, if it does */
     struct etcd_call *etcd; /* the JSON gateway's state; NULL until this connection first uses the gateway */
     /* These five fields are for streamed responses. The server sets `transport` and `transport_user` once.
-       `status` and `content_type` are set before the first piece of the response is sent, or before transport->finish if
-       there are no pieces. */
+       `status` and `content_type` are set before the first piece of the response is sent, or before transport->finish
+       if there are no pieces. */
     const struct api_transport *transport;
     void *transport_user;
     struct etcd_text_stream *stream;
@@ -428,8 +429,8 @@ void api_stream_tick(struct api_call *call, time_ns now);
 bool api_stream_ends(const struct api_call *call);
 /* Called at shutdown. Aborts an unbounded stream with an error. */
 void api_stream_stop(struct api_call *call);
-/* Frees a streamed response. Called after api_transport.finish, or when the client has disconnected. The server must then
-   cancel the stream's awaited requests that are still in flight. */
+/* Frees a streamed response. Called after api_transport.finish, or when the client has disconnected. The server must
+   then cancel the stream's awaited requests that are still in flight. */
 void api_stream_close(struct api_call *call);
 
 /* Generates the ID of a new member. */

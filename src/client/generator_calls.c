@@ -5,8 +5,8 @@
 #include "http/http2_client.h"
 
 #define MESSAGE_BYTES_MAX (64u * 1024 * 1024)
-/* The maximum number of bytes that one call of generator_calls_out produces. The load generator sends them before it calls
-   that function again. */
+/* The maximum number of bytes that one call of generator_calls_out produces. The load generator sends them before it
+   calls that function again. */
 #define OUT_BYTES_MAX (256u * 1024)
 
 struct generator_calls {
@@ -132,8 +132,8 @@ static uint64_t header_revision_in(struct bytes message)
     return protobuf_number_in(protobuf_bytes_in(message, 1), 3);
 }
 
-/* Returns the key's current revision from the TxnResponse of generator_call_update. If the put ran, that is the revision in
-   the header. Otherwise it is the mod_revision that the transaction has read. */
+/* Returns the key's current revision from the TxnResponse of generator_call_update. If the put ran, that is the
+   revision in the header. Otherwise it is the mod_revision that the transaction has read. */
 static uint64_t revision_in(struct bytes message, bool updated)
 {
     if (updated) return header_revision_in(message);

@@ -2,10 +2,10 @@
  * wait_for_ready.h - how long a member that can't serve lets a request of the etcd interface wait. It has no state.
  *
  * A quick rejection sends a client to another member. But etcd lets a request wait until it times out, and a client may
- * rely on that: it may give up at the first error, or retry without a pause. So only the clients that are known to retry
- * are rejected at once (known_clients.h). In gRPC's terms, their requests *fail fast*, and those of the others *wait for
- * ready*. These wait as they would during an election: in the replog, or here if the member has no data to start them
- * with. A serializable read needs neither.
+ * rely on that: it may give up at the first error, or retry without a pause. So only the clients that are known to
+ * retry are rejected at once (known_clients.h). In gRPC's terms, their requests *fail fast*, and those of the others
+ * *wait for ready*. These wait as they would during an election: in the replog, or here if the member has no data to
+ * start them with. A serializable read needs neither.
  */
 #ifndef CORACLE_SERVER_WAIT_FOR_READY_H
 #define CORACLE_SERVER_WAIT_FOR_READY_H

@@ -1,5 +1,6 @@
 /*
- * bench.c - `coracle bench`: flags, leader discovery, the report and cleanup. The load generator is in bench_generator.c.
+ * bench.c - `coracle bench`: flags, leader discovery, the report and cleanup. The load generator is in
+ * bench_generator.c.
  */
 #include "cli/cli.h"
 #include "cli/commands.h"

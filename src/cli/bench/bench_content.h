@@ -5,9 +5,9 @@
  * which counts the key's writes (8 hexadecimal digits each). The rest of the value is derived from these two numbers
  * and the key. So a value from any run can be verified, and a value from this run must also have the right generation.
  *
- * Each key is written by one lane, a sequential client with one request in flight (bench_generator.h). So the order of a
- * key's writes is known, with two exceptions: after a write whose outcome is unknown, and in the watch benchmark, where
- * lanes share keys. In these cases, any generation that this run has written is accepted.
+ * Each key is written by one lane, a sequential client with one request in flight (bench_generator.h). So the order of
+ * a key's writes is known, with two exceptions: after a write whose outcome is unknown, and in the watch benchmark,
+ * where lanes share keys. In these cases, any generation that this run has written is accepted.
  */
 #ifndef CORACLE_CLI_BENCH_BENCH_CONTENT_H
 #define CORACLE_CLI_BENCH_BENCH_CONTENT_H

@@ -88,8 +88,8 @@ bool bench_generator_run(const struct bench_generator_options *options, struct b
 /* ==== between the engine and the protocols ==== */
 
 /*
- * bench_generator.c schedules requests, owns the sockets and counts responses. A struct bench_protocol encodes requests and
- * decodes responses.
+ * bench_generator.c schedules requests, owns the sockets and counts responses. A struct bench_protocol encodes requests
+ * and decodes responses.
  *
  * A lane is a sequential client: it has one request in flight at a time. Each key belongs to one lane, except in
  * BENCH_WATCH, where lanes share keys.

@@ -5,7 +5,7 @@
  * figure 3.1; §6.4 for reads, §3.10 for leadership transfer, §9.6 for PreVote), snapshot transfer, forwarded commands,
  * and requests between state machines.
  *
- * peers/peer_codec.c maps each field to the wire format. docs/contributing/recipes.md says how to add one.
+ * peers/peer_codec.c maps each field to the wire format. docs/contributing/changes.md says how to add one.
  */
 #ifndef CORACLE_REPLOG_RAFT_PEER_MESSAGE_H
 #define CORACLE_REPLOG_RAFT_PEER_MESSAGE_H

@@ -227,8 +227,8 @@ groups:
           summary: "The certificate of {{ $labels.port }} on {{ $labels.instance }} expires in {{ $value | humanize }} days."
           description: "Replace the certificate and its key. No restart is needed. If you have done that, the node's log says why it rejected the new files."
 
-      - alert: CoracleDamage
-        expr: sum without (file) (coracle_damage_found_total) > coracle_damage_repaired_total
+      - alert: CoracleFilesCorrupt
+        expr: sum without (file) (coracle_corruptions_found_total) > coracle_corruptions_repaired_total
         for: 15m
         labels: {severity: critical}
         annotations:

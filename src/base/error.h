@@ -51,7 +51,7 @@
     X(ERR_WRONG_CLUSTER,          "wrong_cluster",           "the peer belongs to another cluster",                                 400, 13, false, SCOPE_CONNECTION) \
     X(ERR_UNKNOWN_MEMBER,         "unknown_member",          "the peer is not a member of this cluster",                            400, 13, false, SCOPE_CONNECTION) \
     /* files and the operating system */ \
-    X(ERR_CORRUPT_FILE,           "damaged",                 "a file is corrupt",                                                   500, 15, false, SCOPE_NODE) \
+    X(ERR_CORRUPT_FILE,           "corrupt_file",            "a file is corrupt",                                                   500, 15, false, SCOPE_NODE) \
     X(ERR_BAD_VERSION,            "bad_version",             "a file has an incompatible format version",                           500,  9, false, SCOPE_NODE) \
     X(ERR_IO,                     "io",                      "file I/O error",                                                      500, 15, false, SCOPE_NODE) \
     X(ERR_NO_FILE,                "no_file",                 "file not found",                                                      500,  5, false, SCOPE_NODE) \

@@ -246,7 +246,7 @@ class ArchiveTest(archiver.TestCase):
         writer.end()
         put(self.node, "after the kill")
         other.wait_until_safe().stop()
-        self.assertEqual(self.check(self.target)["damage"], [])
+        self.assertEqual(self.check(self.target)["corruption"], [])
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
 
     def test_corruption_is_reported_with_the_newest_restorable_revision(self):
@@ -274,7 +274,7 @@ class ArchiveTest(archiver.TestCase):
                     found, output = self.check(self.target, 1), self.failed_restore(self.target)
                     file.unlink(missing_ok=True)
                     file.write_bytes(content)
-                    self.assertEqual([file.name in line for line in found["damage"]], [True])
+                    self.assertEqual([file.name in line for line in found["corruption"]], [True])
                     self.assertEqual([span["last_revision"] for span in found["spans"]], [offered] if offered else [])
                     self.assertIn(file.name, output)
                     self.assertIn(f"which is revision {offered}\n" if offered else "no intact base backup", output)
@@ -320,7 +320,7 @@ class ArchiveTest(archiver.TestCase):
         writer.wait_until(lambda: not old.exists(), "old files are removed").stop()
         check.send_signal(signal.SIGCONT)
         found = json.loads(check.communicate(timeout=e2e.WAIT_S)[0])
-        self.assertEqual((found["damage"], check.returncode), ([], 0))
+        self.assertEqual((found["corruption"], check.returncode), ([], 0))
 
     def test_a_lost_base_backup_is_recreated(self):
         self.start()

@@ -163,7 +163,7 @@ class SafetyTest(archiver.TestCase):
 
         merged = sorted(self.target.glob("merged-*"))[1]
         merged.write_bytes(merged.read_bytes()[:-1])
-        self.assertEqual([merged.name in line for line in self.check(self.target, 1)["damage"]], [True])
+        self.assertEqual([merged.name in line for line in self.check(self.target, 1)["corruption"]], [True])
 
     @unittest.skipIf(e2e.SANITIZED, "libfaketime doesn't work with sanitizers")
     def test_wrong_clocks_remove_nothing_and_give_no_wrong_state(self):

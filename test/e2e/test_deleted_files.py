@@ -116,7 +116,7 @@ class DeletedFilesTest(e2e.TestCase):
         node.start()
         self.assertEqual(node.wait(), 1)
         self.assertIn(f"{current.name} at offset 0: the segment was emptied or erased", node.log())
-        done = e2e.coracle("backup", backup, "--damaged", f"--data-dir={node.data_dir}")
+        done = e2e.coracle("backup", backup, "--allow-corrupt", f"--data-dir={node.data_dir}")
         self.assertIn("if there were any", done.stdout + done.stderr)
 
         current.write_bytes(content)
@@ -151,7 +151,7 @@ class DeletedFilesTest(e2e.TestCase):
         for text in said:
             self.assertIn("Keep it running", " ".join(text.split()))
         said += [node.log(), e2e.coracle("backup", backup, there, "--timeout=500").stderr]
-        said += [e2e.coracle("backup", backup, "--damaged", f"--data-dir={node.data_dir}").stderr]
+        said += [e2e.coracle("backup", backup, "--allow-corrupt", f"--data-dir={node.data_dir}").stderr]
         self.assertNotRegex(" ".join(said), r"(?i)\bstop (it|this|the)\b|stopped node")
 
         hint = re.search(r"`coracle (etcdctl snapshot save FILE[^`]*)`", said[-2])[1]

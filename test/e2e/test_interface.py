@@ -209,7 +209,7 @@ SOMETIMES = {
     ("archive check --restore", ".time string"): "backup/archive.c",
     ("archive check", ".spans[].gap_before string"): "backup/archive.c",
     ("archive check", ".gap_after string"): "backup/archive.c",
-    ("archive check", ".damage[] string"): "backup/archive.c",
+    ("archive check", ".corruption[] string"): "backup/archive.c",
     ("archive check", ".untimed[] object"): "backup/archive.c",
     ("archive check --restore", ".examples[] string"): "backup/archive.c",
     ("backup", ".missing[] string"): "backup/backup.c",
@@ -415,7 +415,7 @@ class JsonTour:
         self.run("recover", data, connects=False)
         second.kill()
         self.node.kill()
-        self.run("backup", "salvaged.snap", data, "--damaged")
+        self.run("backup", "salvaged.snap", data, "--allow-corrupt")
         self.run("debug", "state", self.node.data / "state", connects=False)
 
     def alarms(self):

@@ -913,7 +913,7 @@ class CommandsTest(e2e.TestCase):
         result = self.run_failing(1, "backup", backup, f"--data-dir={work_dir}/nowhere")
         self.assertIn(f"neither a snapshot in {work_dir}/nowhere/member/snapshot nor a log", result.stderr)
         backup.write_bytes(b"nonsense" * 10)
-        for arguments, code in ((("--check",), "damaged"), ((f"--data-dir={work_dir}/nowhere",), "no_file")):
+        for arguments, code in ((("--check",), "corrupt_file"), ((f"--data-dir={work_dir}/nowhere",), "no_file")):
             result = self.run_failing(1, "backup", backup, "--json", *arguments)
             self.assertEqual((json.loads(result.stdout)["error"]["code"], result.stderr), (code, ""))
             self.assertTrue(json.loads(result.stdout)["error"]["message"])

@@ -163,7 +163,7 @@ class Archives(Fixture):
 
     def test_an_archive_is_intact_and_needs_its_key_if_it_has_one(self):
         done = e2e.coracle("archive", "check", self.files / "archive", "--json", *self.encryption)
-        self.assertEqual((done.returncode, json.loads(done.stdout)["damage"]), (0, []), done)
+        self.assertEqual((done.returncode, json.loads(done.stdout)["corruption"]), (0, []), done)
         self.assertEqual(e2e.coracle("archive", "check", self.files / "archive").returncode, 1 if self.encryption else 0)
 
     def test_an_archive_restores_its_first_timeline(self):

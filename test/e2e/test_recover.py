@@ -178,7 +178,7 @@ class LogsTest(ObstacleTest):
 
         nodes[0].stop()
         backup = self.directory() / "rescued.snap"
-        e2e.run(e2e.BINARY, "backup", backup, "--damaged", f"--data-dir={nodes[0].data_dir}")
+        e2e.run(e2e.BINARY, "backup", backup, "--allow-corrupt", f"--data-dir={nodes[0].data_dir}")
         restore(backup, nodes)
         for node in nodes:
             node.start()
@@ -221,7 +221,7 @@ class WitnessTest(ObstacleTest):
 
         def rescue():
             witness.stop()
-            return e2e.coracle("backup", self.directory() / "rescued.snap", "--damaged", f"--data-dir={witness.data_dir}")
+            return e2e.coracle("backup", self.directory() / "rescued.snap", "--allow-corrupt", f"--data-dir={witness.data_dir}")
 
         def has_dropped():
             put(one, "filler", e2e.incompressible(500_000))

@@ -1,4 +1,4 @@
-"""Tests `coracle backup --damaged` on a single node with corrupt files: everything readable is saved, and the files don't change."""
+"""Tests `coracle backup --allow-corrupt` on a single node with corrupt files: everything readable is saved, and the files don't change."""
 
 import base64
 import json
@@ -71,14 +71,14 @@ class SalvageTest(e2e.TestCase):
         """Salvages the stopped node's data and restarts the node from it. Returns the report of what is missing."""
         self.node.start()
         self.node.wait()
-        self.assertRegex(self.node.log(), "could not start node.*coracle backup FILE --damaged --data-dir=DIR")
+        self.assertRegex(self.node.log(), "could not start node.*coracle backup FILE --allow-corrupt --data-dir=DIR")
         before = contents(self.node.data)
         saved = self.node.data.parent / "saved.snap"
         rejected = e2e.coracle("backup", saved, f"--data-dir={self.node.data_dir}")
         self.assertEqual(rejected.returncode, 1)
-        self.assertIn("add --damaged to save the rest", rejected.stderr)
+        self.assertIn("add --allow-corrupt to save the rest", rejected.stderr)
         self.assertFalse(saved.exists())
-        result = e2e.coracle("backup", saved, "--damaged", f"--data-dir={self.node.data_dir}", "--json")
+        result = e2e.coracle("backup", saved, "--allow-corrupt", f"--data-dir={self.node.data_dir}", "--json")
         self.assertEqual(result.returncode, 0, result.stderr)
         self.assertEqual(contents(self.node.data), before)
         self.node.wipe()
@@ -94,7 +94,7 @@ class SalvageTest(e2e.TestCase):
 
     def test_a_running_node_is_rejected(self):
         saved = self.node.data.parent / "saved.snap"
-        result = e2e.coracle("backup", saved, "--damaged", f"--data-dir={self.node.data_dir}")
+        result = e2e.coracle("backup", saved, "--allow-corrupt", f"--data-dir={self.node.data_dir}")
         self.assertEqual(result.returncode, 1)
         self.assertIn("a node is running on this data directory", result.stderr)
         self.assertFalse(saved.exists())
@@ -107,7 +107,7 @@ class SalvageTest(e2e.TestCase):
         self.node.stop()
         for command in (["backup", saved, f"--data-dir={self.node.data_dir}"], ["restore", saved, "--id=one", f"--data-dir={restored}"]):
             self.assertEqual(e2e.coracle(*command).returncode, 0)
-        result = e2e.coracle("backup", self.node.data.parent / "again.snap", "--damaged", f"--data-dir={restored}")
+        result = e2e.coracle("backup", self.node.data.parent / "again.snap", "--allow-corrupt", f"--data-dir={restored}")
         self.assertIn("nothing is known to be missing", result.stdout)
 
     def test_the_last_segment_is_truncated(self):
@@ -255,7 +255,7 @@ class SalvageTest(e2e.TestCase):
 
     def test_nothing_is_left(self):
         self.node.stop()
-        result = e2e.coracle("backup", self.node.data.parent / "saved.snap", "--damaged", f"--data-dir={self.node.data_dir}-of-nobody")
+        result = e2e.coracle("backup", self.node.data.parent / "saved.snap", "--allow-corrupt", f"--data-dir={self.node.data_dir}-of-nobody")
         self.assertEqual(result.returncode, 1)
         self.assertRegex(result.stderr, "neither a snapshot in .* nor a log in .* can be read")
         self.assertFalse((self.node.data.parent / "saved.snap").exists())

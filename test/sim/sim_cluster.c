@@ -53,7 +53,7 @@ static void node_log(struct logger *logger, enum logger_level level, const char 
         }
     }
     node->only_catches_up |= strcmp(event, "this member must catch up before it votes again") == 0;
-    bool names_corruption = strstr(fields, "damage") != NULL || strstr(fields, "corrupt") != NULL;
+    bool names_corruption = strstr(fields, "corrupt") != NULL;
     if (level >= LOGGER_LEVEL_WARN && (names_a_file(fields) || names_corruption)) {
         save_log_line(node->corruption_log, event, fields);
     }

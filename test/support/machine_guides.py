@@ -467,7 +467,7 @@ class Operator:
                 three.paste("systemctl stop coracle")
                 snapshot = max((three.root / "var/lib/coracle/member/snapshot").glob("*.snap"))
                 snapshot.write_bytes(snapshot.read_bytes()[:-8] + b"corrupt!")
-                self.test.assertIn("missing:\nsnapshot: ", three.paste(page.block("--damaged")))
+                self.test.assertIn("missing:\nsnapshot: ", three.paste(page.block("--allow-corrupt")))
                 self.test.assertLessEqual({"app/color", *written}, self.keys_in_backup(three, "rescued.snap"))
                 three.paste("systemctl start coracle")
                 self.wait_until_ready()

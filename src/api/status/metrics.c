@@ -283,14 +283,14 @@ static void write_disk(struct buffer *out, const struct api *api)
 
 static void write_corruption(struct buffer *out, const struct api_host *host)
 {
-    static const char found[] = "coracle_damage_found_total";
+    static const char found[] = "coracle_corruptions_found_total";
     static const char *const files[CORRUPT_FILE_COUNT] = {"state", "log_metadata", "snapshot_metadata", "log",
                                                           "snapshot"};
     metric_header(out, found, "counter", "Corrupt metadata slots, WAL segments and snapshots that were detected.");
     for (uint32_t i = 0; i < CORRUPT_FILE_COUNT; i++) {
         buffer_append_format(out, "%s{file=\"%s\"} %" PRIu64 "\n", found, files[i], host->member.corruption.found[i]);
     }
-    metric_counter(out, "coracle_damage_repaired_total",
+    metric_counter(out, "coracle_corruptions_repaired_total",
                    "Corrupt metadata slots, WAL segments and snapshots that were repaired.",
                    host->member.corruption.repaired);
     metric_gauge(out, "coracle_files_missing",

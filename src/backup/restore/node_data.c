@@ -951,7 +951,7 @@ enum error node_data_log_end(const struct config *config, struct log_end *out, c
     } else if (!find_log_end(&reading, out)) {
         error = error_format(text, ERR_CORRUPT_FILE,
                              "the log in %.500s is incomplete or corrupt, so its end is unknown; `coracle backup "
-                             "--damaged` lists what is missing",
+                             "--allow-corrupt` lists what is missing",
                              config->log_directory);
     }
     node_data_reader_free(&reading);

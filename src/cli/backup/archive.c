@@ -74,7 +74,7 @@ static void print_check_json(const struct archive *archive, const struct archive
     append_spans(&check->spans, &out);
     json_append_format(&out, "],'untimed':[");
     append_spans(&check->untimed, &out);
-    json_append_format(&out, "],'gap_after':%s,'damage':", check->gap_after);
+    json_append_format(&out, "],'gap_after':%s,'corruption':", check->gap_after);
     json_append_lines(&out, buffer_bytes(&check->corruption));
     json_append_format(&out, "}\n");
     cli_print_and_free(&out);

@@ -112,7 +112,7 @@ struct backup {
     struct call_run *run;
     const char *path, *format;
     const char *paths[NODE_PATH_COUNT]; /* NULL if not given */
-    bool only_check, is_corrupt;
+    bool only_check, allows_corrupt;
     struct backup_archive_flags archive;
     struct archive_state *archived;
     struct config config;   /* the settings of the node whose files are read */
@@ -138,7 +138,7 @@ static void print_backup_json(const struct backup *backup, const struct snapshot
                        ", 'bytes': %" PRIu64 ", 'cluster_id': %s, 'snapshot_id': %s",
                        header->index, header->term, header->position, summary->key_count, summary->size_bytes,
                        cluster_id, snapshot_id);
-    if (backup->is_corrupt) {
+    if (backup->allows_corrupt) {
         json_append_format(&out,
                            ", 'entries_lost': %" PRIu64 ", 'last_index': %" PRIu64 ", 'committed_index': %" PRIu64
                            ", 'missing': ",
@@ -192,7 +192,7 @@ static int check_backup_file(const struct backup *backup)
                " may be writes that were never acknowledged, or that the other nodes have overwritten\n",
                backup->report.commit_index);
     }
-    if (backup->is_corrupt) print_losses(&backup->report);
+    if (backup->allows_corrupt) print_losses(&backup->report);
     return CLI_OK;
 }
 
@@ -244,9 +244,10 @@ static int write_files(void *user, struct new_file *file)
                                                                   cli_observer(), &backup->report, text);
     if (error == ERR_WITNESS) return reject_witness(file->json, text);
     if (error != ERR_OK) return text[0] == '\0' ? CLI_FAILED : cli_fail_with(file->json, error, "%s", text);
-    if (missing->size == 0 || backup->is_corrupt) return CLI_OK;
+    if (missing->size == 0 || backup->allows_corrupt) return CLI_OK;
     const char *lines = buffer_string(missing);
-    return cli_fail_with(file->json, ERR_CORRUPT_FILE, "some data is unreadable (%.*s); add --damaged to save the rest",
+    return cli_fail_with(file->json, ERR_CORRUPT_FILE,
+                         "some data is unreadable (%.*s); add --allow-corrupt to save the rest",
                          (int)strcspn(lines, "\n"), lines);
 }
 
@@ -316,7 +317,7 @@ static int save_files(struct backup *backup, bool as_etcd)
         backup->paths[DATA_DIR] != NULL || backup->paths[SETTINGS_FILE] != NULL || backup->paths[LOG] != NULL;
     int exit_code;
     backup->has_only_snapshot = runs || !knows_log;
-    if (runs && backup->is_corrupt) {
+    if (runs && backup->allows_corrupt) {
         exit_code = cli_fail_with(json, ERR_LOCKED,
                                   "a node is running on this data directory (%s is locked), and its memory may hold "
                                   "more than its files; see 'Rescue corrupt data' in docs/guides/troubleshooting.md",
@@ -374,7 +375,7 @@ static int write_etcd_files(void *user, struct new_file *file)
 
 static int save_etcd_files(struct backup *backup, bool as_etcd)
 {
-    if (backup->is_corrupt) return cli_fail(CLI_USAGE, "--damaged can't read the data of an etcd");
+    if (backup->allows_corrupt) return cli_fail(CLI_USAGE, "--allow-corrupt can't read the data of an etcd");
     bool json = backup->run->remote.json;
     int exit_code = new_file_create(backup->path, json, write_etcd_files, backup);
     return exit_code == CLI_OK && as_etcd ? new_file_create(backup->path, json, write_as_etcd, backup) : exit_code;
@@ -508,9 +509,9 @@ static int backup_dispatch(struct backup *backup)
     if (to_stdout) backup->run->remote.json = false; /* stdout carries the backup, so print errors as text on stderr */
     if (!as_etcd && strcmp(backup->format, "coracle") != 0)
         return cli_fail(CLI_USAGE, "--format: unknown format \"%s\"; use coracle or etcd", backup->format);
-    if (backup->is_corrupt && !from_files)
-        return cli_fail(CLI_USAGE, "--damaged requires the node's files: add --data-dir=DIR");
-    if (to_stdout && (backup->only_check || backup->is_corrupt || (from_files && as_etcd)))
+    if (backup->allows_corrupt && !from_files)
+        return cli_fail(CLI_USAGE, "--allow-corrupt requires the node's files: add --data-dir=DIR");
+    if (to_stdout && (backup->only_check || backup->allows_corrupt || (from_files && as_etcd)))
         return cli_fail(CLI_USAGE, "FILE can't be \"-\" with these flags; specify a file name");
     const char *problem = archive_flags_problem(backup, from_files, as_etcd);
     if (problem != NULL) return cli_fail(CLI_USAGE, "%s", problem);
@@ -554,9 +555,10 @@ static const struct option_row backup_flags[] = {
     OPT_TEXT("log-metadata-path", &given.paths[LOG_METADATA], "PATH", NULL),
     OPT_TEXT("raft-state-path", &given.paths[RAFT_STATE], "PATH", NULL),
     OPT_TEXT("snapshot-path", &given.paths[SNAPSHOTS], "DIR", NULL),
-    OPT_SWITCH("damaged", &given.is_corrupt,
+    OPT_SWITCH("allow-corrupt", &given.allows_corrupt,
                "Save what is still readable from corrupt files, and list what is missing. The node must be stopped. A "
-               "node with healthy peers doesn't need this, since it repairs itself from them."),
+               "node with healthy peers doesn't need this, since it repairs itself from them.",
+               .mistaken = "damaged"),
     OPT_TEXT("format", &given.format, "coracle|etcd",
              "The format of FILE. With etcd, FILE is an etcd snapshot, which `etcdutl snapshot restore` accepts. "
              "It omits prefix quotas."),
@@ -591,7 +593,7 @@ const struct call backup_calls[] = {
      .examples = "  coracle backup monday.snap --endpoints=10.0.0.1:7777\n"
                  "  coracle backup - | gzip > monday.snap.gz\n"
                  "  coracle backup monday.snap --check\n"
-                 "  coracle backup saved.snap --data-dir=/var/lib/coracle --damaged\n"
+                 "  coracle backup saved.snap --data-dir=/var/lib/coracle --allow-corrupt\n"
                  "  coracle backup restore.db --archive=/backup/etcd --at=14:02:17 --format=etcd\n",
      .flags = CALL_FLAGS(backup_flags),
      .own_json = true,

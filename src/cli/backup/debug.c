@@ -115,7 +115,7 @@ static void field_text(struct debug_print *print, const char *name, const char *
 
 static void print_failure(struct debug_print *print, uint64_t offset, const char *what)
 {
-    debug_line_begin(print, "damage");
+    debug_line_begin(print, "corruption");
     field_number(print, "offset", offset);
     field_text(print, "what", what);
     debug_line_end(print);
@@ -159,7 +159,7 @@ static void print_segment_header(struct debug_print *print, const uint8_t *block
         const char *state = error == ERR_NO_FILE                       ? "untouched"
                             : error == ERR_BAD_VERSION                 ? "another version"
                             : wal_block_is_partial(file.number, block) ? "cut"
-                                                                       : "damaged";
+                                                                       : "corrupt";
         field_text(print, "header", state);
         print->bad = print->bad || error != ERR_NO_FILE;
     }
@@ -506,7 +506,8 @@ static bool print_slot(struct debug_print *print, size_t offset, struct bytes sl
     field_number(print, "offset", offset);
     field_text(print, "kind", kind);
     if (error != ERR_OK) {
-        field_text(print, "state", error == ERR_NO_FILE ? "empty" : error_code(error));
+        const char *state = error == ERR_NO_FILE ? "empty" : error == ERR_CORRUPT_FILE ? "corrupt" : error_code(error);
+        field_text(print, "state", state);
         print->bad = true;
         debug_line_end(print);
         return magic == WAL_METADATA_MAGIC || magic == SNAPSHOT_METADATA_MAGIC || magic == RAFT_STATE_MAGIC;

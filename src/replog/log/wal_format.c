@@ -223,7 +223,7 @@ const char *wal_block_state_name(enum wal_block_state state)
     case WAL_BLOCK_PARTIAL:
         return "cut";
     case WAL_BLOCK_CORRUPT:
-        return "damaged";
+        return "corrupt";
     }
     return "unknown";
 }

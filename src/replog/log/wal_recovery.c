@@ -814,7 +814,7 @@ enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index 
     enum logger_level level = result->outcome == WAL_UNCERTAIN ? LOGGER_LEVEL_ERROR : LOGGER_LEVEL_INFO;
     if (result->outcome == WAL_CLEAN && result->corrupt_blocks > 0) level = LOGGER_LEVEL_WARN;
     logger_line(wal->config.logger, level, "WAL recovery finished",
-                "outcome=%s last_index=%" PRIu64 " last_term=%" PRIu64 " damaged_blocks=%" PRIu64 " damage=\"%s\"",
+                "outcome=%s last_index=%" PRIu64 " last_term=%" PRIu64 " corrupt_blocks=%" PRIu64 " corruption=\"%s\"",
                 wal_outcome_name(result->outcome), result->last_index, result->last_term, result->corrupt_blocks,
                 result->corruption);
     return ERR_OK;

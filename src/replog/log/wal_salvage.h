@@ -1,5 +1,5 @@
 /*
- * wal_salvage.h - best-effort extraction of entries from a corrupt WAL, for `coracle backup --damaged`.
+ * wal_salvage.h - best-effort extraction of entries from a corrupt WAL, for `coracle backup --allow-corrupt`.
  *
  * Recovery (wal_scan.h) returns only entries that a member can rely on. Salvage returns every readable entry, including
  * those after corruption, and reports which indexes are lost. Feed the segments in ascending order, so that later

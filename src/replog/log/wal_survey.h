@@ -1,8 +1,8 @@
 /*
  * wal_survey.h - finds out what a segment file holds, without decoding its entries.
  *
- * Startup recovery and `coracle backup --damaged` use this for files that the WAL metadata doesn't list. Such a file is
- * a spare, unless the WAL has written to it (SEGMENTS IN USE in wal.h). This module has no I/O.
+ * Startup recovery and `coracle backup --allow-corrupt` use this for files that the WAL metadata doesn't list. Such a
+ * file is a spare, unless the WAL has written to it (SEGMENTS IN USE in wal.h). This module has no I/O.
  */
 #ifndef CORACLE_REPLOG_LOG_WAL_SURVEY_H
 #define CORACLE_REPLOG_LOG_WAL_SURVEY_H

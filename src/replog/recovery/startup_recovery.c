@@ -125,7 +125,7 @@ static void append_salvage_advice(const struct startup *startup, const struct ra
                                   char text[static ERROR_TEXT_BYTES])
 {
     static const char advice[] =
-        ". Save what can still be read with: coracle backup FILE --damaged --data-dir=DIR; or restore a backup";
+        ". Save what can still be read with: coracle backup FILE --allow-corrupt --data-dir=DIR; or restore a backup";
     if (error != ERR_CORRUPT_FILE || !is_sole_voter(startup, state)) return;
     size_t size = strlen(text), limit = ERROR_TEXT_BYTES - sizeof advice;
     memcpy(text + (size < limit ? size : limit), advice, sizeof advice);
@@ -464,7 +464,7 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
     if (corrupt) {
         count_startup_corruption(startup, CORRUPT_LOG);
         logger_error(logger, "the WAL is corrupt; recovering the missing entries from the other members",
-                     "from_index=%" PRIu64 " known_last_index=%" PRIu64 " damage=\"%s\"", scan->last_index + 1,
+                     "from_index=%" PRIu64 " known_last_index=%" PRIu64 " corruption=\"%s\"", scan->last_index + 1,
                      scan->known_last_index, scan->corruption);
     } else if (shorter) {
         logger_error(
@@ -493,8 +493,8 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
         PROBE(SNAPSHOT_CORRUPT);
         /* Continue without a snapshot. If old WAL segments were already removed, the WAL scan reports missing entries,
            and the leader sends its snapshot. */
-        logger_error(logger, "the snapshot is corrupt; recovering the state from the other members", "damage=\"%s\"",
-                     text);
+        logger_error(logger, "the snapshot is corrupt; recovering the state from the other members",
+                     "corruption=\"%s\"", text);
         count_startup_corruption(startup, CORRUPT_SNAPSHOT);
         error = ERR_OK;
         snapshot = (struct snapshot_metadata){0};

@@ -112,7 +112,7 @@ class Servers(Replay):
         for i, node in enumerate(nodes):
             flip(*find(node, "log/*.seg", f"<key {5 + 5 * i:03}>"))
         for node in nodes:
-            e2e.wait_until(lambda: node.metrics()["coracle_damage_repaired_total"] > 0, f"{node.name} has repaired its log")
+            e2e.wait_until(lambda: node.metrics()["coracle_corruptions_repaired_total"] > 0, f"{node.name} has repaired its log")
         kill(nodes)
         self.start(nodes)
         self.assert_hold(nodes, written)

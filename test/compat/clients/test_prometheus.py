@@ -507,7 +507,7 @@ class AlertsTest(e2e.TestCase):
         recording = Recording(cluster.nodes)
         for _ in range(20):
             recording.minute()
-        self.assert_fire(recording, "CoracleMemberUncertain", "CoracleDamage")
+        self.assert_fire(recording, "CoracleMemberUncertain", "CoracleFilesCorrupt")
 
 
 if __name__ == "__main__":

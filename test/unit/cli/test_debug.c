@@ -10,9 +10,9 @@
 #include "replog/files/snapshot_format.h"
 #include "replog/log/wal_format.h"
 
-#define NO_LOG "damage offset=0 what=\"not a WAL segment\"\n"
-#define NO_SNAPSHOT "damage offset=0 what=\"not a snapshot\"\n"
-#define NO_STATE "damage offset=0 what=\"not a Raft state, WAL metadata or snapshot metadata file\"\n"
+#define NO_LOG "corruption offset=0 what=\"not a WAL segment\"\n"
+#define NO_SNAPSHOT "corruption offset=0 what=\"not a snapshot\"\n"
+#define NO_STATE "corruption offset=0 what=\"not a Raft state, WAL metadata or snapshot metadata file\"\n"
 
 static void expect(const struct debug_print_options *options, struct bytes file, bool good, const char *text)
 {
@@ -166,7 +166,7 @@ TEST(a_corrupt_log_segment)
            "batch offset=4096 number=1 blocks=1 first_index=1 last_index=2 last_term=3 commit=0 records=67\n"
            "blocks offset=4608 count=7 state=\"untouched\"\n"
            "bad_batch offset=8192 number=2 blocks=2 last_index=3 last_term=4 reason=\"a block is missing or corrupt\"\n"
-           "blocks offset=8704 count=1 state=\"damaged\"\n"
+           "blocks offset=8704 count=1 state=\"corrupt\"\n"
            "blocks offset=9216 count=6 state=\"untouched\"\n"
            "blocks offset=12288 count=1 state=\"cut\"\n"
            "blocks offset=12800 count=15 state=\"untouched\"\n");
@@ -179,7 +179,7 @@ TEST(a_corrupt_log_segment)
            "first_batch=1\n"
            "batch offset=4096 number=1 blocks=1 first_index=1 last_index=2 last_term=3 commit=0 records=67\n"
            "blocks offset=4608 count=7 state=\"untouched\"\n"
-           "blocks offset=8192 count=1 state=\"damaged\"\n"
+           "blocks offset=8192 count=1 state=\"corrupt\"\n"
            "bad_batch offset=8192 number=2 blocks=2 last_index=3 last_term=4 reason=\"its earlier blocks are missing "
            "or corrupt\"\n"
            "odd_bytes offset=9216 count=100\n");
@@ -187,13 +187,13 @@ TEST(a_corrupt_log_segment)
     /* Without the segment's header, no batch can be read unless the caller knows the log's ID and the file's number. */
     fixture.segments[0].data[20] ^= 1;
     expect(&options, bytes_of(file.data, 8192), false,
-           "segment header=\"damaged\"\n"
-           "blocks offset=4096 count=1 state=\"damaged\"\n"
+           "segment header=\"corrupt\"\n"
+           "blocks offset=4096 count=1 state=\"corrupt\"\n"
            "blocks offset=4608 count=7 state=\"untouched\"\n");
     options.log_id = FIXTURE_LOG_ID;
     options.file = (struct wal_file){1, 1};
     expect(&options, bytes_of(file.data, 8192), false,
-           "segment header=\"damaged\"\n"
+           "segment header=\"corrupt\"\n"
            "batch offset=4096 number=1 blocks=1 first_index=1 last_index=2 last_term=3 commit=0 records=67\n"
            "blocks offset=4608 count=7 state=\"untouched\"\n");
     fixture_free(&fixture);
@@ -262,9 +262,9 @@ TEST(a_snapshot_as_text)
            HEAD "chunk offset=140 type=\"keys\" payload=4\nchunk offset=160 type=\"end\" payload=8\n");
     expect(&options, bytes_of(file.data, 160), false,
            HEAD "chunk offset=140 type=\"keys\" payload=4\n"
-                "damage offset=160 what=\"the file is truncated\"\n");
+                "corruption offset=160 what=\"the file is truncated\"\n");
     file.data[157] ^= 1;
-    expect(&options, buffer_bytes(&file), false, HEAD "damage offset=140 what=\"chunk checksum mismatch\"\n");
+    expect(&options, buffer_bytes(&file), false, HEAD "corruption offset=140 what=\"chunk checksum mismatch\"\n");
     buffer_free(&file);
 }
 
@@ -321,8 +321,8 @@ TEST(state_files_as_json)
         "members=\"node-1@10.0.0.1:6666,node-2@two:7\"\n");
     file[100] ^= 1;
     expect(&options, bytes_of(file, SLOT_BYTES + 7), false,
-           "slot offset=0 kind=\"WAL metadata\" state=\"damaged\"\n"
-           "slot offset=8192 kind=\"unknown\" state=\"damaged\"\n");
+           "slot offset=0 kind=\"WAL metadata\" state=\"corrupt\"\n"
+           "slot offset=8192 kind=\"unknown\" state=\"corrupt\"\n");
     expect(
         &options, bytes_of(NULL, 0), false,
         "slot offset=0 kind=\"unknown\" state=\"empty\"\nslot offset=8192 kind=\"unknown\" state=\"empty\"\n" NO_STATE);

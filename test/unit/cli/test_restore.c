@@ -235,9 +235,9 @@ TEST(backup_reports_a_missing_snapshot)
     assert_int_equal(run(backup_command, "b2.snap --data-dir=empty"), CLI_FAILED);
     assert_int_equal(run(backup_command, "b2.snap --data-dir=nowhere"), CLI_FAILED);
     assert_int_equal(run(backup_command, "b2.snap --snapshot-path=empty"), CLI_FAILED);
-    assert_int_equal(run(backup_command, "b2.snap --damaged"), CLI_USAGE);
+    assert_int_equal(run(backup_command, "b2.snap --allow-corrupt"), CLI_USAGE);
     assert_int_equal(run(backup_command, "b2.snap --data-dir=empty --format=zip"), CLI_USAGE);
-    assert_int_equal(run(backup_command, "- --data-dir=empty --damaged"), CLI_USAGE);
+    assert_int_equal(run(backup_command, "- --data-dir=empty --allow-corrupt"), CLI_USAGE);
     assert_int_equal(run(backup_command, "--data-dir=x"), CLI_USAGE);
     assert_int_not_equal(access("b2.snap", F_OK), 0);
     assert_int_not_equal(access("b2.snap.tmp", F_OK), 0);

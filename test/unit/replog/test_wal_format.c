@@ -275,7 +275,7 @@ TEST(a_block_torn_at_any_byte_is_partial)
     assert_string_equal(wal_block_state_name(WAL_BLOCK_GOOD), "good");
     assert_string_equal(wal_block_state_name(WAL_BLOCK_UNWRITTEN), "untouched");
     assert_string_equal(wal_block_state_name(WAL_BLOCK_PARTIAL), "cut");
-    assert_string_equal(wal_block_state_name(WAL_BLOCK_CORRUPT), "damaged");
+    assert_string_equal(wal_block_state_name(WAL_BLOCK_CORRUPT), "corrupt");
 }
 
 /* This must hold for any earlier use of the file, and for a batch's blocks as well as its padding. */

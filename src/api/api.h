@@ -37,7 +37,7 @@ struct api_encryption {
     bool is_unguarded; /* other hosts can connect without a client certificate or the cluster secret */
     bool has_certificate;
     double certificate_days_left;
-    uint64_t certificates_rejected; /* how often reloading the certificate files failed */
+    uint64_t reloads_failed; /* how often reloading the certificate files failed */
     uint64_t handshakes_closed;
 };
 enum { API_CLIENT_PORT, API_MEMBER_PORT, API_PORT_COUNT };
@@ -102,7 +102,7 @@ struct api_host {
     uint64_t client_bytes_sent, client_bytes_received;
     uint64_t requests_total, requests_failed;
     uint64_t health_successes, health_failures;     /* responses to /health */
-    uint64_t logins_rejected;                       /* logins with a wrong password or an unknown user */
+    uint64_t logins_failed;                         /* logins with a wrong password or an unknown user */
     struct api_method_calls calls[API_METHODS_MAX]; /* per-method gRPC counters, indexed by etcd_method_number */
     /* The time between progress notifications, for watchers that request them; 0 means never. */
     time_ns watch_progress_interval;

@@ -255,7 +255,7 @@ static struct api_encryption certificate_status(const struct os_tls *tls)
     if (report.ends_at == 0) return (struct api_encryption){.handshakes_closed = report.closed_handshakes};
     return (struct api_encryption){.has_certificate = true,
                                    .certificate_days_left = (double)(report.ends_at - (int64_t)time(NULL)) / 86400,
-                                   .certificates_rejected = report.rejected_reloads,
+                                   .reloads_failed = report.rejected_reloads,
                                    .handshakes_closed = report.closed_handshakes};
 }
 

@@ -374,7 +374,7 @@ static uint64_t find_cached_password(struct authenticator *authenticator, const 
     if (!is_proven && timer_is_running(seen->guess_pause, entry.used)) return 0;
     if (seen->digest != entry.digest) {
         timer_set(&seen->guess_pause, entry.used + GUESS_PAUSE);
-        authenticator->api->host->logins_rejected++;
+        authenticator->api->host->logins_failed++;
         login->is_counted = true;
         return 0;
     }

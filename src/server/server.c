@@ -91,7 +91,7 @@ struct server {
     struct authenticator *authenticator;
     struct timer refresh_pause; /* the operating system's stats aren't read again while it runs */
     struct timer denial_log_pause;
-    uint64_t logins_logged; /* host.logins_rejected when rejections were last logged */
+    uint64_t logins_logged; /* host.logins_failed when failed logins were last logged */
     struct api api;
     struct snapshot_downloads downloads;
     struct api_host host;
@@ -138,7 +138,7 @@ static void deliver_password_result(void *user, uint64_t number, enum error erro
 static void server_on_password(void *user, uint64_t number, enum error error, const char *hash, time_ns cpu_time)
 {
     struct server *server = user;
-    if (error == ERR_BAD_PASSWORD) server->host.logins_rejected++;
+    if (error == ERR_BAD_PASSWORD) server->host.logins_failed++;
     deliver_password_result(server, number, error, hash, cpu_time);
 }
 
@@ -563,13 +563,13 @@ static void log_denial(struct server *server, struct denial *denial)
 static void log_rejections(struct server *server)
 {
     struct denial *denial = &kv_users(server->kv)->denial;
-    uint64_t logins = server->host.logins_rejected - server->logins_logged;
+    uint64_t logins = server->host.logins_failed - server->logins_logged;
     if (denial->count + logins == 0 || timer_is_running(server->denial_log_pause, now_of(server))) return;
     if (denial->count > 0) log_denial(server, denial);
     if (logins > 0) {
         logger_warn(server->ports.logger, "failed logins: wrong password or unknown user", "logins=%" PRIu64, logins);
     }
-    server->logins_logged = server->host.logins_rejected;
+    server->logins_logged = server->host.logins_failed;
     timer_set(&server->denial_log_pause, now_of(server) + REJECTIONS_LOG_INTERVAL);
 }
 

@@ -80,7 +80,7 @@ class ChangesTest(Audited):
             )
             # On a very slow machine another member may have become the leader, and dropped the change.
             if response.status == 404:
-                self.assertEqual(line["outcome"], "refused")
+                self.assertEqual(line["outcome"], "rejected")
             else:
                 self.assertEqual((line["outcome"], f'"{line["revision"]}"'), ("ok", response.headers["etag"]))
 
@@ -193,7 +193,7 @@ class RejectionsTest(Audited):
         self.node.request("GET", "/v1/data/app/allowed", headers=alice)
         self.stop_all()
 
-        denied = {"user": "alice", "outcome": "refused", "reason": "permission_denied"}
+        denied = {"user": "alice", "outcome": "rejected", "reason": "permission_denied"}
         for key in ("rest read", "rest-write", "rest-watch", "json-read", "grpc-read", "grpc-write", "grpc-watch"):
             with self.subTest(key):
                 self.assertEqual(self.line(key=key), self.line(key=key, **denied))
@@ -220,9 +220,9 @@ class RejectionsTest(Audited):
         with calls.connect_http2(self.node) as client:
             client.send(client.request("/etcdserverpb.KV/Put", headers=http2.GRPC))
             client.send(http2.frame(http2.DATA, http2.END_STREAM, 1, b"\0\x7f\0\0\0"))  # announces a message of 2 GB
-            self.line(method="/etcdserverpb.KV/Put", outcome="refused", reason="request_too_large")
+            self.line(method="/etcdserverpb.KV/Put", outcome="rejected", reason="request_too_large")
         self.assertRegex(self.line(method=None, reason="request_too_large")["address"], r"^127\.0\.0\.1:")
-        self.line(method=None, outcome="refused", reason="bad_request")
+        self.line(method=None, outcome="rejected", reason="bad_request")
         self.assertNotIn("hidden", self.node.audit.read_text())
 
     def test_reads_are_logged_on_request(self):
@@ -249,13 +249,13 @@ class RejectionsTest(Audited):
                 self.assertEqual(anonymous.request("GET", "/v1/data/" + "f" * 900).status, 401)
         revision = self.put("app/a", headers=basic("alice:hidden alice"))
         self.node.request("GET", "/v1/data/denied", headers=basic("alice:hidden alice"))
-        left_out = self.node.metrics()["coracle_audit_refusals_left_out_total"]
+        omitted = self.node.metrics()["coracle_audit_rejections_omitted_total"]
         self.stop_all()
         self.line(revision=revision, user="alice")
         self.line(key="denied", user="alice")
-        self.assertGreater(left_out, 2000)
-        self.assertEqual(sum(line["count"] for line in self.lines(action="refusals_left_out")), left_out)
-        self.assertEqual(len(self.lines(key="f" * 900)) + left_out, 3000)
+        self.assertGreater(omitted, 2000)
+        self.assertEqual(sum(line["count"] for line in self.lines(action="rejections_omitted")), omitted)
+        self.assertEqual(len(self.lines(key="f" * 900)) + omitted, 3000)
 
 
 class CompletenessTest(Audited):
@@ -322,7 +322,7 @@ class CompletenessTest(Audited):
         for fields, reason in cases:
             with calls.connect_http2(self.node) as client:
                 client.send(client.request("/v1/data", headers=fields))
-                self.line(address=f"127.0.0.1:{client.socket.getsockname()[1]}", outcome="refused", reason=reason)
+                self.line(address=f"127.0.0.1:{client.socket.getsockname()[1]}", outcome="rejected", reason=reason)
 
     def test_a_member_that_logs_less_is_reported(self):
         self.begin(3, **{"audit-reads": "true"})

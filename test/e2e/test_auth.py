@@ -280,13 +280,13 @@ write      keys from "x" onward
         logins = [self.enterContext(socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S)) for _ in range(400)]
         for one in logins:
             one.sendall(f"GET /v1/data/message HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic {credentials}\r\n\r\n".encode())
-        e2e.wait_until(lambda: node.metrics()["coracle_logins_refused_total"] > 2, "the logins are queued")
+        e2e.wait_until(lambda: node.metrics()["coracle_logins_failed_total"] > 2, "the logins are queued")
         time.sleep(0.6)  # an earlier half-close means that the client still waits
         for one in logins:
             one.shutdown(socket.SHUT_WR)
         for one in logins:
             select.select([one], [], [], e2e.WAIT_S)
-        self.assertLess(node.metrics()["coracle_logins_refused_total"], len(logins))
+        self.assertLess(node.metrics()["coracle_logins_failed_total"], len(logins))
 
     def test_wrong_passwords_do_not_lock_an_account(self):
         self.enable()

@@ -52,7 +52,7 @@ class TrustedProxiesTest(Audited):
         for client in ("192.0.2.1", "2001:db8::2"):
             for protocol, proxy in (("http1", first), ("http2", second), ("grpc", second)):
                 self.line(key=f"{protocol}-{client}", address=client, proxy=proxy)
-            self.line(outcome="refused", address=client, proxy=second)
+            self.line(outcome="rejected", address=client, proxy=second)
         self.assertNotIn("proxy", self.line(key="own", address=first))
 
     def test_a_greedy_client_leaves_the_others_of_its_proxy_their_share(self):
@@ -62,7 +62,7 @@ class TrustedProxiesTest(Audited):
         for client in ("192.0.2.1", "192.0.2.2"):
             http2.send("/v3/lease/grant", GRANT, headers=via(client))
             http2.send("/etcdserverpb.Lease/LeaseGrant", grpc(b"\x08\x7f"), "application/grpc", headers=via(client))
-        e2e.wait_until(lambda: len(self.lines(address="192.0.2.1", outcome="refused")) == 3, "the greedy client's rejections")
+        e2e.wait_until(lambda: len(self.lines(address="192.0.2.1", outcome="rejected")) == 3, "the greedy client's rejections")
         e2e.wait_until(lambda: len(self.lines(address="192.0.2.2", outcome="ok")) == 2, "the other client's leases")
         self.assertGreater(self.fill_share_of_leases(http1, "192.0.2.3"), 0)
 

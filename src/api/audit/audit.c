@@ -170,7 +170,7 @@ struct audit {
     uint64_t forgotten_sequence;
 
     uint32_t budget_used_bytes[USER_BUDGETS + ANONYMOUS_BUDGETS];
-    uint64_t left_out, left_out_logged;
+    uint64_t omitted, omitted_logged;
     time_ns swept_at, warns_at;
     uint64_t missing_logged, gaps_logged;
     /* The members that were already logged as having a lower audit level than this node; 0 in a free slot. */
@@ -205,25 +205,25 @@ static bool charge_line_budget(struct audit *audit, uint32_t budget)
     uint32_t *used = &audit->budget_used_bytes[budget];
     bool fits = *used < BUDGET_BYTES_MAX;
     if (fits) *used += (uint32_t)audit->line.size;
-    audit->left_out += !fits;
+    audit->omitted += !fits;
     return fits;
 }
 
 static void write_rejected(struct audit *audit, uint32_t budget, const char *reason)
 {
-    append_word(&audit->line, "outcome", "refused");
+    append_word(&audit->line, "outcome", "rejected");
     append_word(&audit->line, "reason", reason);
     if (charge_line_budget(audit, budget)) audit->sink->write(audit->sink, buffer_bytes(&audit->line), true);
 }
 
 static void log_suppressed_count(struct audit *audit)
 {
-    if (audit->left_out == audit->left_out_logged) return;
+    if (audit->omitted == audit->omitted_logged) return;
     struct buffer *line = audit_line_begin(audit, NULL, 0);
-    append_word(line, "action", "refusals_left_out");
-    audit_append_number(line, "count", audit->left_out - audit->left_out_logged);
+    append_word(line, "action", "rejections_omitted");
+    audit_append_number(line, "count", audit->omitted - audit->omitted_logged);
     audit->sink->write(audit->sink, buffer_bytes(line), true);
-    audit->left_out_logged = audit->left_out;
+    audit->omitted_logged = audit->omitted;
 }
 
 /* The state of writing continuation lines. These lines follow an audit line whose key list didn't fit, and contain the
@@ -780,7 +780,7 @@ void audit_note_member(struct audit *audit, const struct configuration *members,
 struct audit_status audit_status(const struct audit *audit)
 {
     return (struct audit_status){
-        .sink = audit->sink->state(audit->sink), .rejections_left_out = audit->left_out, .level = level_of(audit)};
+        .sink = audit->sink->state(audit->sink), .rejections_omitted = audit->omitted, .level = level_of(audit)};
 }
 
 void audit_append_writers(const struct audit *audit, store_revision from, store_revision to, struct buffer *out)

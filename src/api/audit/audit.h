@@ -46,7 +46,7 @@ void audit_note_member(struct audit *audit, const struct configuration *members,
 
 struct audit_status {
     struct audit_sink_state sink;
-    uint64_t rejections_left_out;
+    uint64_t rejections_omitted;
     enum audit_level level;
 };
 struct audit_status audit_status(const struct audit *audit);

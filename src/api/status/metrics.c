@@ -491,7 +491,7 @@ static void write_encryption(struct buffer *out, const struct api_host *host)
 {
     static const char *const ports[] = {[API_CLIENT_PORT] = "api_port", [API_MEMBER_PORT] = "rpc_port"};
     static const char exposed[] = "coracle_unencrypted_port", days[] = "coracle_certificate_days_left",
-                      rejected[] = "coracle_certificates_refused_total",
+                      failed[] = "coracle_certificate_reloads_failed_total",
                       closed[] = "coracle_tls_handshakes_closed_total";
     metric_header(out, exposed, "gauge", "1 if other hosts can connect to this port without TLS.");
     for (unsigned i = 0; i < API_PORT_COUNT; i++) {
@@ -502,10 +502,10 @@ static void write_encryption(struct buffer *out, const struct api_host *host)
         if (!host->encryption[i].has_certificate) continue;
         buffer_append_format(out, "%s{port=\"%s\"} %.9g\n", days, ports[i], host->encryption[i].certificate_days_left);
     }
-    metric_header(out, rejected, "counter", "Certificate reloads that failed because the new files were invalid.");
+    metric_header(out, failed, "counter", "Certificate reloads that failed because the new files were invalid.");
     for (unsigned i = 0; i < API_PORT_COUNT; i++) {
-        buffer_append_format(out, "%s{port=\"%s\"} %" PRIu64 "\n", rejected, ports[i],
-                             host->encryption[i].certificates_rejected);
+        buffer_append_format(out, "%s{port=\"%s\"} %" PRIu64 "\n", failed, ports[i],
+                             host->encryption[i].reloads_failed);
     }
     metric_header(out, closed, "counter", "Inbound TLS handshakes that timed out, or were evicted for others.");
     for (unsigned i = 0; i < API_PORT_COUNT; i++) {
@@ -544,9 +544,9 @@ static void write_audit(struct buffer *body, const struct audit *audit)
         body, "coracle_audit_gaps_total",
         "Gaps of unknown size in the audit log: its file was deleted, moved or truncated, or the node crashed.",
         status.sink.gap_count);
-    metric_counter(body, "coracle_audit_refusals_left_out_total",
+    metric_counter(body, "coracle_audit_rejections_omitted_total",
                    "Rejected requests omitted from the audit log because their sender exceeded its rate limit.",
-                   status.rejections_left_out);
+                   status.rejections_omitted);
 }
 
 /* An unknown age is written as +Inf, so that it triggers every alert threshold. */
@@ -652,8 +652,8 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
         metric_gauge(&body, "etcd_debugging_auth_revision",
                      "The auth revision, which increases with each change of users, roles or permissions.",
                      kv_users(api->kv)->revision);
-        metric_counter(&body, "coracle_logins_refused_total", "Logins with a wrong password or an unknown user.",
-                       api->host->logins_rejected);
+        metric_counter(&body, "coracle_logins_failed_total", "Logins with a wrong password or an unknown user.",
+                       api->host->logins_failed);
         struct kv_status kv = kv_status(api->kv);
         write_limits(&body, &kv);
         write_prefix_quotas(&body, &kv, &fullest);

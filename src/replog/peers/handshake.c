@@ -424,7 +424,7 @@ static void reject_second_process(struct peer_connection *connection, struct pee
     if (!peer->second_process_logged) {
         logger_warn(connection->peers->ports->logger,
                     "two processes claim to be the same member; rejecting the newer one",
-                    "node=%s connected_from=%s refused_from=%s", peer->member.node_id, peer->connection->url.host,
+                    "node=%s connected_from=%s rejected_from=%s", peer->member.node_id, peer->connection->url.host,
                     connection->url.host);
     }
     peer->second_process_logged = true;
@@ -713,7 +713,7 @@ static void record_rejected_as_duplicate(struct peers *peers, struct peer *peer)
     if (timer_is_running(peer->duplicate_grace, now) || peer->duplicate_logged) return;
     peer->duplicate_logged = true;
     logger_error(peers->ports->logger, "another process is already connected as this member",
-                 "node=%s refused_by=%s advice=\"See 'A peer is rejected' in docs/guides/troubleshooting.md.\"",
+                 "node=%s rejected_by=%s advice=\"See 'A peer is rejected' in docs/guides/troubleshooting.md.\"",
                  peers->config->node_id, peer->member.node_id);
 }
 

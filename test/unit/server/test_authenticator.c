@@ -292,7 +292,7 @@ TEST_WITH(the_cache_tests_no_guesses, begin, finish)
 
     assert_false(is_cached_for(&guesser, "ann:first guess"));
     assert_true(awaited_request.check_password.is_counted);
-    assert_int_equal(fixture.api.host->logins_rejected, 1);
+    assert_int_equal(fixture.api.host->logins_failed, 1);
     assert_true(is_cached_for(&honest, "ann:ann's"));
     assert_false(is_cached_for(&guesser, "ann:ann's"));
 

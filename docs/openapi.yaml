@@ -900,7 +900,7 @@ paths:
       operationId: metrics
       summary: Returns metrics in Prometheus' text format
       parameters:
-        - {name: folders, in: query, description: 'Needed for the metrics of the largest prefixes if authentication is on. The caller must be allowed to read all keys. The value is ignored', allowEmptyValue: true, schema: {type: string}}
+        - {name: prefixes, in: query, description: 'Needed for the metrics of the largest prefixes if authentication is on. The caller must be allowed to read all keys. The value is ignored', allowEmptyValue: true, schema: {type: string}}
       responses:
         '200': {description: The metrics, content: {text/plain: {}}}
         '400': {$ref: '#/components/responses/Error'}

@@ -277,8 +277,8 @@ CONDITIONAL_METRICS = [
     "A witness has no metrics about keys, leases, watches, quotas or backups. A node that hasn't joined a cluster yet also lacks those about Raft.",
     "`coracle_audit_…` needs `--audit-log`, and `coracle_certificate_days_left` needs a certificate.",
     "`coracle_archive_target_…`, `coracle_archive_drill_…` and `coracle_backup_…` appear after the first archive, restore drill or backup.",
-    """`coracle_folder_…` names key prefixes, so it isn't served on `--listen-metrics-urls`. With authentication, request `/metrics?folders` as a user who
-    may read all keys. `coracle_folder_quota_…` needs a [quota](../guides/quotas.md).""",
+    """Metrics with the label `prefix` reveal parts of keys, so they aren't served on `--listen-metrics-urls`. With authentication, request
+    `/metrics?prefixes` as a user who may read all keys. Those among them that begin with `coracle_prefix_quota_` need a [quota](../guides/quotas.md).""",
 ]
 
 ETCD_METRICS = """These have etcd's names, types and labels, so alerts and dashboards made for etcd work unchanged.

@@ -116,7 +116,7 @@ static const struct route {
     {"/console/", READS, api_console, IS_STATIC, {NULL}},
     {"/console", READS, api_root, IS_STATIC, {NULL}},
     {"/", READS, api_root, IS_STATIC, {NULL}},
-    {"/metrics", READS, api_metrics, IS_CHECK, {"folders"}},
+    {"/metrics", READS, api_metrics, IS_CHECK, {"prefixes"}},
 };
 
 /* Returns the first route that has the path and one of the methods, or NULL. */

@@ -183,8 +183,8 @@ class RejectionsTest(Audited):
         self.gateway("kv/txn", {"success": [{"request_range": {"key": b64(b"json-txn")}}]}, alice)
         self.gateway("auth/user/add", {"name": "mallory", "password": "hidden"}, alice)
         self.gateway("maintenance/snapshot", {}, alice)
-        self.node.request("GET", "/metrics?folders", headers=alice)
-        self.node.request("GET", "/metrics?folders", headers=basic("root:hidden guess"))
+        self.node.request("GET", "/metrics?prefixes", headers=alice)
+        self.node.request("GET", "/metrics?prefixes", headers=basic("root:hidden guess"))
         self.run_as("alice")
         for command in ("get grpc-read", "put grpc-write hidden", "watch grpc-watch"):
             self.run_failing(1, "", *command.split())

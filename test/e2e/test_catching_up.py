@@ -73,10 +73,10 @@ class CatchingUpTest(e2e.TestCase):
                 self.assertIn(b"timed out" if path.endswith(("/Watch", "KeepAlive")) else b"no leader", trailers, path)
         self.assertIn("caught up", self.assert_json_error(send(stale, None, "GET", LOCAL_READ), 503, "no_leader"))
 
-        for path in ("/livez", "/health?serializable=true", "/v1/cluster", "/v1/findings", "/metrics", "/metrics?folders=true", "/version"):
+        for path in ("/livez", "/health?serializable=true", "/v1/cluster", "/v1/findings", "/metrics", "/metrics?prefixes=true", "/version"):
             response = send(stale, None, "GET", path)
             self.assertEqual(response.status, 200, path)
-            self.assertNotRegex(response.body, b"classified|coracle_folder_", path)
+            self.assertNotRegex(response.body, b"classified|prefix=", path)
         for path in server_methods().keys() - methods.keys():
             self.assertIsNotNone(call(stale, path)[0], path)
         self.assertEqual(send(stale, None, "GET", "/readyz/serializable_read").status, 503)

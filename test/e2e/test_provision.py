@@ -92,8 +92,8 @@ class RootPasswordTest(AccessTest):
             for path, (message, trailers) in zip(methods, calls):
                 self.assertIsNone(message, path)
                 self.assertIn(b"until authentication is on", trailers, path)
-        for path in ("/v1/cluster", "/v1/findings", "/metrics?folders=true"):
-            self.assertNotRegex(send(node, None, "GET", path).body, b"classified|coracle_folder_", path)
+        for path in ("/v1/cluster", "/v1/findings", "/metrics?prefixes=true"):
+            self.assertNotRegex(send(node, None, "GET", path).body, b"classified|prefix=", path)
         self.assertEqual(node.log().count("ready to serve"), ready_lines)
 
         self.restart(node, remove=[ENDLESS_HASH, "--api-timeout=500"])

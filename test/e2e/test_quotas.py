@@ -77,8 +77,8 @@ class QuotaTest(CommandLine, archiver.TestCase):
         self.assert_full(self.node)
         metrics = self.node.metrics()
         self.assertEqual((metrics["coracle_prefix_quota_fullest_ratio"], metrics["coracle_prefix_quota_rejections_total"]), (1, 1))
-        self.assertEqual([metrics[f'coracle_folder_quota_{name}{{folder="app/b/"}}'] for name in ("used_keys", "keys")], [1, 2])
-        self.assertNotIn('coracle_folder_quota_keys{folder="app/"}', metrics)
+        self.assertEqual([metrics[f'coracle_prefix_quota_{name}{{prefix="app/b/"}}'] for name in ("used_keys", "keys")], [1, 2])
+        self.assertNotIn('coracle_prefix_quota_keys{prefix="app/"}', metrics)
 
         self.run_ok("quota", "set", "app/", "--bytes=38")
         self.assertEqual([what for what in self.diagnostics() if "quota" in what], ["app/a/ has used 100 % of its quota of keys"])
@@ -89,6 +89,7 @@ class QuotaTest(CommandLine, archiver.TestCase):
         with tarfile.open(bundle) as tar:
             contents = b"".join(tar.extractfile(member).read() for member in tar if member.name.endswith(("findings.json", "metrics.txt")))
         self.assertIn(b"A prefix has used 100 %", contents)
+        self.assertIn(b"\ncoracle_prefix_quota_fullest_ratio 1\n", contents)
         self.assertNotIn(b"app/", contents)
 
     def diagnostics(self, *flags):

@@ -46,7 +46,7 @@ class UsageTest(CommandLine):
         for key in ("a%0A%22%7D/x", "%FF%1B/x", "%00/x"):
             node.request("PUT", f"/v1/data/{key}", b"")
         self.assertEqual([row.split()[-1] for row in self.rows()[:3]], [r'"a\n\"}/"', r'"\xff\x1b/"', r'"\x00/"'])
-        self.assertEqual(node.metrics()['coracle_folder_keys{folder="a%0A%22%7D/"}'], 1)
+        self.assertEqual(node.metrics()['coracle_prefix_keys{prefix="a%0A%22%7D/"}'], 1)
 
     def test_names_are_only_for_those_who_may_read_them(self):
         port = e2e.free_ports(1)[0]
@@ -58,14 +58,14 @@ class UsageTest(CommandLine):
                 headers = {"Authorization": "Basic " + base64.b64encode(f"{user}:sesame".encode()).decode()} if user else {}
                 client.request("GET", "/v1/data/motto", headers=headers)
                 response = client.request("GET", path, headers=headers if "?" in path else {})
-            return response.status, [line for line in response.body.decode().splitlines() if "folder=" in line]
+            return response.status, [line for line in response.body.decode().splitlines() if "prefix=" in line]
 
         status, shown = metrics()
-        for line in ('bytes{folder="app/"} 1200', 'history_bytes{folder="gone/"} 5006', 'recent_changes{folder="app/"} 3'):
-            self.assertIn(f"coracle_folder_{line}", shown)
+        for line in ('bytes{prefix="app/"} 1200', 'history_bytes{prefix="gone/"} 5006', 'recent_changes{prefix="app/"} 3'):
+            self.assertIn(f"coracle_prefix_{line}", shown)
         self.assertEqual((status, len(shown)), (200, 8))
         self.assertEqual(metrics(port=port), (200, []))
-        self.assertEqual(metrics("/metrics?folders", port), (403, []))
+        self.assertEqual(metrics("/metrics?prefixes", port), (403, []))
         password = self.directory() / "password"
         password.write_text("sesame")
         for name in ("root", "alice"):
@@ -74,9 +74,9 @@ class UsageTest(CommandLine):
         self.run_ok("role", "grant-permission", "app", "read", "app/", "--prefix")
         self.run_ok("user", "grant-role", "alice", "app")
         self.run_ok("auth", "enable")
-        self.assertEqual(metrics("/metrics?folders=true", user="root"), (200, shown))
-        self.assertEqual(metrics("/metrics?folders", user="alice"), (403, []))
-        self.assertEqual(metrics("/metrics?folders"), (401, []))
+        self.assertEqual(metrics("/metrics?prefixes=true", user="root"), (200, shown))
+        self.assertEqual(metrics("/metrics?prefixes", user="alice"), (403, []))
+        self.assertEqual(metrics("/metrics?prefixes"), (401, []))
         self.assertEqual(metrics(user="root"), (200, []))
         alice = ("--user=alice", f"--password-file={password}")
         self.assertEqual(self.rows("app/", *alice)[-1], "2 1.2 kB 1.3 kB 3 (total)")
@@ -88,8 +88,8 @@ class UsageTest(CommandLine):
         node = self.nodes.nodes[0]
         for key in ("compact_rev_key", *(f"/registry/kind-{i}/x" for i in range(30))):
             self.run_ok("put", key, "x" * 100)
-        names = [name for name in node.metrics() if name.startswith("coracle_folder_keys")]
-        self.assertEqual(names, [f'coracle_folder_keys{{folder="/registry/kind-{i}/"}}' for i in range(10, 20)])
+        names = [name for name in node.metrics() if name.startswith("coracle_prefix_keys")]
+        self.assertEqual(names, [f'coracle_prefix_keys{{prefix="/registry/kind-{i}/"}}' for i in range(10, 20)])
 
     def test_many_keys(self):
         """A scan takes many loop iterations. Its client may disconnect meanwhile, and the scan for the metrics continues in the background."""
@@ -102,7 +102,7 @@ class UsageTest(CommandLine):
                 leaving.sendall(b"GET /v1/usage HTTP/1.1\r\nHost: localhost\r\n\r\n")
         response = json.loads(self.run_ok("usage", "--json"))
         self.assertEqual((response["keys"], response["items"], response["bytes"], len(response["largest"])), (KEYS + 1, KEYS + 1, KEYS * 32 + 7, 20))
-        e2e.wait_until(lambda: node.metrics().get('coracle_folder_keys{folder="last/"}') == 1, "the metrics of a folder")
+        e2e.wait_until(lambda: node.metrics().get('coracle_prefix_keys{prefix="last/"}') == 1, "the metrics of a prefix")
         self.assertEqual(node.stop(), 0)
 
 

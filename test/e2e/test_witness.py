@@ -172,9 +172,9 @@ class ClientsTest(TwoAndOne):
 
         for path in ("/health", "/livez", "/readyz", "/version"):
             e2e.wait_until(lambda: self.witness.request("GET", path).status == 200, path)
-        metrics = self.witness.request("GET", "/metrics?folders").body.decode()
+        metrics = self.witness.request("GET", "/metrics?prefixes").body.decode()
         self.assertIn("\ncoracle_is_witness 1\n", metrics)
-        self.assertNotRegex(metrics, "classified|mvcc_db_|mvcc_keys|_revision|quota_backend|coracle_store|coracle_folder|coracle_alarms")
+        self.assertNotRegex(metrics, "classified|mvcc_db_|mvcc_keys|_revision|quota_backend|coracle_store|coracle_prefix|coracle_alarms")
         status = archiver.call(self.witness, "maintenance/status", {})
         self.assertEqual({"dbSize", "dbSizeInUse", "dbSizeQuota", "revision"} & {*status, *status["header"]}, set())
         e2e.wait_until(lambda: peer_address(self.leader) not in json.dumps(self.witness.cluster()), "it withholds the addresses")

@@ -165,7 +165,7 @@ bool api_scan_prefixes(struct api *api)
 bool api_wants_prefix_metrics(const struct http1_request *request)
 {
     return bytes_equal(request->path, bytes_of_string("/metrics")) &&
-           http1_query_parameter(request->query, "folders").data != NULL;
+           http1_query_parameter(request->query, "prefixes").data != NULL;
 }
 
 static enum error check_metrics(const struct api_call *call, bool has_caller)
@@ -186,7 +186,7 @@ static void write_metric(const struct usage_scan *scan, const char *name, size_t
         if (item->name.size > METRICS_NAME_BYTES_MAX) continue;
         uint64_t value;
         memcpy(&value, (const char *)&item->usage + offset, sizeof value);
-        buffer_append_format(out, "%s{folder=\"", name);
+        buffer_append_format(out, "%s{" USAGE_METRICS_LABEL "=\"", name);
         buffer_append_for_url(out, buffer_bytes(&item->name));
         buffer_append_format(out, "\"} %" PRIu64 "\n", value);
     }
@@ -203,7 +203,7 @@ static void write_quota_metric(const struct prefix_survey *survey, const char *n
         memcpy(&value, (const char *)use + offset, sizeof value);
         bool is_limit = offset < offsetof(struct prefix_use, used);
         if (use->prefix.size > METRICS_NAME_BYTES_MAX || (is_limit && value == 0)) continue;
-        buffer_append_format(out, "%s{folder=\"", name);
+        buffer_append_format(out, "%s{" USAGE_METRICS_LABEL "=\"", name);
         buffer_append_for_url(out, use->prefix);
         buffer_append_format(out, "\"} %" PRIu64 "\n", value);
     }
@@ -227,22 +227,22 @@ enum error api_write_prefix_metrics(const struct api_call *call, const struct ht
         api_scan_prefixes(api);
     }
     const struct usage_scan *scan = &prefixes->shown;
-    write_metric(scan, "coracle_folder_keys", offsetof(struct usage_counts, keys),
+    write_metric(scan, "coracle_prefix_keys", offsetof(struct usage_counts, keys),
                  "Keys under each of the largest prefixes.", out);
-    write_metric(scan, "coracle_folder_bytes", offsetof(struct usage_counts, bytes),
+    write_metric(scan, "coracle_prefix_bytes", offsetof(struct usage_counts, bytes),
                  "Bytes of keys and values under each of the largest prefixes.", out);
-    write_metric(scan, "coracle_folder_history_bytes", offsetof(struct usage_counts, history_bytes),
+    write_metric(scan, "coracle_prefix_history_bytes", offsetof(struct usage_counts, history_bytes),
                  "Bytes of old versions under each of the largest prefixes.", out);
-    write_metric(scan, "coracle_folder_recent_changes", offsetof(struct usage_counts, changes),
+    write_metric(scan, "coracle_prefix_recent_changes", offsetof(struct usage_counts, changes),
                  "Changes in the last five minutes under each of the largest prefixes.", out);
 
-    write_quota_metric(fullest, "coracle_folder_quota_keys", offsetof(struct prefix_use, limit.keys),
+    write_quota_metric(fullest, "coracle_prefix_quota_keys", offsetof(struct prefix_use, limit.keys),
                        "The limit on keys of each of the prefixes that are nearest to their quotas.", out);
-    write_quota_metric(fullest, "coracle_folder_quota_bytes", offsetof(struct prefix_use, limit.bytes),
+    write_quota_metric(fullest, "coracle_prefix_quota_bytes", offsetof(struct prefix_use, limit.bytes),
                        "The limit on bytes of each of the prefixes that are nearest to their quotas.", out);
-    write_quota_metric(fullest, "coracle_folder_quota_used_keys", offsetof(struct prefix_use, used.keys),
+    write_quota_metric(fullest, "coracle_prefix_quota_used_keys", offsetof(struct prefix_use, used.keys),
                        "Keys under each of the prefixes that are nearest to their quotas.", out);
-    write_quota_metric(fullest, "coracle_folder_quota_used_bytes", offsetof(struct prefix_use, used.bytes),
+    write_quota_metric(fullest, "coracle_prefix_quota_used_bytes", offsetof(struct prefix_use, used.bytes),
                        "Bytes of keys and values under each of the prefixes that are nearest to their quotas.", out);
     return ERR_OK;
 }

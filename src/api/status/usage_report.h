@@ -14,8 +14,8 @@
 #include "api/api.h"
 #include "store/prefix_usage.h"
 
-/* The names of all per-prefix metrics start with this string. */
-#define USAGE_METRICS "coracle_folder_"
+/* The label of all metrics that reveal a key prefix. It is their only one. */
+#define USAGE_METRICS_LABEL "prefix"
 
 /* The state of the background scan that finds the largest key prefixes for /metrics. Starts zero-initialized. */
 struct largest_prefixes {

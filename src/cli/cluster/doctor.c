@@ -89,13 +89,20 @@ static void append_member_endpoints(const struct remote_options *options, const 
     }
 }
 
+/* Returns true if the line is a metric whose label is a key prefix. Nodes of release 0.8 call that label "folder". */
+static bool is_prefix_metric(const char *line, size_t size)
+{
+    static const char label[] = "{" USAGE_METRICS_LABEL "=\"", old_label[] = "{folder=\"";
+    return memmem(line, size, label, strlen(label)) != NULL || memmem(line, size, old_label, strlen(old_label)) != NULL;
+}
+
 /* Appends the response without the per-prefix usage metrics, whose labels contain parts of stored keys. */
 static void append_without_prefix_metrics(const char *response, struct buffer *out)
 {
     while (response[0] != '\0') {
         size_t size = strcspn(response, "\n");
         size += response[size] == '\n';
-        if (strncmp(response, USAGE_METRICS, strlen(USAGE_METRICS)) != 0) buffer_append(out, response, size);
+        if (!is_prefix_metric(response, size)) buffer_append(out, response, size);
         response += size;
     }
 }

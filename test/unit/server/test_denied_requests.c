@@ -207,7 +207,7 @@ TEST_WITH(no_route_looks_at_keys_without_permission, hide_keys, restore_keys)
         {"GET", "?prefix=hidden/", "Accept: */*", ""},
         {"GET", "?prefix=hidden/&revision=2", "Accept: */*", ""},
         {"GET", "?prefix=hidden/&from_revision=2", "Accept: */*", ""},
-        {"GET", "?folders=true", "Accept: */*", ""},
+        {"GET", "?prefixes=true", "Accept: */*", ""},
         {"PUT", "", "Accept: */*", "value"},
         {"PUT", "?ttl=60", "If-Match: *", "value"},
         {"PUT", "?prefix=hidden/&keys=1", "Accept: */*", ""},

@@ -211,7 +211,7 @@ groups:
           summary: "{{ $labels.instance }} reports the alarm {{ $labels.type }}."
           description: "NOSPACE: the quota was exceeded or a disk is full, and puts are rejected. CORRUPT: members differ, and all changes are rejected. See docs/guides/troubleshooting.md."
 
-      - alert: CoracleMemberUncertain
+      - alert: CoracleMemberRecovering
         expr: coracle_raft_recovering == 1
         for: 15m
         labels: {severity: warning}
@@ -219,7 +219,7 @@ groups:
           summary: "{{ $labels.instance }} has lost some or all of its data, and hasn't caught up."
           description: "This member doesn't count toward a quorum until it has received the missing data from the others. Its log names the members that it waits for."
 
-      - alert: CoracleCertificateEnds
+      - alert: CoracleCertificateExpires
         expr: coracle_certificate_days_left < 14
         for: 1h
         labels: {severity: warning}

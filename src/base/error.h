@@ -95,7 +95,7 @@
     X(ERR_AUTH_DISABLED,          "authentication_is_off",   "authentication is not enabled",                                       409,  9, false, SCOPE_REQUEST) \
     X(ERR_NO_ROOT_USER,           "no_root_user",            "create the user root before enabling authentication",                 409,  9, false, SCOPE_REQUEST) \
     X(ERR_NO_ROOT_ROLE,           "no_root_role",            "grant the role root to the user root before enabling authentication", 409,  9, false, SCOPE_REQUEST) \
-    X(ERR_INVALID_AUTH_CHANGE,    "bad_change_of_rights",    "invalid change: root would lose its permissions, or the key range is empty", 400,  3, false, SCOPE_REQUEST) \
+    X(ERR_INVALID_AUTH_CHANGE,    "bad_permission_change",   "invalid change: root would lose its permissions, or the key range is empty", 400,  3, false, SCOPE_REQUEST) \
     X(ERR_NO_USER_NAME,           "no_user_name",            "the user name is missing",                                            400,  3, false, SCOPE_REQUEST) \
     X(ERR_USER_EXISTS,            "user_exists",             "the user already exists",                                             409,  9, false, SCOPE_REQUEST) \
     X(ERR_USER_NOT_FOUND,         "user_not_found",          "user not found",                                                      404,  9, false, SCOPE_REQUEST) \
@@ -106,7 +106,7 @@
     X(ERR_PERMISSION_NOT_GRANTED, "permission_not_granted",  "the role has no permission for exactly this range",                   409,  9, false, SCOPE_REQUEST) \
     /* certificates */ \
     X(ERR_UNTRUSTED,              "untrusted",               "the peer's certificate doesn't match its address",                    403,  7, false, SCOPE_CONNECTION) \
-    X(ERR_PEER_UNAUTHENTICATED,   "unproven",                "the node failed to authenticate as a cluster member",                 403,  7, false, SCOPE_CONNECTION) \
+    X(ERR_PEER_UNAUTHENTICATED,   "peer_unauthenticated",    "the node failed to authenticate as a cluster member",                 403,  7, false, SCOPE_CONNECTION) \
     /* budgets */ \
     X(ERR_TOO_MANY_LEASES,        "too_many_leases",         "this client has reached its limit of leases; revoke some",            507,  8, false, SCOPE_REQUEST) \
     /* witnesses */ \

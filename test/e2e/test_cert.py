@@ -238,7 +238,7 @@ class ShowTest(Certificates):
         self.assertIn(certificate["days_left"], (364, 365))
         self.assertEqual(certificate["issuer"], ca["certificates"][0]["subject"])
         self.assertEqual(root["certificates"][0]["uses"], ["client"])
-        self.assertEqual(ca["certificates"][0]["uses"], ["authority"])
+        self.assertEqual(ca["certificates"][0]["uses"], ["ca"])
         self.assertEqual((key["key"], key["certificates"]), (True, []))
         text = self.run_cert("show", "certs/node-1.crt")
         self.assertIn("usable as  node (server and client)\n  covers     node-1, localhost, 127.0.0.1, ::1, 10.0.0.1\n", text)

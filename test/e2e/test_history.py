@@ -267,7 +267,7 @@ class UndoTest(HistoryCase):
         self.assertEqual(self.contents("app"), present)
 
         report = json.loads(self.out("undo", "app/", to, "--only-deleted", "--drop-leases", "--include-leased", "--yes", "--json"))
-        self.assertEqual([(key["k"], key["action"]) for key in report["keys"]], [(f"app/{k}", "put_back") for k in ("deleted", "leased", "session")])
+        self.assertEqual([(key["k"], key["action"]) for key in report["keys"]], [(f"app/{k}", "recreate") for k in ("deleted", "leased", "session")])
         self.assertEqual(self.contents("app"), present | {f"app/{k}": "old" for k in ("deleted", "leased", "session")})
 
     def test_locks_are_neither_revived_nor_taken_away(self):
@@ -333,7 +333,7 @@ class UndoTest(HistoryCase):
         self.assert_changes_nothing("300 keys", "app/a", then)
         self.assertIn("300 keys", self.run_command("undo", "app/a", then, "--dry-run", code=1).stderr)
         report = json.loads(self.out("undo", "app/", then, "--yes", "--json"))
-        self.assertEqual([key["action"] for key in report["keys"]], ["put_back"] * 300 + ["delete"] * 300)
+        self.assertEqual([key["action"] for key in report["keys"]], ["recreate"] * 300 + ["delete"] * 300)
         self.assertEqual(self.contents("app/"), before)
 
     def test_it_does_not_begin_without_space_in_the_cluster(self):

@@ -387,7 +387,7 @@ class OperatorTest(e2e.TestCase):
             file.write_text("s" * 32 if i < 2 else "x" * 32)
             machines.start(node, f"node-{i + 1}", f"--cluster-config-path={path}", f"--cluster-secret-file={file}")
         *rest, last = machines.nodes
-        e2e.wait_until(lambda: "code=unproven" in last.log() and "missing=" in last.log(), "node-3 says what is wrong")
+        e2e.wait_until(lambda: "code=peer_unauthenticated" in last.log() and "missing=" in last.log(), "node-3 says what is wrong")
         self.assertIsNone(last.cluster())
         last.kill()
         file.write_text("s" * 32)

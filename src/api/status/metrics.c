@@ -201,7 +201,7 @@ static void write_store(struct buffer *out, const struct store *store)
 static void write_limits(struct buffer *out, const struct kv_status *status)
 {
     metric_gauge(
-        out, "coracle_history_budget_bytes",
+        out, "coracle_history_limit_bytes",
         "The smallest history_bytes setting of all members. Part of the quota. Memory or disk may set a lower limit.",
         status->history_bytes_budget);
     metric_counter(out, "coracle_history_early_compactions_total",

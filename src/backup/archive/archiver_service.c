@@ -845,7 +845,7 @@ static void write_archive_metrics(struct archiver_service *service, const struct
          status->safe_revision != 0 ? (double)now.wall_ms / 1000 - age_s : 0},
         {"safe_revision", "The newest revision that can be restored; 0 if there is none.",
          (double)status->safe_revision},
-        {"copy_timestamp_seconds", "Unix time of the base backup for the newest restorable revision.",
+        {"base_backup_timestamp_seconds", "Unix time of the base backup for the newest restorable revision.",
          (double)status->backup_ms / 1000},
         {"size_bytes", "Total size of the archive's files, rounded up to whole MiB.",
          (double)coarse_archive_bytes(status)},

@@ -68,7 +68,7 @@ static void print_check_json(const struct archive *archive, const struct archive
     struct buffer out = {0};
     json_append_format(
         &out,
-        "{'files':%lu,'size_bytes':%lu,'full_copies':%zu,'timeline':%lu,'stopped':%hhd,'stray_files':%lu,'spans':[",
+        "{'files':%lu,'size_bytes':%lu,'base_backups':%zu,'timeline':%lu,'stopped':%hhd,'stray_files':%lu,'spans':[",
         check->file_count, check->size_bytes, archive->catalog.count, archive->newest.timeline,
         (bool)archive->newest.is_last, archive->stray_count);
     append_spans(&check->spans, &out);

@@ -467,7 +467,7 @@ static void print_raft_state(struct debug_print *print, const struct raft_state 
     field_text(print, "node_id", state->node_id);
     field_hex(print, "member", state->member);
     field_hex(print, "cluster_id", state->cluster_id);
-    field_hex(print, "founding_nonce", state->bootstrap_nonce);
+    field_hex(print, "bootstrap_nonce", state->bootstrap_nonce);
     field_hex(print, "log_id", state->log_id);
     field_number(print, "term", state->term);
     field_hex(print, "vote", state->vote);

@@ -34,9 +34,9 @@ static struct undo_growth undo_growth_below(const struct undo_plan *plan, struct
     for (; *index < plan->count && bytes_has_prefix(plan->steps[*index].key, prefix); ++*index) {
         const struct undo_step *step = &plan->steps[*index];
         if (!undo_step_writes(step)) continue;
-        growth.keys += (step->action == UNDO_PUT_BACK) - (step->action == UNDO_DELETE);
+        growth.keys += (step->action == UNDO_RECREATE) - (step->action == UNDO_DELETE);
         growth.bytes += step->growth_bytes;
-        growth.creates |= step->action == UNDO_PUT_BACK;
+        growth.creates |= step->action == UNDO_RECREATE;
         growth.enlarges |= step->growth_bytes > PREFIX_QUOTA_FREE_GROWTH_BYTES;
     }
     return growth;
@@ -148,7 +148,7 @@ static int undo_check_quotas(struct call_run *run, const struct undo_plan *plan)
 
 /* The printed plan lists at most this many of the keys that will be re-created. Steps of other kinds are always listed,
    since they discard data or skip a key. */
-#define PUT_BACK_LINES_MAX 20u
+#define RECREATE_LINES_MAX 20u
 /* It names the revision, because a time such as -10m means another one later. */
 #define UNDO_FINISH_ADVICE "run the command again, with --rev=%" PRId64 " and without --to.\n"
 
@@ -162,8 +162,8 @@ static bool all, exact, yes, dry_run, only_deleted, drop_leases, include_leased;
 static const struct {
     const char *word, *json;
 } actions[UNDO_ACTION_COUNT] = {
-    [UNDO_PUT_BACK] = {"recreate", "put_back"},  [UNDO_OVERWRITE] = {"overwrite", "overwrite"},
-    [UNDO_DELETE] = {"delete", "delete"},        [UNDO_LEASE_EXPIRED] = {"leave", "lease_ended"},
+    [UNDO_RECREATE] = {"recreate", "recreate"},  [UNDO_OVERWRITE] = {"overwrite", "overwrite"},
+    [UNDO_DELETE] = {"delete", "delete"},        [UNDO_LEASE_EXPIRED] = {"leave", "lease_expired"},
     [UNDO_LEASE_HELD] = {"leave", "lease_held"}, [UNDO_LEASE_RELEASED] = {"leave", "lease_released"},
     [UNDO_CONFLICT] = {"leave", "conflict"},     [UNDO_TOO_LARGE] = {"leave", "too_large"},
     [UNDO_LEFT_OUT] = {"leave", "left_out"},     [UNDO_DELETED_AGAIN] = {"leave", "deleted_again"},
@@ -205,14 +205,14 @@ static void undo_append_step(const struct undo_step *step, struct buffer *out)
 
 static void undo_append_steps(const struct undo_plan *plan, struct buffer *out)
 {
-    uint64_t put_back = 0;
+    uint64_t recreated = 0;
     for (size_t i = 0; i < plan->count; i++) {
-        if (plan->steps[i].action != UNDO_PUT_BACK || ++put_back <= PUT_BACK_LINES_MAX)
+        if (plan->steps[i].action != UNDO_RECREATE || ++recreated <= RECREATE_LINES_MAX)
             undo_append_step(&plan->steps[i], out);
     }
-    if (put_back > PUT_BACK_LINES_MAX) {
+    if (recreated > RECREATE_LINES_MAX) {
         buffer_append_format(out, "recreate  %" PRIu64 " more; --dry-run --json lists all\n",
-                             put_back - PUT_BACK_LINES_MAX);
+                             recreated - RECREATE_LINES_MAX);
     }
 }
 
@@ -223,7 +223,7 @@ static void undo_append_kinds(const struct undo_plan *plan, struct buffer *out)
         const struct undo_step *first = &plan->steps[i];
         bool is_left_out = first->action == UNDO_LEFT_OUT;
         count = 1;
-        if ((first->action != UNDO_PUT_BACK && !is_left_out) || bytes_equal(first->key, plan->namespace_key)) {
+        if ((first->action != UNDO_RECREATE && !is_left_out) || bytes_equal(first->key, plan->namespace_key)) {
             undo_append_step(first, out);
             continue;
         }
@@ -254,14 +254,14 @@ static void undo_print_plan(const struct undo_plan *plan, const json_t *page)
     buffer_append_format(&out,
                          "revision %" PRId64 ": %" PRIu64 " to recreate, %" PRIu64 " to overwrite, %" PRIu64
                          " to delete, %" PRIu64 " unchanged.\n",
-                         plan->then, counts[UNDO_PUT_BACK], counts[UNDO_OVERWRITE], counts[UNDO_DELETE],
+                         plan->then, counts[UNDO_RECREATE], counts[UNDO_OVERWRITE], counts[UNDO_DELETE],
                          plan->unchanged_count);
     if (namespace_name != NULL) {
         buffer_append_string(
             &out,
             "These writes bypass Kubernetes' admission control and its audit log. Deleted volumes don't come back.\n"
             "Before you proceed, see 'Check first' in docs/guides/kubeadm-archive.md.\n");
-    } else if (counts[UNDO_OVERWRITE] + counts[UNDO_DELETE] > 0 && counts[UNDO_PUT_BACK] > 0) {
+    } else if (counts[UNDO_OVERWRITE] + counts[UNDO_DELETE] > 0 && counts[UNDO_RECREATE] > 0) {
         buffer_append_string(&out, "To keep the newer keys and values, add --only-deleted.\n");
     }
     if (counts[UNDO_LEASE_EXPIRED] > 0) {
@@ -322,9 +322,9 @@ static void undo_print_outcome(const struct call_run *run, const struct undo_pla
     if (plan->done < plan->count && !plan->namespace_appeared)
         buffer_append_format(&out, "Not finished. To finish, " UNDO_FINISH_ADVICE, plan->then);
     buffer_append_format(&out, "%s %" PRIu64 " recreated, %" PRIu64 " overwritten, %" PRIu64 " deleted",
-                         plan->done == plan->count ? "Done:" : "So far:", counts[UNDO_PUT_BACK], counts[UNDO_OVERWRITE],
+                         plan->done == plan->count ? "Done:" : "So far:", counts[UNDO_RECREATE], counts[UNDO_OVERWRITE],
                          counts[UNDO_DELETE]);
-    uint64_t left = plan->done - counts[UNDO_PUT_BACK] - counts[UNDO_OVERWRITE] - counts[UNDO_DELETE];
+    uint64_t left = plan->done - counts[UNDO_RECREATE] - counts[UNDO_OVERWRITE] - counts[UNDO_DELETE];
     if (left > 0) buffer_append_format(&out, ", %" PRIu64 " skipped", left);
     buffer_append_string(&out, ".\n");
     undo_append_way_back(run, plan, &out);

@@ -41,7 +41,7 @@ void undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const M
     MEM_GROW(plan->steps, plan->count, plan->capacity);
     plan->steps[plan->count++] = (struct undo_step){
         .action = is_held        ? UNDO_LEASE_HELD
-                  : now == NULL  ? UNDO_PUT_BACK
+                  : now == NULL  ? UNDO_RECREATE
                   : then == NULL ? UNDO_DELETE
                                  : UNDO_OVERWRITE,
         .key = undo_copy_bytes(plan, version->key),
@@ -77,7 +77,7 @@ static bool is_lock_key(const struct undo_step *step)
 
 bool undo_step_writes(const struct undo_step *step)
 {
-    return step->action == UNDO_PUT_BACK || step->action == UNDO_OVERWRITE || step->action == UNDO_DELETE;
+    return step->action == UNDO_RECREATE || step->action == UNDO_OVERWRITE || step->action == UNDO_DELETE;
 }
 
 struct bytes undo_step_parent(const struct undo_step *step)

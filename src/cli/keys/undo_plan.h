@@ -22,7 +22,7 @@
 #include "client/blocking/session.h"
 
 enum undo_action {
-    UNDO_PUT_BACK,       /* the key was deleted after the target revision */
+    UNDO_RECREATE,       /* the key was deleted after the target revision */
     UNDO_OVERWRITE,      /* the key's value or lease differs from that at the target revision */
     UNDO_DELETE,         /* the key was created after the target revision */
     UNDO_LEASE_EXPIRED,  /* skipped: the old version's lease has expired */

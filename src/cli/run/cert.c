@@ -68,7 +68,7 @@ static void cert_print_json(const struct certificate *certificate, int64_t now_s
     static const struct {
         unsigned use;
         const char *name;
-    } names[] = {{CERTIFICATE_CA, "authority"}, {CERTIFICATE_SERVER, "server"}, {CERTIFICATE_CLIENT, "client"}};
+    } names[] = {{CERTIFICATE_CA, "ca"}, {CERTIFICATE_SERVER, "server"}, {CERTIFICATE_CLIENT, "client"}};
     char begin[DATE_BYTES], end[DATE_BYTES];
     format_date(certificate->begin_s, begin);
     format_date(certificate->end_s, end);

@@ -479,7 +479,7 @@ class AlertsTest(e2e.TestCase):
         recording = Recording(cluster.nodes)
         for _ in range(62):
             recording.minute()
-        self.assert_fire(recording, "CoracleCertificateEnds")
+        self.assert_fire(recording, "CoracleCertificateExpires")
 
     def test_a_file_that_was_deleted(self):
         node = self.started(1).nodes[0]
@@ -507,7 +507,7 @@ class AlertsTest(e2e.TestCase):
         recording = Recording(cluster.nodes)
         for _ in range(20):
             recording.minute()
-        self.assert_fire(recording, "CoracleMemberUncertain", "CoracleFilesCorrupt")
+        self.assert_fire(recording, "CoracleMemberRecovering", "CoracleFilesCorrupt")
 
 
 if __name__ == "__main__":

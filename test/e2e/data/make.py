@@ -36,6 +36,7 @@ from support.upgrades import THIS_RELEASE
 
 HERE = pathlib.Path(__file__).resolve().parent
 IS_0_4 = THIS_RELEASE == "0.4"
+BASE_BACKUPS = "full_copies" if THIS_RELEASE in ("0.4", "0.5", "0.6", "0.7", "0.8") else "base_backups"  # a field of `archive check`
 CLOCK_OFFSET_S = calendar.timegm((2020, 2, 2, 12, 0, 0)) - int(time.time())
 # The cluster records the archive's absolute path and, outside of containers, its host. Neither belongs in the repository.
 TARGET = "/proc/self/cwd/archive"
@@ -97,8 +98,8 @@ class Maker(e2e.TestCase):
     def wait_until_archived(self, archiver, base_backup_count):
         def is_archived():
             done = e2e.coracle("archive", "check", TARGET, "--json", *self.encryption)
-            report = json.loads(done.stdout) if done.returncode == 0 else {"full_copies": 0}
-            return report["full_copies"] == base_backup_count and report["spans"][-1]["last_revision"] == self.revision()
+            report = json.loads(done.stdout) if done.returncode == 0 else {BASE_BACKUPS: 0}
+            return report[BASE_BACKUPS] == base_backup_count and report["spans"][-1]["last_revision"] == self.revision()
 
         archiver.wait_until(is_archived, "the archive has everything")
 

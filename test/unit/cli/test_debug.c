@@ -286,7 +286,7 @@ TEST(state_files_as_json)
     expect(&options, bytes_of(file, sizeof file), false,
            "{\"line\":\"slot\",\"offset\":0,\"kind\":\"raft state\",\"state\":\"good\",\"generation\":9,"
            "\"node_id\":\"node-1\",\"member\":\"0000000000000002\",\"cluster_id\":\"0000000000000001\","
-           "\"founding_nonce\":\"0000000000000003\",\"log_id\":\"0000000000000004\",\"term\":5,"
+           "\"bootstrap_nonce\":\"0000000000000003\",\"log_id\":\"0000000000000004\",\"term\":5,"
            "\"vote\":\"0000000000000006\",\"incarnation\":7,\"no_vote_before_term\":8,\"recovering\":true}\n"
            "{\"line\":\"slot\",\"offset\":8192,\"kind\":\"unknown\",\"state\":\"empty\"}\n");
 
@@ -316,7 +316,7 @@ TEST(state_files_as_json)
         "slot offset=0 kind=\"WAL metadata\" state=\"good\" generation=1 log_id=000000000000000a first_segment=11 "
         "last_segment=12 node_id=\"node-1\" cluster_id=0000000000000001 members=\"node-1@10.0.0.1:6666,node-2@two:7\"\n"
         "slot offset=8192 kind=\"raft state\" state=\"good\" generation=2 node_id=\"node-1\" member=0000000000000002 "
-        "cluster_id=0000000000000001 founding_nonce=0000000000000003 log_id=0000000000000004 term=5 "
+        "cluster_id=0000000000000001 bootstrap_nonce=0000000000000003 log_id=0000000000000004 term=5 "
         "vote=0000000000000006 incarnation=7 no_vote_before_term=8 recovering=true "
         "members=\"node-1@10.0.0.1:6666,node-2@two:7\"\n");
     file[100] ^= 1;

@@ -87,7 +87,8 @@ static struct admission_decision decide(struct proven proven, struct admission_c
     return decision;
 }
 
-/* Admitted by Key, Token, Secret, Certificate or Address; or rejected as unproven (-), removed (r) or expired (x). */
+/* Admitted by Key, Token, Secret, Certificate or Address; or rejected as unauthenticated (-), removed (r) or
+   expired (x). */
 static char outcome(struct proven proven, struct admission_claim claim)
 {
     struct admission_decision decision = decide(proven, claim);

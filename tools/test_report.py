@@ -73,6 +73,9 @@ def excerpt(lines, count):
     """Returns at most `count` lines. An exception's message can be long, so its beginning and the calls before it come first."""
     calls = [i for i, line in enumerate(lines) if line.startswith('  File "')]
     reports = [i for i, line in enumerate(lines) if re.search(r"ERROR: \w+Sanitizer|runtime error:", line)]
+    assertions = [i for i, line in enumerate(lines) if line.startswith("[  ERROR   ]")]
+    if assertions and not calls and not any("ERROR: AddressSanitizer" in line for line in lines):
+        return lines[assertions[0] :][:count]  # a failed assertion of cmocka skips the cleanup, so a leak report may follow it
     if reports and not calls:  # a sanitizer's report begins with what matters
         return lines[reports[0] :][:count]
     if not calls or len(lines) <= count:

@@ -213,7 +213,7 @@ def include_violation(directory, file_name, quoted, header, pure):
     for table in (LIBRARY_HEADERS, GENERATED_HEADERS):
         for pattern, directories in table.items():
             if pattern.match(header):
-                return None if directory in directories else f"{directory} may not use {header}"
+                return None if directory in directories else f"{directory} may not use {header}; test/unit/layers/layers.py has the rules"
     if not quoted:
         if pure and header not in PURE_SYSTEM_HEADERS:
             return f"a deterministic file may not include <{header}>"

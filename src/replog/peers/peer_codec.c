@@ -29,7 +29,7 @@ enum wire_field {
     WIRE_REJECTED = 8,
     WIRE_TRANSFER = 9,
     WIRE_RECOVERING = 10,
-    WIRE_REASON = 11,
+    WIRE_REASON = 11, /* an enum error in every type: the decoder rejects other values */
     WIRE_HINT_INDEX = 12,
     WIRE_HINT_TERM = 13,
     WIRE_CONTEXT = 14,

@@ -294,6 +294,8 @@ void election_tick(struct raft *raft, struct raft_effects *effects)
     begin_prevote(raft, effects);
 }
 
+/* A vote request with a stale term never gets here: raft_handle_term denies it. That function also ignores one that
+   would disrupt an active leader. */
 static void election_reply(struct raft *raft, const struct peer_message *request, enum peer_message_type type,
                            raft_term term, enum vote_decision decision, struct raft_effects *effects)
 {

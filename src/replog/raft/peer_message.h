@@ -52,7 +52,7 @@ struct peer_vote {
 struct peer_vote_reply {
     bool denied;
     bool suspected;        /* the vote is granted by a member whose disk may be stale ('Suspected' in raft.h) */
-    raft_index last_index; /* echoed from a request whose term is stale, for traces */
+    raft_index last_index; /* echoed from a request whose term is stale, for the debug log */
 };
 
 /* ---- replication ---- */
@@ -242,7 +242,7 @@ struct peer_message {
 };
 
 const char *peer_message_type_name(enum peer_message_type type);
-/* Appends a one-line description for traces: the type, the term, and the most important fields that are set. */
+/* Appends a one-line description for the debug log: the type, the term, and the most important fields that are set. */
 void peer_message_describe(const struct peer_message *message, struct buffer *out);
 
 /* Returns the size of the message's entries, data or padding. */

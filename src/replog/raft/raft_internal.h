@@ -175,7 +175,7 @@ struct waiting_message {
     uint64_t save_number;
 };
 
-/* The decision on a vote or pre-vote request. It is logged, but not sent: the reply carries only `rejected`. */
+/* The decision on a vote or pre-vote request. It is logged, but not sent: the reply carries only `denied`. */
 enum vote_decision {
     VOTE_GRANTED,
     VOTE_DENIED_STALE_TERM,

@@ -71,7 +71,7 @@ static void append_entries(struct entry *const *entries, uint32_t count, struct 
 static void print_id(const char *name, uint64_t id, struct buffer *out)
 {
     if (id == UINT64_MAX) {
-        buffer_append_string(out, " context=resolve");
+        buffer_append_format(out, " %s=recovery", name); /* READ_CONTEXT_RECOVERY */
     } else if (id != 0) {
         buffer_append_format(out, " %s=%llu", name, (ull)id);
     }
@@ -122,8 +122,8 @@ static void print_body(const struct peer_message *message, struct buffer *out)
         break;
     case PEER_PREVOTE_REPLY:
     case PEER_VOTE_REPLY:
-        buffer_append_string(out, message->vote_reply.denied ? " rejected" : " granted");
-        print_flag("recovering", message->vote_reply.suspected, out);
+        buffer_append_string(out, message->vote_reply.denied ? " denied" : " granted");
+        print_flag("suspected", message->vote_reply.suspected, out);
         break;
     case PEER_APPEND:
         print_append(&message->append, out);
@@ -140,28 +140,28 @@ static void print_body(const struct peer_message *message, struct buffer *out)
         print_flag("rejected", message->snapshot_reply.rejected, out);
         break;
     case PEER_READ:
-        print_id("context", message->read.id, out);
+        print_id("id", message->read.id, out);
         print_flag("recovering", message->read.recovering, out);
         break;
     case PEER_READ_REPLY:
         if (!message->read_reply.rejected)
             buffer_append_format(out, " index=%llu", (ull)message->read_reply.read_index);
         print_flag("rejected", message->read_reply.rejected, out);
-        print_id("context", message->read_reply.id, out);
+        print_id("id", message->read_reply.id, out);
         break;
     case PEER_FORWARD:
-        print_id("context", message->forward.sequence, out);
+        print_id("sequence", message->forward.sequence, out);
         print_entries(&message->forward.entry, 1, out);
         break;
     case PEER_FORWARD_REPLY:
         print_flag("rejected", message->forward_reply.rejected, out);
-        print_id("context", message->forward_reply.sequence, out);
+        print_id("sequence", message->forward_reply.sequence, out);
         break;
     case PEER_MACHINE_REQUEST:
-        print_id("context", message->machine_request.sequence, out);
+        print_id("sequence", message->machine_request.sequence, out);
         break;
     case PEER_MACHINE_REPLY:
-        print_id("context", message->machine_reply.sequence, out);
+        print_id("sequence", message->machine_reply.sequence, out);
         break;
     default:
         break;

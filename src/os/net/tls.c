@@ -569,7 +569,7 @@ static int write_next_record(SSL *ssl, const struct bytes *parts, size_t part_co
     if (first.size >= RECORD_BYTES) return SSL_write_ex(ssl, first.data, RECORD_BYTES, sent);
     if (part_count == 1) return SSL_write_ex(ssl, first.data, first.size, sent);
 
-    uint8_t scratch[RECORD_BYTES]; /* declared this late, because a release build zeroes it */
+    uint8_t scratch[RECORD_BYTES];
     size_t size = 0;
     for (size_t i = 0; i < part_count && size < RECORD_BYTES; i++) {
         size_t skip = i == 0 ? offset : 0, more = parts[i].size - skip;

@@ -218,8 +218,8 @@ struct peer_message {
     bool unsaved;
     member_id from;
     member_id to;
-    /* The sender's term, or 0 in a message that Raft doesn't process. A pre-vote, and a reply that grants one, have the
-       term in which the candidate would campaign. */
+    /* The sender's term. A pre-vote, and a reply that grants one, have the term in which the candidate would campaign.
+       A snapshot's reply echoes the leader's term. It is 0 in messages for which no term matters, such as a ping. */
     raft_term term;
     union {
         struct peer_vote vote;             /* PEER_PREVOTE and PEER_VOTE */

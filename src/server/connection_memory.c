@@ -202,8 +202,8 @@ static int64_t free_unused_memory(struct connections *clients)
 /* `excess_max` is 0 to ask whether closing must begin, and minus the margin to ask whether it must continue. */
 static bool guests_must_give_way(const struct connections *clients, int64_t excess, int64_t excess_max)
 {
-    bool have_more_than_their_part = (int64_t)clients->guest_bytes > margin_of(clients);
-    if (excess > excess_max && have_more_than_their_part) return true;
+    if ((int64_t)clients->guest_bytes <= margin_of(clients)) return false; /* they may always keep this much */
+    if (excess > excess_max) return true;
     return guest_excess_of(clients) > excess_max || guest_bytes_in_way_of_store(clients) > excess_max;
 }
 

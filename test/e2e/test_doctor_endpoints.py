@@ -1,5 +1,6 @@
 """Tests that `coracle doctor` and `coracle status` judge all their endpoints, in whatever order they are given."""
 
+import contextlib
 import itertools
 import json
 import socket
@@ -25,7 +26,9 @@ def unwrapped(text):
 
 
 def obstacle_of(node):
-    return node.request("GET", "/v1/findings").json().get("obstacle", {}).get("reason")
+    """Returns None if there is no response, because a node closes its connections when it leaves its cluster."""
+    with contextlib.suppress(e2e.Unavailable):
+        return node.request("GET", "/v1/findings").json().get("obstacle", {}).get("reason")
 
 
 class EndpointsTest(e2e.TestCase):

@@ -31,11 +31,15 @@ def ids_of(node):
     return int(status["cluster_id"], 16), int(status["member_id"], 16)
 
 
-def forged_members(rows, release=0):
-    """Returns a Members message with a very high index and the Addresses policy. Each row is (member ID, node, key)."""
+def forged_members(rows, release=0, unstarted=None):
+    """Returns a Members message with a very high index and the Addresses policy. Each row is (member ID, node, key).
+
+    A row whose node is `unstarted` has no name, so that this node may join under its ID.
+    """
     encoded = struct.pack("<QIB", 2**40, release, len(rows))
     for member, node, _ in rows:
-        encoded += struct.pack("<QBQB", member, 0, 0, len(node.name)) + node.name.encode()
+        name = b"" if node is unstarted else node.name.encode()
+        encoded += struct.pack("<QBQB", member, 0, 0, len(name)) + name
         encoded += struct.pack("<BBH", 1, 0, len(node.rpc_host)) + node.rpc_host.encode() + struct.pack("<HB", node.rpc_port, 0)
     encoded += bytes([128 | 64]) + b"".join(key + bytes(8) for _, _, key in rows) + bytes([1]) + bytes(32)
     return peer.handshake("members", protobuf.field(1, encoded))
@@ -389,7 +393,7 @@ class AttackTest(AdmissionCase):
         with self.accept_from(listener, lambda key: key not in known_keys) as link:
             rows = [(absent_id, absent, self.attacker.key.public), (new_id, new, sender_key(link))]
             link.send(link.authenticate(self.attacker.key), peer.hello(absent_id, absent.name, absent.rpc_port, cluster_id))
-            link.send(forged_members(rows), peer.handshake("last_seen", b""))
+            link.send(forged_members(rows, unstarted=new), peer.handshake("last_seen", b""))
             link.receive_until("hello")
             for node in informed:
                 node.resume()

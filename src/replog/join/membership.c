@@ -400,8 +400,8 @@ void membership_receive_rejection(struct membership *membership, const struct pe
        says nothing about this member, and must not hide a lost quorum. */
     if (membership_has_log(membership) && !peer->evidence->has_log) return;
 
-    bool is_member = peer->admitted.credential == ADMITTED_BY_KEY || peer->admitted.credential == ADMITTED_BY_VOUCHER;
-    if (membership_has_log(membership) && rejection->reason == ERR_PEER_UNAUTHENTICATED && !is_member) return;
+    if (membership_has_log(membership) && rejection->reason == ERR_PEER_UNAUTHENTICATED && !peer_is_known_member(peer))
+        return;
 
     time_ns now = loop_now(membership->ports->loop);
     if (!membership_is_rejected_for(membership, 0)) membership->rejected.since = now;

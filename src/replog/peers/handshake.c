@@ -356,12 +356,6 @@ static void reevaluate_peer(struct peer_connection *connection, bool has_update)
 
 /* ---- from the first Hello to an identified connection ---- */
 
-/* Returns true if the peer's key identifies it, so that its name and address are only labels. */
-static bool is_known_member(const struct peer_identity *peer)
-{
-    return peer->admitted.credential == ADMITTED_BY_KEY || peer->admitted.credential == ADMITTED_BY_VOUCHER;
-}
-
 /*
  * Returns true if the peer's certificate is valid for a host at which this node expects the peer:
  *
@@ -380,7 +374,8 @@ static bool has_certificate_for_address(const struct peer_connection *connection
     if (peer == NULL || peer->is_non_member)
         return net_certificate_covers_host(net, connection->stream, connection->identity.hello.peer_url.host);
     const struct peer_identity *identity = &connection->identity;
-    struct member_urls found = {is_known_member(identity) && identity->found_at.host[0] != 0, {identity->found_at}};
+    struct member_urls found = {peer_is_known_member(identity) && identity->found_at.host[0] != 0,
+                                {identity->found_at}};
     const struct member_urls *lists[] = {&found, &peer->member.peer_urls};
     for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
         for (uint32_t j = 0; j < lists[i]->count; j++) {
@@ -477,7 +472,7 @@ static bool has_valid_name(struct peer_connection *connection, const struct peer
     const struct peer_hello *hello = &connection->identity.hello;
     bool may_know_better = connection->peers->assumed && hello->cluster_state == PEER_IN_CLUSTER;
     bool is_named = peer != NULL && !peer->is_non_member && configured_member_has_started(&peer->member) &&
-                    !may_know_better && !is_known_member(&connection->identity);
+                    !may_know_better && !peer_is_known_member(&connection->identity);
     if (hello->member != connection->peers->self && !(is_named && strcmp(peer->member.node_id, hello->node_id) != 0))
         return true;
     reject_named_peer(connection, &(struct peer_reject){.reason = ERR_UNKNOWN_MEMBER});
@@ -514,11 +509,6 @@ static void adopt_connection(struct peer_connection *connection, struct peer *pe
     if (state == HANDSHAKE_CLOSED) return;
     if (peer == NULL) peer = add_non_member(peers, hello);
     if (peer == NULL) {
-        /* The dialed node might be a real member, locked out by impostors. */
-        for (uint32_t i = 0; i < peers->count && connection->outgoing; i++) {
-            struct peer *dialed = peers->peers[i];
-            if (member_urls_contain(&dialed->member.peer_urls, &connection->url)) dialed->last_dial = DIAL_FOUND_PEER;
-        }
         reject_named_peer(connection, &(struct peer_reject){.reason = ERR_OVERLOADED});
         return;
     }
@@ -598,11 +588,7 @@ static void receive_first_hello(struct peer_connection *connection, const struct
     if (dialed != NULL && dialed->id != hello->member) {
         connection->peer = NULL;
         dialed->connection = NULL;
-        const struct peer *claimed = peers_find(peers, hello->member);
-        bool is_claimed_twice = claimed != NULL && peer_connection_is_identified(claimed->connection) &&
-                                !public_key_equal(&claimed->connection->identity.key, &connection->identity.key);
-        dialed->last_dial =
-            is_claimed_twice || is_known_member(&connection->identity) ? DIAL_FOUND_PEER : DIAL_FOUND_OTHER;
+        dialed->last_dial = DIAL_FOUND_PEER;
         peer_record_failure(peers, dialed, true);
     }
 
@@ -664,7 +650,7 @@ void handshake_give_up(struct peer_connection *connection)
     }
 
     bool is_listed = peer != NULL && !peer->is_non_member;
-    if (is_listed && is_known_member(&connection->identity)) location_record_copy(&peer->copy, connection);
+    if (is_listed && peer_is_known_member(&connection->identity)) location_record_copy(&peer->copy, connection);
     bool has_log = !connection->peers->assumed;
     const struct member_url *url = is_listed && has_log ? &peer->member.peer_urls.items[0] : &hello->peer_url;
     char address[ADDRESS_TEXT_BYTES];

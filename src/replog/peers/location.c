@@ -119,6 +119,23 @@ bool location_find_peer(struct peer_connection *connection)
     return false;
 }
 
+enum dial_result location_last_dial(const struct peers *peers, const struct peer *dialed)
+{
+    if (dialed->last_dial != DIAL_FOUND_PEER) return dialed->last_dial;
+
+    const struct member_urls *urls = &dialed->member.peer_urls;
+    for (uint32_t i = 0; i < peers->count; i++) {
+        const struct peer *other = peers->peers[i];
+        if (other == dialed || !peer_connection_is_identified(other->connection)) continue;
+        const struct peer_identity *identity = &other->connection->identity;
+        for (uint32_t j = 0; j < urls->count; j++) {
+            if (was_found_at(peers, identity, &urls->items[j]) && !peer_is_known_member(identity))
+                return DIAL_FOUND_OTHER;
+        }
+    }
+    return DIAL_FOUND_PEER;
+}
+
 /* ---- copies ---- */
 
 void location_record_copy(struct copy_sighting *sighting, const struct peer_connection *connection)

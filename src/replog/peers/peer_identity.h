@@ -94,6 +94,12 @@ static inline struct admission_claim peer_claim_of(const struct peer_hello *hell
         .member = hello->member, .node_id = hello->node_id, .is_in_cluster = hello->cluster_state == PEER_IN_CLUSTER};
 }
 
+/* Returns true if the peer's key identifies it, so that its name and address are only labels. */
+static inline bool peer_is_known_member(const struct peer_identity *peer)
+{
+    return peer->admitted.credential == ADMITTED_BY_KEY || peer->admitted.credential == ADMITTED_BY_VOUCHER;
+}
+
 /* The maximum number of non-members: authenticated nodes that aren't in the configuration. */
 #define PEERS_NON_MEMBERS_MAX 8u
 
@@ -101,9 +107,11 @@ static inline struct admission_claim peer_claim_of(const struct peer_hello *hell
 enum dial_result {
     DIAL_NOT_FINISHED,
     DIAL_FOUND_NOTHING,
-    DIAL_FOUND_OTHER, /* a node with an unknown key, which suggests that the member was replaced */
-    /* Another member; or a node that this node has admitted, but whose connection has then failed or closed. A real
-       member may still be behind that address. */
+    /* A node with an unknown key, which suggests that the member was replaced. Either this node has rejected it, or
+       it is connected, and has its own item in the survey. */
+    DIAL_FOUND_OTHER,
+    /* Another member; or a node that this node has admitted, but whose handshake is still in progress or has failed.
+       A real member may be behind that address. */
     DIAL_FOUND_PEER,
 };
 

@@ -514,7 +514,7 @@ struct peer_survey peers_survey(const struct peers *peers)
         bool is_kept_out_by_dns = timer_is_running(peer->dns_rejection, peers_now(peers));
         survey.items[survey.count++] = (struct surveyed_peer){.id = peer->id,
                                                               .identity = identity,
-                                                              .last_dial = peer->last_dial,
+                                                              .last_dial = location_last_dial(peers, peer),
                                                               .name = peer_name_state(peers, peer),
                                                               .is_kept_out_by_dns = is_kept_out_by_dns};
     }

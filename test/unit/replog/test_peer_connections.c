@@ -156,9 +156,9 @@ TEST(a_dialed_node_without_a_non_member_slot_is_still_awaited)
         fake_connect(&fixture, HOST_THIRD, &non_member);
     peer_fixture_settle(&fixture);
 
+    non_member.keys[PROOF_OF_MEMBER_KEY] = &peer_fixture_secret; /* any key that the impostors don't use */
     fake_listen(&fixture, &non_member);
-    struct peer_survey survey;
-    survey = peers_survey(fixture.peers);
+    struct peer_survey survey = peers_survey(fixture.peers);
     for (unsigned i = 0; i < 100 && survey.items[0].last_dial <= DIAL_FOUND_NOTHING; i++) {
         peer_fixture_run(&fixture, PEER_FIXTURE_STEP);
         survey = peers_survey(fixture.peers);
@@ -291,6 +291,32 @@ static void send_located(struct fake_peer *fake)
 {
     fake_send(fake, &(struct handshake_message){.kind = HANDSHAKE_LOCATED});
     peer_fixture_settle(&fixture);
+}
+
+/* A joining node doesn't know the IDs of the members that it dials. If it stopped waiting for one between its Hello and
+   its Located, an impostor at another address would go unchallenged (join/startup_verification.h). */
+TEST(a_dialed_node_with_another_id_is_awaited_until_it_is_connected)
+{
+    begin(true);
+    fixture.checks_addresses = true;
+    fixture.rules.has_log = false;
+    struct fake_script unexpected = holder_of_secret("extra");
+    unexpected.hello.peer_url = member.hello.peer_url;
+    fake_listen(&fixture, &unexpected);
+    peer_fixture_start(&fixture);
+    peer_fixture_settle(&fixture);
+    assert_int_equal(peers_survey(fixture.peers).count, 1);
+    assert_int_equal(peers_survey(fixture.peers).items[0].last_dial, DIAL_FOUND_PEER);
+
+    send_located(fixture.fakes[0]);
+    assert_int_equal(peers_survey(fixture.peers).count, 2);
+    assert_int_equal(peers_survey(fixture.peers).items[0].last_dial, DIAL_FOUND_OTHER);
+
+    fake_abort(fixture.fakes[0]);
+    peer_fixture_settle(&fixture);
+    assert_int_equal(peers_survey(fixture.peers).count, 1);
+    assert_int_equal(peers_survey(fixture.peers).items[0].last_dial, DIAL_FOUND_PEER);
+    peer_fixture_free(&fixture);
 }
 
 TEST(a_peer_is_accepted_once_each_has_found_the_other)

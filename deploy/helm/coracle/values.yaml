@@ -103,7 +103,7 @@ volumePermissions:
   # -- An init container, which runs as root, gives the volume to the member's user. It is for storage that ignores `fsGroup`.
   enabled: false
 
-# -- Resources of a member. All data is in memory, and should fit into 60 % of the limit.
+# -- Resources of a member. All data is in memory. With its history counted 1.5 times, it should fit into 60 % of the limit.
 resources:
   requests:
     cpu: 100m

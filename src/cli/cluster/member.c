@@ -472,9 +472,9 @@ const struct call member_calls[] = {
      .summary = "remove a member permanently",
      .description =
          "Permanently removes a member, given by name or ID. If its node is running, it gives up leadership\n"
-         "and exits. It can rejoin as a new member, with an empty directory and a join token or the cluster\n"
-         "secret. Auth tokens are revoked, so clients may have to log in again. The command lists what\n"
-         "else the member's machine still has, and how to revoke it.\n",
+         "and stops serving. It can rejoin as a new member, with an empty directory and a join token or the\n"
+         "cluster secret. Auth tokens are revoked, so clients may have to log in again. The command lists\n"
+         "what else the member's machine still has, and how to revoke it.\n",
      .examples = "  coracle member remove node-3\n",
      .flags = CALL_FLAGS(remove_flags),
      .rest_timeout_ms = TIMEOUT_MS,

@@ -1,54 +1,29 @@
-"""Retakes the console's screenshots in docs/images, from a local cluster under a light load. Look at them before you commit them.
+"""Retakes the console's screenshot in the README, from a local cluster under a light load. Look at it before you commit it.
 
 Run it with ./dev python after ./dev build, as root, so that it gets a network namespace with the default ports.
 It needs chromium, chromium-driver and pngquant.
 """
 
-import json
 import tempfile
-import time
 
 from support import cluster as e2e
 from support.browser import Browser, isolate_network
 
 CONSOLE = "http://localhost:7777/console/#/"
+IMAGE = e2e.REPOSITORY / "docs/images/console.png"
 WIDTH = 1160
 
 
-def save(browser, name, height):
-    path = e2e.REPOSITORY / f"docs/images/{name}.png"
-    browser.set_viewport(WIDTH, height)
-    browser.save_screenshot(path)
-    e2e.run("pngquant", "--force", "--strip", "--nofs", f"--output={path}", "128", path)
-
-
-def take_all(browser, coracle):
-    for key, value in {"color": "blue", "features/search": "on", "features/uploads": "off", "motto": "dulce et decorum", "tmp/a": "1"}.items():
-        coracle("put", f"app/config/{key}", value)
-    for host, size in ("db-1", 16), ("db-2", 16), ("db-2", 32):
-        time.sleep(1)
-        coracle("put", "app/config/database", json.dumps({"host": f"{host}.internal", "port": 5432, "pool": {"min": 4, "max": size}}))
-    coracle("del", "app/config/tmp/", "--prefix")
-    browser.open(CONSOLE + "keys/app/config/?key=app/config/database")
-    browser.wait_for("First written")
-    save(browser, "console-keys", 540)
-
-    browser.open(CONSOLE + "live")
-    browser.wait_for("0 so far")
-    for i in range(16):
-        coracle("put", f"app/sessions/{4711 + i}", json.dumps({"user": ("alice", "bob", "carol")[i % 3]}))
-        if i % 4 == 3:
-            coracle("del", f"app/sessions/{4708 + i}")
-        time.sleep(0.15)
-    save(browser, "console-live", 497)
-
+def take_screenshot(browser, coracle):
     load = "bench", "--grpc", "--quiet", "--op=put", "--keys=1000", "--rate=300"
     browser.open(CONSOLE + "cluster")
     coracle(*load, "--duration=20")
     coracle("cluster", "kill", "node-3")
     coracle(*load, "--duration=20")
     browser.wait_for("node-3 is unreachable")
-    save(browser, "console", browser.run("return Math.ceil(document.querySelector('main').getBoundingClientRect().bottom)"))
+    browser.set_viewport(WIDTH, browser.run("return Math.ceil(document.querySelector('main').getBoundingClientRect().bottom)"))
+    browser.save_screenshot(IMAGE)
+    e2e.run("pngquant", "--force", "--strip", "--nofs", f"--output={IMAGE}", "128", IMAGE)
 
 
 def main():
@@ -62,7 +37,7 @@ def main():
         coracle("cluster", "init")
         try:
             coracle("cluster", "up", "--detach")
-            take_all(browser, coracle)
+            take_screenshot(browser, coracle)
         finally:
             coracle("cluster", "down")
 

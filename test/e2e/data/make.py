@@ -13,7 +13,8 @@ RELEASE/open.tar.xz is from a cluster without protection, and RELEASE/protected.
     contents.json     what the release itself returned: the history, and the states `now` and `earlier`
 
 From 0.5 on, there are also quotas and compressed values, and the cluster was restored from the archive of another one. So the archive has two
-timelines. The first ends with the state `abandoned`; in the open cluster, it is long enough to have merged files.
+timelines. The first ends with the state `abandoned`; in the open cluster, it is long enough to have merged files. From 0.9 on, the cluster has
+also compacted its history by itself, which its log and its snapshots tell apart from a client's compaction.
 
 The processes run in the year 2020, so that the fixtures are from the past on every machine.
 """
@@ -36,7 +37,9 @@ from support.upgrades import THIS_RELEASE
 
 HERE = pathlib.Path(__file__).resolve().parent
 IS_0_4 = THIS_RELEASE == "0.4"
-BASE_BACKUPS = "full_copies" if THIS_RELEASE in ("0.4", "0.5", "0.6", "0.7", "0.8") else "base_backups"  # a field of `archive check`
+IS_BEFORE_0_9 = THIS_RELEASE in ("0.4", "0.5", "0.6", "0.7", "0.8")
+BASE_BACKUPS = "full_copies" if IS_BEFORE_0_9 else "base_backups"  # a field of `archive check`
+HISTORY_BYTES = 1 << 20
 CLOCK_OFFSET_S = calendar.timegm((2020, 2, 2, 12, 0, 0)) - int(time.time())
 # The cluster records the archive's absolute path and, outside of containers, its host. Neither belongs in the repository.
 TARGET = "/proc/self/cwd/archive"
@@ -95,6 +98,14 @@ class Maker(e2e.TestCase):
     def revision(self):
         return int(self.json("get", "changing", "-w", "json")["header"]["revision"])
 
+    def exceed_history_limit(self):
+        for _ in range(2):
+            self.coracle("put", "oversized", stdin="x" * HISTORY_BYTES)
+        revision = self.revision()
+        self.coracle("del", "oversized")
+        get = "get", "oversized", f"--rev={revision}", *self.login, f"--endpoints={self.members.endpoints()}"
+        e2e.wait_until(lambda: "compacted" in e2e.coracle(*get).stderr, "the cluster has compacted by itself")
+
     def wait_until_archived(self, archiver, base_backup_count):
         def is_archived():
             done = e2e.coracle("archive", "check", TARGET, "--json", *self.encryption)
@@ -144,6 +155,8 @@ class Maker(e2e.TestCase):
         out = self.directory()
         os.chdir(out)
         self.settings, self.login, self.encryption, self.leases, contents = {"bcrypt-cost": 4}, [], [], {}, {}
+        if not IS_BEFORE_0_9:
+            self.settings["history-bytes"] = HISTORY_BYTES
         if is_protected:
             self.settings["cluster-secret-file"] = e2e.write_secret(out / "secret")
             self.encryption = [f"--key-file={e2e.write_secret(out / 'archive.key')}"]
@@ -161,6 +174,8 @@ class Maker(e2e.TestCase):
         base_backup_count = 1 if IS_0_4 else 2
         archiver = self.archiver(*([] if IS_0_4 else ["--new-timeline=2"]))
         self.wait_until_archived(archiver, base_backup_count)
+        if not IS_BEFORE_0_9:
+            self.exceed_history_limit()
         self.write("early", 3 * 10**8)
         self.wait_until_archived(archiver, base_backup_count)
         contents["earlier"] = self.state()

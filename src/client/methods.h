@@ -87,7 +87,8 @@ enum {
     X(LOCK, "/v3lockpb.Lock/Lock", v3lockpb__lock_response, CALL_IDEMPOTENT | CALL_NEEDS_LEADER)                       \
     X(CAMPAIGN, "/v3electionpb.Election/Campaign", v3electionpb__campaign_response,                                    \
       CALL_IDEMPOTENT | CALL_NEEDS_LEADER)                                                                             \
-    X(OBSERVE, "/v3electionpb.Election/Observe", v3electionpb__leader_response, CALL_IDEMPOTENT | CALL_NEEDS_LEADER)
+    X(OBSERVE, "/v3electionpb.Election/Observe", v3electionpb__leader_response, CALL_IDEMPOTENT | CALL_NEEDS_LEADER)   \
+    X(BACKUP_REPORT, "/coracle.Backups/Report", etcdserverpb__auth_status_response, CALL_IDEMPOTENT | CALL_NEEDS_LEADER)
 
 #define ETCD_METHOD_ENUM(name, path, response, traits) ETCD_##name,
 enum client_method { ETCD_METHODS(ETCD_METHOD_ENUM) ETCD_METHOD_COUNT };

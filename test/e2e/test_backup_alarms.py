@@ -6,7 +6,7 @@ import subprocess
 
 from support import cluster as e2e
 from support.archiver import Archiver, call
-from support.backup_reports import DRILL_FAILED, DRILL_PASSED, SAFE, UNRESTORABLE, auth_status, report
+from support.backup_reports import DRILL_FAILED, DRILL_PASSED, SAFE, UNRESTORABLE, report, send
 from support.protobuf import field
 
 
@@ -118,7 +118,7 @@ class BackupAlarmsTest(e2e.TestCase):
 
     def test_who_may_report(self):
         (node,) = self.started(1, {"bcrypt-cost": 4}).nodes
-        self.assertFalse(auth_status(node, field(1003, b"\x08\x02")))
+        self.assertFalse(send(node, field(1003, b"\x08\x02")))
         for name in ("root", "bob"):
             call(node, "auth/user/add", {"name": name, "password": "secret"})
         call(node, "auth/user/grant", {"user": "root", "role": "root"})

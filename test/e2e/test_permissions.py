@@ -61,7 +61,7 @@ def route_of(method, target):
 # ---- messages, as JSON and as protobuf ----
 
 PROTO = re.sub(r"//.*|enum \w+ \{[^}]*\}", "", sources("proto/etcd/*.proto"))
-REQUEST_TYPES = dict(re.findall(r"rpc (\w+)\((?:stream )?(\w+)\)", PROTO)) | {"Watch": "WatchRequest"}
+REQUEST_TYPES = dict(re.findall(r"rpc (\w+)\((?:stream )?(\w+)\)", PROTO)) | {"Watch": "WatchRequest", "Report": "AuthStatusRequest"}
 
 
 def field_of(message, name):
@@ -244,6 +244,7 @@ class PermissionsTest(e2e.TestCase):
             "Auth/RoleDelete": lambda _: {"role": self.role()},
             "Auth/RoleGrantPermission": lambda _: {"name": self.role(), "perm": ALL},
             "Auth/RoleRevokePermission": lambda _: {"role": self.role(), **APP},
+            "Backups/Report": empty,
             "Health/Check": empty,
             "Health/List": empty,
             "Health/Watch": empty,

@@ -67,8 +67,7 @@ class ArchiveTest(archiver.TestCase):
         self.etcd.end()
         self.etcd.start()
         self.both("auth/role/add", {"name": "later"})
-        for writer in self.writers:
-            writer.wait_for_base_backups(2)
+        self.writers[1].wait_for_base_backups(2)  # only Coracle tells of changes to its users
         revisions += [self.change() for _ in range(REQUESTS // 4)]
         for writer in self.writers:
             writer.wait_until_safe().stop()
@@ -81,12 +80,27 @@ class ArchiveTest(archiver.TestCase):
             for lease in {kv["lease"] for kv in expected if "lease" in kv}:
                 ttls = {call(node, "lease/timetolive", {"ID": lease})["grantedTTL"] for node in nodes}
                 self.assertEqual([int(ttl) >= 1000 for ttl in ttls], [True])
-        for node in nodes:
-            self.assertEqual(call(node, "auth/role/list", {})["roles"], ["before", "later"])
+        self.assertEqual([call(node, "auth/role/list", {})["roles"] for node in nodes], [["before"], ["before", "later"]])
         for target in targets:
             self.assertEqual(len(self.check(target)["spans"]), 1)
         for target, endpoint in zip(targets, (self.etcd.endpoint, self.node.endpoint())):
             self.assertIn("restore drill passed", self.succeeds("archive", "check", target, "--restore", f"--endpoints={endpoint}"))
+
+    def test_an_archiver_a_drill_and_a_backup_add_nothing_to_etcds_log(self):
+        """Each entry costs every member an fsync, and one of a kind that an older member doesn't know would crash that member."""
+        target, endpoints = self.directory() / "archive", f"--endpoints={self.etcd.endpoint}"
+        put(self.etcd, "leased", lease=call(self.etcd, "lease/grant", {"ID": 7, "TTL": 1000})["ID"])
+
+        def log_index():
+            return call(self.etcd, "maintenance/status", {})["raftIndex"]
+
+        e2e.wait_until(lambda: b"not_decided" not in e2e.Client(self.etcd.api_host, self.etcd.api_port).request("GET", "/version").body, "etcd has started")
+        before = log_index()
+        writer = Archiver(self, target, self.etcd.endpoint).wait_until_safe()
+        self.assertIn("restore drill passed", self.succeeds("archive", "check", target, "--restore", endpoints))
+        self.succeeds("backup", self.directory() / "backup", endpoints)
+        writer.stop()
+        self.assertEqual(log_index(), before)
 
     def test_a_restore_with_a_small_bump_is_distinguished_from_a_compaction(self):
         target, etcd = self.directory() / "archive", self.etcd

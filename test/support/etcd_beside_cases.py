@@ -310,7 +310,7 @@ class Beside(e2e.TestCase):
         archiver = self.start(self.blocks.archive, "base backup completed")
         revision = self.write(put("late", "2", self.call("lease/grant", TTL=1000)["ID"]))
         e2e.wait_until(lambda: f" to {revision}\n" in self.shell(self.blocks.restore.splitlines()[0]).stdout, "the change is in the archive")
-        reads = {"Authenticate", "AuthStatus", "LeaseTimeToLive", "Range", "Snapshot", "Status", "Watch"}
+        reads = {"Authenticate", "LeaseTimeToLive", "Range", "Snapshot", "Status", "Watch"}
         self.assertEqual(self.called_since(before) - reads, {"LeaseGrant", "Txn"})  # those of this test
         self.succeed(self.blocks.restore)
         restored = self.new_etcd(self.trial / "restored.etcd")

@@ -387,6 +387,11 @@ static const struct etcd_method methods[] = {
     {ETCD_METHOD(etcdserverpb, "Auth/Authenticate", "auth/authenticate", authenticate), .begin = etcd_begin_read,
      .finish = authenticate_finish},
     READ("AuthStatus", "status", auth_status, auth_status_finish),
+    /* AuthStatus under a name that etcd doesn't know (backup_status.h). Release 0.8 sends its reports to AuthStatus. */
+    {.path = "/coracle.Backups/Report",
+     ETCD_MESSAGES(etcdserverpb, auth_status),
+     .begin = etcd_begin_read,
+     .finish = auth_status_finish},
     READ("UserGet", "user/get", auth_user_get, user_get_finish),
     READ("UserList", "user/list", auth_user_list, user_list_finish),
     READ("RoleGet", "role/get", auth_role_get, role_get_finish),

@@ -22,8 +22,12 @@
 /*
  * Backup reports: the status that an archiver, a restore drill or a backup sends to the cluster.
  *
- * A report is an extra field of AuthStatusRequest (proto/coracle.proto), which etcd ignores. It carries ages rather
- * than timestamps, so the sender's clock doesn't matter.
+ * A report is an extra field of AuthStatusRequest (proto/coracle.proto). It carries ages rather than timestamps, so
+ * the sender's clock doesn't matter.
+ *
+ * The request goes to Coracle's own method /coracle.Backups/Report, which etcd rejects as unimplemented. It must never
+ * go to AuthStatus: etcd writes each such call into its Raft log, and a member of etcd 3.4 panics when it applies that
+ * entry, also after a restart. During a rolling upgrade to 3.5, one call would thus stop all members that remain.
  */
 
 #define BACKUP_TARGET_BYTES 256u

@@ -29,8 +29,8 @@
 #define BACKUP_PAUSE_MS_MIN 1000u
 #define BACKUP_PAUSE_FACTOR 4u
 #define JOB_RETRY_MS_MAX 60000u
-/* While nothing is restorable, the pause between attempts at a base backup grows only to this, unless the downloads
-   themselves take long. */
+/* While the newest changes can't be restored without a base backup, the pause between attempts grows only to this,
+   unless the downloads themselves take long. */
 #define URGENT_RETRY_MS_MAX 10000u
 /* A snapshot that can't be stored keeps its scratch space for this long. After that, a newer one is downloaded. */
 #define UNSTORED_BACKUP_MS_MAX 3600000u

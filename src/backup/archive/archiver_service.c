@@ -30,7 +30,7 @@
 /*
  * The feed client supplies a change feed (change_feed.h) from a real cluster. It watches all keys, sends two polls
  * (linearizable reads) per second, and queries the TTLs of leases. It switches to another endpoint if a node stops
- * responding. It writes no keys, and uses only etcd's API.
+ * responding. Apart from its login, it sends nothing that enters etcd's Raft log.
  *
  * The client runs as background work of the client session (session.h). Any thread may call its functions, except
  * feed_client_new, feed_client_free and feed_client_report_now.
@@ -49,8 +49,8 @@
 #define TICK_INTERVAL (50 * TIME_NS_PER_MS)
 #define POLL_INTERVAL (500 * TIME_NS_PER_MS)
 #define REOPEN_PAUSE (100 * TIME_NS_PER_MS)
-/* How often AuthStatus is requested, to detect changes to users and roles. The interval is long because etcd logs each
-   such request. */
+/* How often the archiver sends its report. Coracle's response reveals changes to users and roles. etcd has no way to
+   tell of those without a write to its Raft log. */
 #define USERS_INTERVAL (2 * TIME_NS_PER_S)
 #define STATUS_INTERVAL (60 * TIME_NS_PER_S)
 #define REQUEST_TIMEOUT (10 * TIME_NS_PER_S)
@@ -80,7 +80,7 @@ struct feed_client {
     pthread_mutex_t lock;
     struct change_feed feed;
     bool was_reset;                /* the feed was reset, so the watch and the poll in flight are out of date */
-    struct buffer report;          /* the archiver's encoded status report, appended to each AuthStatus request */
+    struct buffer report;          /* the archiver's encoded status report, appended to each users_request */
     struct buffer leases_to_query; /* u64 ids */
     uint32_t lease_requests;       /* LeaseTimeToLive requests in flight */
     uint64_t error_count;
@@ -95,7 +95,7 @@ struct feed_client {
     time_ns watch_at, poll_at, users_at, status_at; /* earliest time of the next request */
     struct feed_poll sent_poll;
     uint64_t users;
-    bool has_queried_users; /* an AuthStatus request has completed */
+    bool has_queried_users; /* a users_request has completed */
     bool is_at_leader;
     bool watch_is_over; /* further messages of the watch are ignored */
     bool watch_has_responded;
@@ -149,7 +149,7 @@ static struct client_call *feed_client_send(struct feed_client *feed_client, enu
                                          });
     struct buffer packed = {0};
     protobuf_pack(request, &packed);
-    if (method == ETCD_AUTH_STATUS) buffer_append(&packed, feed_client->report.data, feed_client->report.size);
+    if (method == ETCD_BACKUP_REPORT) buffer_append(&packed, feed_client->report.data, feed_client->report.size);
     client_send(call, buffer_bytes(&packed));
     buffer_free(&packed);
     if (method != ETCD_WATCH) client_end(call);
@@ -292,8 +292,8 @@ static void request_log_start(struct feed_client *feed_client)
 static void feed_client_users_message(void *user, struct bytes message)
 {
     struct feed_client *feed_client = user;
-    const Etcdserverpb__AuthStatusResponse *response = feed_client_unpack(feed_client, ETCD_AUTH_STATUS, message);
-    /* Turning authentication on doesn't change etcd's auth revision, so combine the revision with the `enabled`
+    const Etcdserverpb__AuthStatusResponse *response = feed_client_unpack(feed_client, ETCD_BACKUP_REPORT, message);
+    /* Turning authentication on doesn't change the auth revision, so combine the revision with the `enabled`
        flag. */
     feed_client->users = response != NULL ? 2 * response->authrevision + (response->enabled != 0) : 0;
 
@@ -313,13 +313,13 @@ static void feed_client_users_closed(void *user, const struct client_outcome *ou
     pthread_mutex_unlock(&feed_client->lock);
 }
 
-static void request_auth_status(struct feed_client *feed_client, time_ns now)
+static void send_report(struct feed_client *feed_client, time_ns now)
 {
     static const struct client_handler handler = {.message = feed_client_users_message,
                                                   .closed = feed_client_users_closed};
     Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
     feed_client->users_at = now + USERS_INTERVAL;
-    feed_client->users_request = feed_client_send(feed_client, ETCD_AUTH_STATUS, &request.base, &handler);
+    feed_client->users_request = feed_client_send(feed_client, ETCD_BACKUP_REPORT, &request.base, &handler);
 }
 
 static void feed_client_lease_message(void *user, struct bytes message)
@@ -500,7 +500,7 @@ static time_ns feed_client_tick(void *user)
     bool has_ended = feed_client->feed.may_watch && feed_state_has_ended(feed_client->feed.status.state);
     if (feed_client->was_reset || feed_client->watch_is_over || has_ended) feed_client_close_watch(feed_client);
 
-    if (feed_client->users_request == NULL && now >= feed_client->users_at) request_auth_status(feed_client, now);
+    if (feed_client->users_request == NULL && now >= feed_client->users_at) send_report(feed_client, now);
     if (feed_client->poll == NULL && now >= feed_client->poll_at) send_poll(feed_client, now);
     if (feed_client->feed.may_watch && feed_client->watch == NULL && !is_backlogged(feed_client))
         feed_client_open_watch(feed_client);
@@ -557,7 +557,7 @@ static void feed_client_reset(struct feed_client *feed_client, enum feed_mode mo
     pthread_mutex_unlock(&feed_client->lock);
 }
 
-/* Sets the status report that is sent to the cluster with each AuthStatus request. */
+/* Sets the status report that is sent to the cluster from now on. */
 static void feed_client_report(struct feed_client *feed_client, const struct backup_report *report)
 {
     pthread_mutex_lock(&feed_client->lock);

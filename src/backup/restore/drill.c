@@ -777,7 +777,7 @@ enum error drill_report(const struct drill_options *options, const struct drill_
     backup_report_encode(&report, &fields);
 
     Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
-    bool is_sent = session_call_extended(session, ETCD_AUTH_STATUS, &request.base, buffer_bytes(&fields), 0) != NULL;
+    bool is_sent = session_call_extended(session, ETCD_BACKUP_REPORT, &request.base, buffer_bytes(&fields), 0) != NULL;
     enum error error = is_sent ? ERR_OK : session_error(session);
     if (!is_sent) session_explain_error(session, NULL, text);
     buffer_free(&fields);

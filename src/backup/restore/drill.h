@@ -67,9 +67,9 @@ struct drill_result {
    are deferred until the child has exited and the temporary directory is removed. */
 void drill_run(const struct drill_options *options, struct drill_result *out);
 
-/* Sends the result to the cluster, for `coracle doctor` and the metrics; an etcd cluster ignores it. An incomplete
-   drill is reported as failed. On failure, returns ERR_CONFIG or the request's error, with a message in `text`. That
-   error is ERR_UNSUPPORTED for etcd before 3.5. */
+/* Sends the result to the cluster, for `coracle doctor` and the metrics. An incomplete drill is reported as failed. On
+   failure, returns ERR_CONFIG or the request's error, with a message in `text`. That error is ERR_UNSUPPORTED for
+   etcd, which keeps no such records. */
 enum error drill_report(const struct drill_options *options, const struct drill_result *result,
                         char text[static SESSION_EXPLANATION_BYTES]);
 

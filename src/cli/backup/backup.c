@@ -56,7 +56,7 @@ static void report_backup(struct session *session)
     struct buffer fields = {0};
     backup_report_encode(&(struct backup_report){.kind = BACKUP_REPORT_BACKUP_SAVED}, &fields);
     Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
-    session_call_extended(session, ETCD_AUTH_STATUS, &request.base, buffer_bytes(&fields), 0);
+    session_call_extended(session, ETCD_BACKUP_REPORT, &request.base, buffer_bytes(&fields), 0);
     buffer_free(&fields);
 }
 

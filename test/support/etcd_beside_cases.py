@@ -276,7 +276,20 @@ class Beside(e2e.TestCase):
 
         undo = e2e.coracle("undo", "app/", f"--rev={then}", "--dry-run", f"--endpoints={etcd.endpoint}")
         reports_quota = not self.call("maintenance/status")["version"].startswith("3.5.")
-        self.assertEqual("would exceed the cluster's capacity of 19000000" in undo.stderr, reports_quota, undo)
+        self.assertEqual("but its quota is 19000000" in undo.stderr, reports_quota, undo)
+
+    def test_an_undo_counts_the_old_versions_and_the_partly_filled_pages_of_etcd(self):
+        """The undo replaces each value with one of the same size. Two such values don't fit into one of etcd's pages."""
+        etcd = Etcd(self.programs, self.home / "small")
+        etcd.command += ["--quota-backend-bytes=11500000", "--backend-batch-interval=10ms"]
+        self.addCleanup(etcd.end)
+        self.etcd, self.token = etcd.start(), None
+        revisions = [self.write(*(put(f"app/{i}/{j}", letter * 2100) for j in range(100))) for letter in "ab" for i in range(10)]
+        e2e.wait_until(lambda: int(self.call("maintenance/status")["dbSizeInUse"]) > 8_000_000, "etcd has written its database")
+
+        undo = e2e.coracle("undo", "app/", f"--rev={revisions[9]}", "--dry-run", "--json", f"--endpoints={etcd.endpoint}")
+        reports_quota = not self.call("maintenance/status")["version"].startswith("3.5.")
+        self.assertEqual("error" in json.loads(undo.stdout), reports_quota, undo)
 
     def test_large_values_are_read_in_small_pages(self):
         """etcd builds an entire page in memory, and keeps doing so after the mirror's request has timed out."""

@@ -95,27 +95,78 @@ static int undo_check_pattern(struct call_run *run, const struct undo_plan *plan
     return CLI_OK;
 }
 
+/* etcd's default for --quota-backend-bytes. */
+#define ETCD_DEFAULT_QUOTA_BYTES (INT64_C(2) << 30)
+/* etcd stores this much beside a key and its value, and its pages may be filled to only a third. For example, values
+   of 2,100 bytes take twice their size. */
+#define ETCD_VERSION_OVERHEAD_BYTES 64
+#define ETCD_PAGE_WASTE_FACTOR 3
+
+/* etcd has no method for backup reports. An empty report changes nothing in Coracle. */
+static bool is_etcd(struct session *session)
+{
+    Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
+    return session_call(session, ETCD_BACKUP_REPORT, &request.base, 0) == NULL &&
+           session_error(session) == ERR_UNSUPPORTED;
+}
+
+/* An etcd that exceeds its quota rejects the writes of all clients, until an operator clears the alarm. So this check
+   errs on the safe side. Every put counts in full, since etcd keeps the old versions. Returns an exit code. */
+static int undo_check_etcd_quota(const struct call_run *run, const struct undo_plan *plan,
+                                 const Etcdserverpb__StatusResponse *status)
+{
+    int64_t written_bytes = 0;
+    for (size_t i = 0; i < plan->count; i++) {
+        const struct undo_step *step = &plan->steps[i];
+        if (step->action == UNDO_RECREATE || step->action == UNDO_OVERWRITE)
+            written_bytes += (int64_t)(step->key.size + step->value.size) + ETCD_VERSION_OVERHEAD_BYTES;
+    }
+    if (written_bytes == 0) return CLI_OK; /* even a full etcd accepts deletes */
+
+    /* etcd reuses the free pages of its file. But it admits a transaction only if that fits beside the whole file. */
+    int64_t used_bytes = MIN(status->dbsizeinuse, INT64_MAX / 2), file_bytes = MIN(status->dbsize, INT64_MAX / 2);
+    int64_t needed_bytes =
+        MAX(used_bytes + ETCD_PAGE_WASTE_FACTOR * written_bytes, file_bytes + MIN(written_bytes, UNDO_TXN_BYTES_MAX));
+    if (status->dbsizequota > 0 && needed_bytes > status->dbsizequota) {
+        return cli_fail_with(run->remote.json, ERR_QUOTA,
+                             "nothing was changed: etcd's database could grow to %" PRId64
+                             " bytes, but its quota is %" PRId64
+                             ". A full etcd rejects the writes of all clients. Compact and defragment it, raise its "
+                             "--quota-backend-bytes, or undo fewer keys",
+                             needed_bytes, status->dbsizequota);
+    }
+    if (status->dbsizequota == 0 && needed_bytes > ETCD_DEFAULT_QUOTA_BYTES) {
+        cli_flush();
+        fprintf(stderr,
+                "Warning: etcd's database could grow to %" PRId64
+                " bytes, which is above the default quota. This etcd\n"
+                "doesn't report its quota, so check its --quota-backend-bytes. A full etcd rejects the writes of all\n"
+                "clients.\n",
+                needed_bytes);
+    }
+    return CLI_OK;
+}
+
 /* Returns an exit code. */
 static int undo_check_quotas(struct call_run *run, const struct undo_plan *plan)
 {
+    if (undo_plan_change_count(plan) == 0) return CLI_OK;
+    bool asks_etcd = is_etcd(run->session);
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    const Etcdserverpb__StatusResponse *status = session_call(run->session, ETCD_STATUS, &request.base, 0);
+    if (asks_etcd) return status != NULL ? undo_check_etcd_quota(run, plan, status) : CLI_OK;
+
     struct undo_growth growth = undo_growth_below(plan, bytes_of(NULL, 0), &(size_t){0});
     if (!growth.creates && !growth.enlarges) return CLI_OK;
 
-    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    const Etcdserverpb__StatusResponse *status = session_call(run->session, ETCD_STATUS, &request.base, 0);
+    /* `used` includes history, which Coracle would compact to make space. */
     int64_t capacity = status != NULL ? status->dbsizequota : 0, used = status != NULL ? status->dbsizeinuse : 0;
-    if (capacity > 0 && growth.bytes > MAX(capacity - used, 0)) {
-        /* `used` includes history, which Coracle would compact to make space. An etcd, which has no such route, would
-           raise its alarm instead, and reject the writes of all clients. */
-        const json_t *usage = read_usage(run, bytes_of(NULL, 0));
-        bool is_etcd = usage == NULL && session_error(run->session) == ERR_INTERNAL;
-        if (is_etcd || would_exceed(usage, "bytes", growth.bytes, capacity)) {
-            return cli_fail_with(
-                run->remote.json, ERR_QUOTA,
-                "nothing was changed: afterward, the keys would exceed the cluster's capacity of %" PRId64
-                " bytes. Raise its quota or memory, delete keys, or undo fewer",
-                capacity);
-        }
+    if (capacity > 0 && growth.bytes > MAX(capacity - used, 0) &&
+        would_exceed(read_usage(run, bytes_of(NULL, 0)), "bytes", growth.bytes, capacity)) {
+        return cli_fail_with(run->remote.json, ERR_QUOTA,
+                             "nothing was changed: afterward, the keys would exceed the cluster's capacity of %" PRId64
+                             " bytes. Raise its quota or memory, delete keys, or undo fewer",
+                             capacity);
     }
     if (capacity > 0 && plan->archived == NULL && growth.bytes > capacity / 4 * 3 - used) {
         cli_flush();

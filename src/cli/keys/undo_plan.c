@@ -8,10 +8,8 @@
 #include "base/mem.h"
 #include "cli/progress.h"
 
-/* The limits for one transaction, which are within the defaults of Coracle and etcd. A transaction that is still
-   rejected as too large is split in half. Of the 128 comparisons, one is kept for a namespace's key. */
+/* Of the 128 comparisons that Coracle and etcd allow by default, one is kept for a namespace's key. */
 #define TXN_STEPS_MAX 127u
-#define TXN_BYTES_MAX (512u * 1024)
 /* The maximum number of attempts for a transaction whose outcome is unknown. */
 #define TXN_TRIES 5
 
@@ -301,7 +299,7 @@ static bool undo_apply_batch(struct undo_plan *plan, struct session *session, si
         struct undo_step *step = &plan->steps[end];
         if (!undo_step_writes(step)) continue;
         bytes += 2 * step->key.size + step->value.size;
-        if (count > 0 && bytes > TXN_BYTES_MAX) break;
+        if (count > 0 && bytes > UNDO_TXN_BYTES_MAX) break;
         steps[count++] = step;
     }
     if (count > 0 && !undo_apply_steps(plan, session, steps, count)) return false;

@@ -21,6 +21,10 @@
 #include "backup/archive/point_in_time.h"
 #include "client/blocking/session.h"
 
+/* The size of one transaction, which is within the defaults of Coracle and etcd. A transaction that is still rejected as
+   too large is split in half. */
+#define UNDO_TXN_BYTES_MAX (512 * 1024)
+
 enum undo_action {
     UNDO_RECREATE,       /* the key was deleted after the target revision */
     UNDO_OVERWRITE,      /* the key's value or lease differs from that at the target revision */

@@ -104,6 +104,7 @@ static void fetch_next_page(struct key_pages *pages)
     adapt_page_limit(pages, response->n_kvs, packed.size);
     buffer_free(&packed);
     if (pages->revision == 0 && response->header != NULL) pages->revision = response->header->revision;
+    if (pages->cluster_id == 0 && response->header != NULL) pages->cluster_id = response->header->cluster_id;
     if (response->n_kvs == 0) return;
     buffer_set(&pages->next, proto_bytes(response->kvs[response->n_kvs - 1]->key));
     buffer_append_byte(&pages->next, 0);

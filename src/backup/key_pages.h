@@ -13,6 +13,7 @@ struct key_pages {
     /* If set, keys are read from this restored archive state instead of the cluster; borrowed. */
     struct archive_state *archived;
     store_revision revision; /* the revision to read; if it is 0, the first page sets it to the current revision */
+    uint64_t cluster_id;     /* from the first page that a cluster has sent; 0 until then */
     uint64_t count, consumed_count; /* total keys, known after the first page; keys consumed so far */
     bool failed;                    /* session_error has the reason */
     struct buffer next, end;

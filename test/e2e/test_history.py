@@ -224,11 +224,11 @@ class HistoryTest(HistoryCase):
 
 
 class UndoTest(HistoryCase):
-    def start_undo(self, *words):
+    def start_undo(self, *words, endpoints=None):
         """Starts `coracle undo` on a terminal, and waits for its prompt. Returns a function that types the reply."""
         keyboard, terminal = pty.openpty()
         self.addCleanup(os.close, keyboard)
-        command = [e2e.BINARY, "undo", *words, f"--endpoints={self.all.endpoints()}"]
+        command = [e2e.BINARY, "undo", *words, f"--endpoints={endpoints or self.all.endpoints()}"]
         process = subprocess.Popen(command, stdin=terminal, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         os.close(terminal)
         self.assertEqual(process.stderr.read(15), "Proceed? [y/N] ")
@@ -317,6 +317,27 @@ class UndoTest(HistoryCase):
         before = self.node.cluster()["revision"]
         self.assertRegex(self.run_command("undo", *words, "--yes", code=1).stderr, f"nothing was changed: .*{reason}")
         self.assertEqual(self.node.cluster()["revision"], before)
+
+    def test_it_does_not_fail_over_to_another_cluster(self):
+        self.begin()
+        (other,) = self.cluster(1).start().nodes
+        e2e.wait_until_writable(other)
+        self.out("put", "app/secret", "of the first cluster")
+        then = f"--rev={self.node.cluster()['revision']}"
+        self.out("del", "app/secret")
+
+        reply = self.start_undo("app/", then, endpoints=f"{self.node.endpoint()},{other.endpoint()}")
+        self.node.stop()
+        self.assertEqual(reply(b"y\n")[1], 1)
+        self.assertEqual(other.request("GET", "/v1/data/app/secret").status, 404)
+
+    def test_with_json_a_failure_prints_only_the_error(self):
+        self.begin()
+        self.fill("app/a", 3)
+        then = f"--rev={self.node.cluster()['revision']}"
+        self.out("del", "app/", "--prefix")
+        self.out("quota", "set", "app/", "--keys=1")
+        self.assertEqual(json.loads(self.out("undo", "app/", then, "--yes", "--json", code=1))["error"]["code"], "prefix_quota_exceeded")
 
     def test_it_fits_a_full_quota_or_does_not_begin(self):
         self.begin()

@@ -102,6 +102,26 @@ class ArchiveTest(archiver.TestCase):
         writer.stop()
         self.assertEqual(log_index(), before)
 
+    def test_an_undo_notices_that_the_etcd_was_wiped_although_it_has_the_same_id(self):
+        target, etcd = self.directory() / "archive", self.etcd
+        writer = Archiver(self, target, etcd.endpoint).wait_for_base_backups(1)
+        then = max(put(etcd, f"/registry/{path}") for path in ("clusterroles/admin", "namespaces/shop", "secrets/shop/key"))
+        writer.wait_until_safe().stop()
+        etcd.end()
+        shutil.rmtree(etcd.directory)
+        etcd.start()
+
+        # First the revision is too low. Then a key is older than that revision, but isn't in the archive.
+        for paths in [], ["apiservices/new", *["leases/a/b"] * 5]:
+            for path in paths:
+                put(etcd, f"/registry/{path}")
+            before = contents(etcd)
+            for what in "--namespace=shop", "/registry/":
+                done = e2e.coracle("undo", what, f"--rev={then}", "--yes", f"--archive={target}", f"--endpoints={etcd.endpoint}")
+                self.assertRegex(done.stderr, "nothing was changed: .* another history")
+            self.assertEqual(contents(etcd), before)
+        self.succeeds("undo", "--namespace=shop", f"--rev={then}", "--yes", "--timeline=1", f"--archive={target}", f"--endpoints={etcd.endpoint}")
+
     def test_a_restore_with_a_small_bump_is_distinguished_from_a_compaction(self):
         target, etcd = self.directory() / "archive", self.etcd
         put(etcd, "before")

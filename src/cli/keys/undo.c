@@ -420,7 +420,29 @@ static int undo_confirm(const struct call_run *run)
     return cli_fail(CLI_FAILED, "nothing was changed");
 }
 
-/* Applies the plan, and lists the keys that were planned but then had to be skipped. Returns the exit code. */
+/* Prints the error that has stopped a run of the plan. Returns the exit code. */
+static int undo_explain_stop(const struct call_run *run, const struct undo_plan *plan)
+{
+    char state[128] = "nothing was changed";
+    if (!plan->rehearses) snprintf(state, sizeof state, "the undo to revision %" PRId64 " isn't finished", plan->then);
+
+    if (plan->has_met_other_cluster) {
+        return cli_fail_with(run->remote.json, ERR_WRONG_CLUSTER,
+                             "%s: %s belongs to another cluster%s. Give --endpoints the addresses of only one cluster",
+                             state, session_endpoint(run->session),
+                             plan->rehearses ? "" : ", which may now have some of the keys");
+    }
+    if (plan->namespace_appeared) {
+        return cli_fail_with(run->remote.json, ERR_PRECONDITION,
+                             "stopped, because somebody has just created the namespace %s. It may now have only "
+                             "some of its old objects. " NAMESPACE_EXISTS_ADVICE,
+                             namespace_name);
+    }
+    return remote_fail(run->session, state);
+}
+
+/* Applies the plan, and lists the keys that were planned but then had to be skipped. With --json, prints one document:
+   the error if there is one, and otherwise the plan. Returns the exit code. */
 static int undo_execute(struct call_run *run, struct undo_plan *plan)
 {
     struct buffer out = {0};
@@ -429,10 +451,11 @@ static int undo_execute(struct call_run *run, struct undo_plan *plan)
     for (size_t i = 0; i < plan->count; i++) planned[i] = (uint8_t)plan->steps[i].action;
     bool good = undo_plan_run(plan, run->session, plan->count, true);
     observer_progress_end(cli_observer());
-    if (!good) return remote_fail(run->session, "nothing was changed");
+    if (!good) return undo_explain_stop(run, plan);
 
     if ((plan->txn_count > 1 || namespace_name != NULL) && !run->remote.json) undo_print_ways_out(run, plan);
     cli_flush();
+    plan->rehearses = false;
     good = namespace_name != NULL ? undo_namespace_apply(plan, run->session)
                                   : undo_plan_run(plan, run->session, plan->count, false);
     observer_progress_end(cli_observer());
@@ -443,19 +466,16 @@ static int undo_execute(struct call_run *run, struct undo_plan *plan)
         undo_append_step(&plan->steps[i], &out);
         if (plan->steps[i].action != UNDO_DELETED_AGAIN) exit_code = CLI_FAILED;
     }
-    if (plan->namespace_appeared) {
-        exit_code = cli_fail_with(run->remote.json, ERR_PRECONDITION,
-                                  "stopped, because somebody has just created the namespace %s. It may now have only "
-                                  "some of its old objects. " NAMESPACE_EXISTS_ADVICE,
-                                  namespace_name);
-    } else if (!good) {
-        exit_code = call_fail(run);
+    if (!good) {
+        exit_code = undo_explain_stop(run, plan);
     } else if (plan->done < plan->count) {
         exit_code =
             cli_fail_with(run->remote.json, ERR_PRECONDITION,
                           "the namespace %s doesn't exist yet, because it would lack the objects that had to be "
                           "skipped",
                           namespace_name);
+    } else if (run->remote.json) {
+        undo_print_json(plan);
     }
     if (!run->remote.json) {
         cli_print(buffer_bytes(&out));
@@ -523,32 +543,37 @@ static int undo_present_and_execute(struct call_run *run, struct undo_plan *plan
     if (undo_plan_change_count(plan) == 0) plan->done = plan->count;
 
     int exit_code = undo_check_quotas(run, plan);
+    if (exit_code != CLI_OK) return exit_code;
+
     bool executes = plan->done < plan->count && !dry_run;
-    if (executes && exit_code == CLI_OK) exit_code = undo_confirm(run);
-    if (executes && exit_code == CLI_OK) exit_code = undo_execute(run, plan);
+    if (executes && (exit_code = undo_confirm(run)) == CLI_OK) return undo_execute(run, plan);
     if (run->remote.json) undo_print_json(plan);
     return exit_code;
 }
 
 /* Rejects archived keys that come from another cluster, or from before the cluster was last restored (an earlier
    timeline of the archive). The user can override this with --timeline. Returns an exit code. */
-static int undo_check_archive_cluster(struct call_run *run, struct archive_point point)
+static int undo_check_archive(const struct call_run *run, const struct undo_plan *plan)
 {
-    if (archive.timeline != 0) return CLI_OK;
-    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    const Etcdserverpb__StatusResponse *status = session_call(run->session, ETCD_STATUS, &request.base, 0);
-    if (status == NULL) return remote_fail(run->session, NULL);
-
-    uint64_t live_id = status->header != NULL ? status->header->cluster_id : 0;
-    if ((point.cluster_id == live_id || point.cluster_id == 0) && point.timeline == point.newest_timeline)
+    if (plan->archived == NULL || archive.timeline != 0) return CLI_OK;
+    struct archive_point point = archive_state_point(plan->archived);
+    const char *difference = NULL;
+    if (point.cluster_id != plan->cluster_id && point.cluster_id != 0) {
+        difference = "the keys of";
+    } else if (point.timeline != point.newest_timeline) {
+        difference = "an earlier timeline of";
+    } else if (plan->has_other_history || plan->then > plan->now) {
+        /* etcd derives its cluster ID from its flags, so it keeps the ID when it is wiped or restored. */
+        difference = "another history, as from before a wipe or a restore, of";
+    } else {
         return CLI_OK;
+    }
     return cli_fail_with(run->remote.json, ERR_WRONG_CLUSTER,
                          "nothing was changed: at that point in time, %s contains %s cluster %016" PRIx64
                          ", but the endpoints belong to cluster %016" PRIx64
                          ". Check --archive and --endpoints. If you do want those keys, for example after a restore, "
                          "add --timeline=%" PRIu64,
-                         archive.location, point.cluster_id == live_id ? "an earlier timeline of" : "the keys of",
-                         point.cluster_id, live_id, point.timeline);
+                         archive.location, difference, point.cluster_id, plan->cluster_id, point.timeline);
 }
 
 static int run_undo(struct call_run *run)
@@ -566,10 +591,6 @@ static int run_undo(struct call_run *run)
         plan.archived = history_load_archive(run, &archive, to, plan.then);
         if (plan.archived == NULL) return run->exit_code;
         plan.then = archive_state_point(plan.archived).revision;
-        if ((run->exit_code = undo_check_archive_cluster(run, archive_state_point(plan.archived))) != CLI_OK) {
-            archive_state_free(plan.archived);
-            return run->exit_code;
-        }
     } else if (to != NULL) {
         page = history_query_at(run, all ? bytes_of("", 1) : plan.prefix, to);
         if (page == NULL) return run->exit_code;
@@ -577,17 +598,18 @@ static int run_undo(struct call_run *run)
     }
     if (!call_connect(run, false)) return run->exit_code;
     enum namespace_state state = NAMESPACE_DELETED;
-    if (namespace_name != NULL ? undo_namespace_build(&plan, run->session, namespace_name, &state)
-                               : undo_plan_build(&plan, run->session)) {
-        run->exit_code = state == NAMESPACE_DELETED ? undo_present_and_execute(run, &plan, page)
-                                                    : undo_explain_namespace(run, &plan, state);
-    } else {
+    bool is_built = namespace_name != NULL ? undo_namespace_build(&plan, run->session, namespace_name, &state)
+                                           : undo_plan_build(&plan, run->session);
+    if (!is_built) {
         call_fail(run);
         if (session_error(run->session) == ERR_COMPACTED && !run->remote.json) {
             fputs("`coracle history` shows how far back the history goes. " RETENTION_ADVICE
                   ".\nTo read older history from an archive, add --archive=TARGET.\n",
                   stderr);
         }
+    } else if ((run->exit_code = undo_check_archive(run, &plan)) == CLI_OK) {
+        run->exit_code = state == NAMESPACE_DELETED ? undo_present_and_execute(run, &plan, page)
+                                                    : undo_explain_namespace(run, &plan, state);
     }
     archive_state_free(plan.archived);
     undo_plan_free(&plan);

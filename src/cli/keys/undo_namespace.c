@@ -119,6 +119,7 @@ static bool plan_all_kinds(struct undo_plan *plan, struct session *session, cons
         good = !then.failed && !now.failed;
 
         if (has_more) {
+            undo_plan_compare_histories(plan, old, present);
             struct bytes key = proto_bytes(old != NULL ? old->key : present->key);
             struct bytes kind = kind_of(bytes_after(key, plan->prefix.size));
             buffer_clear(&from);
@@ -159,6 +160,7 @@ bool undo_namespace_build(struct undo_plan *plan, struct session *session, const
     const Mvccpb__KeyValue *old = NULL, *present = NULL;
     key_pages_next_pair(&then, &now, &old, &present);
     bool good = !then.failed && !now.failed;
+    plan->cluster_id = now.cluster_id;
     plan->now = now.revision;
     *state = state_of(old, present);
     if (good && *state == NAMESPACE_DELETED) {

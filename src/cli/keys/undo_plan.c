@@ -26,8 +26,16 @@ static int64_t version_bytes(const Mvccpb__KeyValue *version)
     return version != NULL ? (int64_t)(version->key.len + version->value.len) : 0;
 }
 
+void undo_plan_compare_histories(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
+{
+    /* A key that hasn't been written since the target revision must have been the same at that revision. */
+    bool is_older = now != NULL && now->mod_revision <= plan->then;
+    plan->has_other_history |= is_older && (then == NULL || then->mod_revision != now->mod_revision);
+}
+
 void undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
 {
+    undo_plan_compare_histories(plan, then, now);
     bool is_same = then != NULL && now != NULL && then->lease == now->lease &&
                    bytes_equal(proto_bytes(then->value), proto_bytes(now->value));
     if (is_same || (now != NULL && plan->only_deleted)) {
@@ -143,6 +151,7 @@ bool undo_plan_build(struct undo_plan *plan, struct session *session)
         undo_plan_key(plan, old, present);
     }
     observer_progress_end(cli_observer());
+    plan->cluster_id = now.cluster_id;
     plan->now = now.revision;
     bool good = !then.failed && !now.failed;
     key_pages_free(&then);
@@ -186,7 +195,7 @@ static void fill_messages(const struct undo_step *step, struct step_messages *ou
 }
 
 /* Applies the steps in one transaction, and retries if the outcome is unknown. Returns ERR_PRECONDITION if one of the
-   keys has changed since planning.
+   keys has changed since planning, and ERR_WRONG_CLUSTER if the session has failed over to another cluster.
 
    A rehearsal has no conditions, and has the steps, without their values, in the branch that is then never taken.
    Coracle and etcd check permissions and alarms for both branches. */
@@ -214,6 +223,7 @@ static enum error undo_send_txn(const struct undo_plan *plan, struct session *se
     request.success = request.failure = ops;
     for (int tries = 1;; tries++) {
         const Etcdserverpb__TxnResponse *response = session_call(session, ETCD_TXN, &request.base, 0);
+        if (response != NULL && response->header->cluster_id != plan->cluster_id) return ERR_WRONG_CLUSTER;
         if (response != NULL) return response->succeeded ? ERR_OK : ERR_PRECONDITION;
         enum error error = session_error(session);
         if ((error != ERR_TIMEOUT && error != ERR_LEADER_CHANGED) || tries == TXN_TRIES) return error;
@@ -271,6 +281,7 @@ static bool undo_apply_steps(struct undo_plan *plan, struct session *session, st
         plan->done = (size_t)(steps[count - 1] - plan->steps) + 1;
         return true;
     }
+    plan->has_met_other_cluster = error == ERR_WRONG_CLUSTER;
     if (error == ERR_PRECONDITION && !check_namespace_key(plan, session, steps[0])) return false;
 
     bool may_halve =

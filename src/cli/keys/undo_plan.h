@@ -60,14 +60,17 @@ struct undo_plan {
     bool includes_leased; /* keys with a lease are changed like others */
     bool drops_leases;    /* re-create keys whose lease has expired, without a lease */
 
+    uint64_t cluster_id;     /* of the cluster that the plan is for */
     store_revision now;      /* the revision at planning time */
     struct undo_step *steps; /* in the order of their keys, except while they are applied */
     size_t count, capacity;
     uint64_t unchanged_count;
-    size_t done;        /* the number of steps applied or skipped so far */
-    bool rehearses;     /* transactions are sent in a form that changes nothing */
-    size_t txn_count;   /* that have succeeded */
-    struct arena arena; /* keys and values */
+    bool has_other_history;     /* the cluster has a key that contradicts the archived keys */
+    bool has_met_other_cluster; /* the run has stopped, because a transaction went to another cluster */
+    size_t done;                /* the number of steps applied or skipped so far */
+    bool rehearses;             /* transactions are sent in a form that changes nothing */
+    size_t txn_count;           /* that have succeeded */
+    struct arena arena;         /* keys and values */
 
     /* Empty unless the plan is for a Kubernetes namespace. This key is written last, and all others only while it doesn't
        exist. */
@@ -93,6 +96,8 @@ bool undo_plan_build(struct undo_plan *plan, struct session *session);
 void undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now);
 void undo_plan_leave_out(struct undo_plan *plan, const Mvccpb__KeyValue *version, const char *reason);
 bool undo_plan_check_leases(struct undo_plan *plan, struct session *session);
+/* Sets has_other_history if the two versions of a key can't belong to one history. undo_plan_key calls it, too. */
+void undo_plan_compare_histories(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now);
 /* Frees the steps, but not the archived keys. */
 void undo_plan_free(struct undo_plan *plan);
 
@@ -100,7 +105,7 @@ void undo_plan_sort_by_key(struct undo_plan *plan);
 /* Puts the steps into the order in which they must be applied. */
 void undo_plan_sort_for_writing(struct undo_plan *plan);
 /* Applies or rehearses the steps from plan->done up to the index `end`. A step that has to be skipped gets another
-   action. Returns false if a request fails, or if plan->namespace_appeared. The caller ends the progress report. */
+   action. Returns false if a request fails, or if plan->namespace_appeared or plan->has_met_other_cluster. The caller ends the progress report. */
 bool undo_plan_run(struct undo_plan *plan, struct session *session, size_t end, bool rehearses);
 
 #endif

@@ -3,6 +3,7 @@ contents, which are those that the etcd had. An archive also takes the etcd itse
 
 import random
 import re
+import select
 import shutil
 import subprocess
 
@@ -160,6 +161,30 @@ class ArchiveTest(archiver.TestCase):
         Archiver(self, target, etcd.endpoint, prefix=prefix).wait_until_safe().stop()
         self.assertLessEqual(self.watch_count(), watch_count + 2, "one with fragments, and one afterward")
         self.assertEqual([span["last_revision"] for span in self.check(target)["spans"]], [last])
+
+    def test_a_backlog_is_not_requested_again_if_a_member_dies_while_it_sends_it(self):
+        """The backlog may be what has killed it. The first endpoint plays that member, and the second one the next."""
+        target, etcd = self.directory() / "archive", self.etcd
+        first = put(etcd, "large", e2e.incompressible(100_000))
+        Archiver(self, target, etcd.endpoint).wait_until_safe().stop()
+        for _ in range(100):
+            last = put(etcd, "large", "", ignore_value=True)
+
+        def die_at_the_first_events(client, server, data):
+            server.sendall(data)
+            sent_bytes = 0
+            while sent_bytes < 10_000:
+                for end in select.select([client, server], [], [])[0]:
+                    data = end.recv(4096)
+                    (client if end is server else server).sendall(data)
+                    sent_bytes += len(data)
+            raise ConnectionError
+
+        dying = e2e.Interceptor(etcd, "Watch/Watch", die_at_the_first_events)
+        writer = Archiver(self, target, f"{dying.endpoint},{etcd.endpoint}").wait_until_safe()
+        writer.stop()
+        self.assertIn("etcd failed while it sent the backlog", writer.log())
+        self.assertEqual([span["last_revision"] for span in self.check(target)["spans"]], [first, last])
 
     def test_a_revision_in_several_fragments_is_archived(self):
         target, etcd, prefix = self.directory() / "archive", self.etcd, self.cgroup_prefix(64 << 20)

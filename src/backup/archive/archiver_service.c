@@ -96,6 +96,7 @@ struct feed_client {
     struct feed_poll sent_poll;
     uint64_t users;
     bool has_queried_users; /* a users_request has completed */
+    bool is_etcd;           /* the cluster doesn't know the method for reports */
     bool is_at_leader;
     bool watch_is_over; /* further messages of the watch are ignored */
     bool watch_has_responded;
@@ -308,6 +309,7 @@ static void feed_client_users_closed(void *user, const struct client_outcome *ou
     feed_client->users_request = NULL;
     if (!feed_client->has_queried_users) feed_client->poll_at = 0;
     feed_client->has_queried_users = true;
+    if (outcome->error == ERR_OK || outcome->error == ERR_UNSUPPORTED) feed_client->is_etcd = outcome->error != ERR_OK;
     if (outcome->error == ERR_DENIED)
         feed_client_log_failure(feed_client, "can't detect changes of users and roles", outcome->text);
     pthread_mutex_unlock(&feed_client->lock);
@@ -417,8 +419,13 @@ static void feed_client_watch_closed(void *user, const struct client_outcome *ou
 {
     struct feed_client *feed_client = user;
     pthread_mutex_lock(&feed_client->lock);
-    if (client_outcome_is_oversized(outcome) && !feed_client->was_reset && !feed_client->watch_is_over)
+    bool is_current = !feed_client->was_reset && !feed_client->watch_is_over;
+    bool has_lost_connection = outcome->error == ERR_NETWORK || outcome->error == ERR_TIMEOUT;
+    if (is_current && client_outcome_is_oversized(outcome)) {
         change_feed_handle_oversized_response(&feed_client->feed);
+    } else if (is_current && has_lost_connection && feed_client->is_etcd) {
+        change_feed_handle_lost_etcd_member(&feed_client->feed);
+    }
     feed_client->watch = NULL;
     feed_client->watch_is_over = true;
     feed_client->watch_at = session_now(feed_client->session) + REOPEN_PAUSE;

@@ -177,6 +177,11 @@ void change_feed_handle_slow_fragment(struct change_feed *feed)
     give_up_if_both_failed(feed);
 }
 
+void change_feed_handle_lost_etcd_member(struct change_feed *feed)
+{
+    if (feed_is_active(feed) && feed->has_fragments && feed->watch_created_ms != 0) feed->status.state = FEED_TOO_LARGE;
+}
+
 static bool next_watch_event(struct protobuf_reader *reader, struct bytes *event, struct archive_change *change)
 {
     struct protobuf_field field;

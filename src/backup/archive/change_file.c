@@ -79,7 +79,7 @@ const char *chain_cause_text(enum chain_cause cause)
         [CHAIN_CORRUPTION] = "the newest change file was corrupt or missing",
         [CHAIN_CLOCK] = "the archiver's clock was stepped, so the timestamps before or after the step are wrong",
         [CHAIN_DOWNTIME] = "no archiver was running, or the clock was stepped during a restart",
-        [CHAIN_TOO_LARGE] = "a change was too large for the archiver's memory, or for the connection",
+        [CHAIN_TOO_LARGE] = "a change was too large for the archiver, or etcd failed while it sent the backlog",
     };
     return texts[cause];
 }

@@ -471,6 +471,13 @@ class OperatorTest(e2e.TestCase):
         machines.start(new, "node-2", *join_flags(change_members("add", peer_address(new), "--force", nodes=[one])))
         wait_for_members([one, new])
 
+    def test_a_replacement_joins_another_member_than_the_one_whose_address_it_takes(self):
+        nodes = Machines(self, 3).bootstrap(3)
+        for node in nodes:
+            printed = change_members("replace", node.name, "--detach", nodes=nodes)
+            self.assertIn(join_flags(printed)[0], [f"--join={peer_address(other)}" for other in nodes if other is not node])
+            change_members("remove", printed.split()[1].rstrip(";"), nodes=nodes)
+
     def test_a_lost_token(self):
         machines = Machines(self, 4, {**FAST, "strict-reconfig-check": "false"})
         nodes = machines.bootstrap(3)

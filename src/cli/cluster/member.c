@@ -228,16 +228,20 @@ static bool generate_join_token(const json_t *now, struct buffer *body, char tok
 }
 
 /* Returns the peer address of a member for the new node to contact, or "" if there is none. The member must be
-   reachable, and have a key ID, by which the new node authenticates it. */
-static const char *address_to_join(const json_t *now)
+   reachable, and have a key ID, by which the new node authenticates it. The member `replaced_id` is the last resort,
+   because the new node may take its address. */
+static const char *address_to_join(const json_t *now, const char *replaced_id)
 {
+    const char *last_resort = "";
     const json_t *member;
     for (size_t i = 0; (member = member_json_at(now, i)) != NULL; i++) {
         const char *address = json_get_text(member, "rpc_address");
         bool is_usable = json_get_flag(member, "reachable") && json_get_text(member, "key_id")[0] != '\0';
-        if (is_usable && terminal_is_plain_for_shell(address, "[]")) return address;
+        if (!is_usable || !terminal_is_plain_for_shell(address, "[]")) continue;
+        if (strcmp(json_get_text(member, "member_id"), replaced_id) != 0) return address;
+        last_resort = address;
     }
-    return "";
+    return last_resort;
 }
 
 /* If the member's node hasn't started, explains how to replace a lost join token. */
@@ -267,7 +271,7 @@ static bool has_address(const char *urls, const char *address)
 
 /* Prints the settings for the node of the new member `id`. It is assumed to be started like the responding node, except
    that only `coracle serve` can run a witness. */
-static void print_how_to_start(const char *id, const json_t *now, const char *token)
+static void print_how_to_start(const char *id, const char *replaced_id, const json_t *now, const char *token)
 {
     bool as_etcd = json_get_flag(now, "runs_as_etcd");
     if (as_etcd && !witness) {
@@ -276,13 +280,15 @@ static void print_how_to_start(const char *id, const json_t *now, const char *to
                id, token);
     } else {
         printf("added %s; start its node within an hour, %swith %s--join=%s --join-token=%s\n", id,
-               as_etcd ? "as `coracle serve` " : "", witness ? "--witness " : "", address_to_join(now), token);
+               as_etcd ? "as `coracle serve` " : "", witness ? "--witness " : "", address_to_join(now, replaced_id),
+               token);
     }
 }
 
 /* Adds a member with the peer addresses `urls`, and prints how to start its node. `now` is the current member list.
-   `body` is the start of the request: a JSON object without its closing brace. */
-static int add_member_with_token(struct call_run *run, const char *urls, const json_t *now, struct buffer *body)
+   `body` is the start of the request: a JSON object without its closing brace. `replaced_id` may be empty. */
+static int add_member_with_token(struct call_run *run, const char *urls, const char *replaced_id, const json_t *now,
+                                 struct buffer *body)
 {
     char token[JOIN_TOKEN_TEXT_BYTES];
     if (!generate_join_token(now, body, token)) {
@@ -302,7 +308,7 @@ static int add_member_with_token(struct call_run *run, const char *urls, const j
     if (run->remote.json) {
         print_members_json(root, token);
     } else {
-        print_how_to_start(json_get_text(root, "member_id"), now, token);
+        print_how_to_start(json_get_text(root, "member_id"), replaced_id, now, token);
     }
     /* Flush now, because `member replace` next waits for the new node, and the operator needs the printed join token to
        start that node. */
@@ -318,7 +324,7 @@ static int run_member_add(struct call_run *run)
     if (learner) json_append_format(&body, ",'learner':true");
     if (force) json_append_format(&body, ",'force':true");
     const json_t *now = send_members_request(run, &run->arena, "GET", MEMBERS_PATH, NULL);
-    if (now != NULL) add_member_with_token(run, run->arguments[0], now, &body);
+    if (now != NULL) add_member_with_token(run, run->arguments[0], "", now, &body);
     buffer_free(&body);
     return run->exit_code;
 }
@@ -406,7 +412,7 @@ static int run_member_replace(struct call_run *run)
         json_append_format(&body, "{");
         if (with != NULL) append_peer_urls_json(run, with, &body);
         json_append_format(&body, ",'replaces':%s", old_id);
-        add_member_with_token(run, with != NULL ? with : "", root, &body);
+        add_member_with_token(run, with != NULL ? with : "", old_id, root, &body);
         buffer_free(&body);
     }
     return run->exit_code != CLI_OK || detach ? run->exit_code : wait_for_replacement(run, old_id);

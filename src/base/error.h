@@ -77,7 +77,7 @@
     X(ERR_TOO_MANY_LEARNERS,      "too_many_learners",       "too many learners; see --max-learners",                               409,  9, false, SCOPE_REQUEST) \
     X(ERR_TOO_MANY_MEMBERS,       "too_many_members",        "a cluster can have at most seven voters",                             409,  9, false, SCOPE_REQUEST) \
     X(ERR_LAST_VOTER,             "last_voter",              "this change would remove the last voter that stores data",            409,  9, false, SCOPE_REQUEST) \
-    X(ERR_UNHEALTHY,              "unhealthy_cluster",       "too few of the remaining members have been connected for 5 s; retry in a few seconds, or start the members that are down", 503, 14, true,  SCOPE_REQUEST) \
+    X(ERR_UNHEALTHY,              "unhealthy_cluster",       "too few of the remaining members have been connected for 5 s, and have disk space; retry in a few seconds, start the members that are down, or free their disks", 503, 14, true,  SCOPE_REQUEST) \
     X(ERR_LEARNER,                "is_a_learner",            "a learner cannot serve this request; send it to a voter",             409,  9, true,  SCOPE_REQUEST) \
     X(ERR_REMOVED,                "member_removed",          "this node was removed from the cluster",                              410,  9, false, SCOPE_NODE) \
     /* browsers */ \

@@ -12,7 +12,7 @@ import tempfile
 import unittest
 
 from support import cluster as e2e
-from support.members import wait_for_obstacle
+from support.members import change_members, member_command, wait_for_obstacle
 
 MIB = 1 << 20
 VALUE = base64.b64encode(os.urandom(500_000)).decode()
@@ -217,6 +217,18 @@ class FullDiskTest(e2e.TestCase):
         self.assertFalse(cluster.nodes[0].cluster()["disk_full"])
         self.delete_and_compact(cluster.nodes[0], count)
         self.assert_recovers(cluster, 0)
+
+    def test_a_member_is_not_removed_if_the_rest_would_need_a_full_disk(self):
+        cluster = self.start(400, 400, 60)
+        first, second, full = cluster.nodes
+        self.disks[2].fill()
+        e2e.wait_until(lambda: put(first, "more").status == 200 and full.cluster()["disk_full"], "the third disk is full")
+        # This succeeds once all members have been connected long enough to count as healthy.
+        change_members("remove", change_members("add", "127.0.0.1:1", "--learner", nodes=[first]).split()[1].rstrip(";"), nodes=[first])
+
+        self.assertIn("unhealthy_cluster", member_command("remove", second.name, nodes=[first]).stderr)
+        self.assertEqual(put(first, "still").status, 200)
+        change_members("remove", full.name, nodes=[first])
 
     def test_history_never_fills_the_small_disk_of_a_follower(self):
         """Nobody compacts, and the disk is smaller than the usual log."""

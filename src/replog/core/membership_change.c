@@ -194,6 +194,16 @@ static member_set healthy_members(const struct replog *log, const struct configu
     return set;
 }
 
+/* Returns true if the healthy members that have free disk space are a quorum. */
+static bool has_quorum_with_space(const struct replog *log, const struct configuration *members)
+{
+    member_set full = log->current.disk_full ? configuration_set_of(members, log->config.raft.self) : 0;
+    for (uint32_t i = 0; i < log->peer_view_count; i++) {
+        if (log->peer_views[i].is_full) full |= configuration_set_of(members, log->peer_views[i].id);
+    }
+    return configuration_is_quorum(members, healthy_members(log, members, log->current.now) & ~full);
+}
+
 /* Returns true if at least one voter that isn't a witness remains after all pending member replacements are
    complete. */
 static bool keeps_data_voter(const struct configuration *members)
@@ -247,7 +257,12 @@ static enum error check_quorum_after_change(const struct replog *log, const stru
     uint32_t votes = configuration_count_voters(next, healthy), voters = configuration_count_voters(next, UINT32_MAX);
     bool grows = adds && change->member.replaces == 0 && voters > 1;
     bool can_grow = !grows || votes > (voters + 1) / 2;
-    if (can_grow && configuration_is_quorum(next, healthy)) return ERR_OK;
+
+    /* A member with a full disk may be unable to store even the removal, which could then not be taken back. A cluster
+       that already depends on full disks may still change its members, since that can be its way out. */
+    bool loses_space =
+        change->kind == MEMBER_REMOVE && has_quorum_with_space(log, now) && !has_quorum_with_space(log, next);
+    if (can_grow && configuration_is_quorum(next, healthy) && !loses_space) return ERR_OK;
     PROBE(CHANGE_REJECTED);
     return ERR_UNHEALTHY;
 }

@@ -113,9 +113,9 @@ static void check_copy(const struct member_state *state, struct diagnostics *out
     struct diagnostic *diagnostic =
         diagnostic_add(out, DIAGNOSTIC_WARNING, "A copy of %s was kept out; it connects from %s", member_label(state),
                        state->copy_host);
-    WHY(diagnostic, "That process has the member's key, but not its address. It can't disturb the cluster, but it has "
-                    "all data. It is a clone, or the member has moved there. See 'A node has moved' in "
-                    "docs/guides/troubleshooting.md.");
+    WHY(diagnostic, "That process has the member's key, but can't be reached at the member's address. It can't disturb "
+                    "the cluster, but it has all data. It is a clone, the member has moved, or its peer port is "
+                    "blocked. See 'A node has moved' in docs/guides/troubleshooting.md.");
 }
 
 void diagnostics_slow_action(const struct configured_member *member, const struct slow_member *slow, struct buffer *out)
@@ -155,7 +155,8 @@ static void check_staying_clients(const struct member_state *state, struct diagn
 static void check_slowness(const struct member_state *state, struct diagnostics *out)
 {
     const struct slow_member *slow = &state->slow;
-    if (slow->verdict.cause == HEALTH_OK) return;
+    bool is_disk_full = state->report != NULL && state->report->is_disk_full != 0; /* check_disk says so */
+    if (slow->verdict.cause == HEALTH_OK || (slow->verdict.cause == HEALTH_DISK && is_disk_full)) return;
 
     struct buffer what = {0};
     health_describe(member_label(state), &slow->verdict, slow->hanging, &what);
@@ -264,8 +265,8 @@ static void check_disk(const struct cluster_state *cluster, const struct member_
         diagnostic = symptom_add(out, &full, state, 0, "The disk of %s is full", member_label(state));
         WHY(diagnostic,
             "Puts are rejected unless a majority has free space. A member needs space for a new snapshot of up to "
-            "%" PRIu64 " MB beside its files. Enlarge the disk, remove files outside of the data directory, or delete "
-            "keys and run `coracle compact`, until the rest of the data fits into the free space.",
+            "%" PRIu64 " MB beside its files. Enlarge the disk, or remove files outside of the data directory. Before "
+            "you delete keys instead, see 'A disk is full' in docs/guides/troubleshooting.md.",
             report->snapshot_estimate_bytes / 1000000 + 1);
         COMMAND(diagnostic, "df -h");
         if (is_kubernetes(cluster)) diagnostic_suggest_kubectl(cluster, diagnostic, "get pvc");
@@ -282,6 +283,7 @@ static void check_disk(const struct cluster_state *cluster, const struct member_
         COMMAND(diagnostic, "df -h");
         if (is_kubernetes(cluster)) diagnostic_suggest_kubectl(cluster, diagnostic, "get pvc");
     }
+    if (report->is_disk_full != 0) return;                /* its writes wait for space, not for the device */
     if (state->slow.verdict.cause == HEALTH_DISK) return; /* check_slowness says more */
     uint64_t age_s = report->write_age_ns / TIME_NS_PER_S;
     if (age_s >= HANGING_WRITE_S) {

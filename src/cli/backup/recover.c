@@ -255,7 +255,7 @@ static const char after_fork[] =
     "An archiver stops until it is started with the --new-timeline that it names.\n"
     "Stop the other old members, since they don't always stop serving by themselves, but keep their files.\n"
     "Take a backup now, and continue with step 4 of docs/guides/lost-quorum.md.\n"
-    "If the others were only cut off, follow 'If you have recovered the wrong member' there instead.\n";
+    "If a majority was only cut off, follow 'If you have recovered the wrong member' there instead.\n";
 
 static int print_decision(const struct surviving_node *node, bool json)
 {

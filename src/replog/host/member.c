@@ -59,7 +59,8 @@ static void member_log_full_disk(const struct member *member)
             "path=%s remedy=\"remove files outside of the data directory\"", path);
     } else {
         logger_error(logger, "the disk is full; this member cannot accept writes as leader until space is freed",
-                     "path=%s remedy=\"delete keys and compact the history, or enlarge the disk\"", path);
+                     "path=%s remedy=\"enlarge the disk, or see 'A disk is full' in docs/guides/troubleshooting.md\"",
+                     path);
     }
 }
 

@@ -231,6 +231,8 @@ static enum recover_state recover_decide(struct member *member)
     dialog->response.text[0] = 0;
     recover_explain_logs(member, &survey);
     if (member->stats.lacks_files) recover_explain(member, DELETED_FILES_ADVICE "\n\n");
+    if (replog_current(member->replog)->disk_full)
+        recover_explain(member, "Warning: this node's disk is full, so its fork would reject all puts.\n\n");
 
     enum recover_state state = recover_check_cluster(member, &survey);
     bool waits = !dialog->request.is_dry_run && timer_is_running(dialog->wait_for_peers, member_now(member));

@@ -391,8 +391,8 @@ static void reject_certificate(struct peer_connection *connection)
 {
     struct peer_reject rejection = {.reason = ERR_UNTRUSTED};
     snprintf(rejection.detail, sizeof rejection.detail,
-             "%.600s, where this cluster expects the member; issue a certificate that includes this host, or "
-             "correct the member's address (coracle member update)",
+             "%.600s, where this cluster expects the member; if the node is meant to run there, issue a certificate "
+             "that includes this host",
              connection->peers->ports->net->error_text);
     reject_peer(connection, &rejection, rejection.detail);
 }

@@ -507,17 +507,20 @@ class Operator:
         """Takes step 3."""
         named, gone = survivor_and_gone(survivor.paste(page.block("coracle recover --data-dir")))
         self.test.assertEqual(named, survivor.name)
-        survivor.paste(page.block("cp -a"))
+        self.test.assertNotIn("Not copied", survivor.paste(page.block("cp -a")))
         self.test.assertEqual(survivor.run("find /var/lib/coracle.before-fork* -mindepth 1 -name coracle"), "")  # not inside an earlier copy
         self.test.assertIn(f"{survivor.name} has forked", survivor.paste(page.block("--gone").replace("NAME,NAME", ",".join(gone))))
         survivor.paste_until(READY)
 
     def join(self, page, member, nodes):
         """Takes step 5."""
+        commands = page.block("member.old-").replace("10.0.0.1:", f"{member.address}:")
         member.paste_until(READY)
         for node in nodes:
-            node.paste(page.block("member.old-").replace("10.0.0.1:", f"{member.address}:"))
+            node.paste(commands)
             node.paste_until(READY)
+        for node in member, *nodes:  # by mistake
+            self.test.assertIn("Not wiped", node.paste(commands))
 
     def recover_lost_quorum(self, page, survivor):
         with Writer(self.test, self.computer) as writer:

@@ -69,6 +69,9 @@ enum error snapshot_download(struct session *session, struct snapshot_fetch *dow
     bool ended = session_stream_ended(stream);
     session_stream_free(stream);
     digest_free(check.sha);
+    /* Send the cancellation now, since the caller may not use the session for minutes. Until etcd gets it, etcd keeps a
+       read transaction open, behind which a defragmentation blocks all writes. */
+    if (!ended) session_wait(session, session_now(session) + PROGRESS_INTERVAL);
 
     if (!written || (!ended && session_signal(session) != 0)) return ERR_IO;
     if (!ended) return error_format(download->text, ERR_TIMEOUT, "the node sent nothing for ten minutes");

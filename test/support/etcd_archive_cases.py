@@ -150,6 +150,22 @@ class ArchiveTest(archiver.TestCase):
         metrics = e2e.run("curl", "--silent", "--noproxy", "*", f"http://{self.etcd.endpoint}/metrics")
         return int(re.search(r'^grpc_server_started_total{grpc_method="Watch".* (\d+)$', metrics, re.M)[1])
 
+    def test_a_failed_download_is_canceled_at_once(self):
+        """etcd holds a read transaction for an open snapshot. A defragmentation would wait for that, and block all writes meanwhile."""
+        put(self.etcd, "large", e2e.incompressible(1_000_000))
+        for _ in range(40):
+            put(self.etcd, "large", "", ignore_value=True)
+        small_files = "sh", "-c", 'trap "" XFSZ; exec prlimit --fsize=1000000 "$@"', "sh"
+        writer = Archiver(self, self.directory() / "archive", self.etcd.endpoint, prefix=small_files)
+        writer.wait_until(lambda: "base backup failed" in writer.log(), "the download fails")
+
+        def open_snapshots():
+            metrics = e2e.run("curl", "--silent", "--noproxy", "*", f"http://{self.etcd.endpoint}/metrics")
+            counts = re.findall(r'^grpc_server_(started|handled)_total{.*grpc_method="Snapshot".* (\d+)$', metrics, re.M)
+            return sum(int(count) * (1 if kind == "started" else -1) for kind, count in counts)
+
+        writer.wait_until(lambda: not any(open_snapshots() for _ in range(10)), "no snapshot is open between two attempts")
+
     def test_a_backlog_is_read_in_fragments_although_it_exceeds_the_archivers_memory(self):
         target, etcd, prefix = self.directory() / "archive", self.etcd, self.cgroup_prefix(64 << 20)
         put(etcd, "large", e2e.incompressible(1_000_000))

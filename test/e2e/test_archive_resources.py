@@ -7,12 +7,14 @@ import os
 import pathlib
 import re
 import subprocess
+import types
 import unittest
 
 from support import archiver
 from support import cluster as e2e
 from support.archiver import Archiver, call, contents, encoded, put
 from support.memory_limits import MIB
+from support.slow_disks import SlowDisks
 
 
 class ResourcesTest(archiver.TestCase):
@@ -71,6 +73,19 @@ class DiskTest(ResourcesTest):
             self.assertEqual(done.returncode, 1, done)
             self.assertRegex(done.stderr, "must stay free.*set TMPDIR")
             self.assertNotIn("corrupt", done.stdout + done.stderr)
+
+    def test_two_archivers_on_a_slow_target_complete_a_base_backup(self):
+        """A write takes longer than a standby normally waits. If they kept displacing each other, each would download snapshots in vain."""
+        both = [types.SimpleNamespace(), types.SimpleNamespace()]
+        SlowDisks(self.directory(), both).set_sync_ms(1800)
+        self.put_mib(1)
+        writers = [self.archiver(environment=one.environment) for one in both]
+
+        def has_base_backup():
+            put(self.node, "changing")
+            return any("base backup completed" in writer.log() for writer in writers)
+
+        e2e.wait_until(has_base_backup, "a base backup is complete", seconds=2 * e2e.WAIT_S, interval=0.2)
 
     def test_a_target_on_the_scratch_disk_keeps_the_download_until_it_fits(self):
         self.put_mib(20)

@@ -11,6 +11,8 @@
 #define JOB_READ_AHEAD_BYTES (4u << 20)
 /* A change file that another archiver should have written counts as overdue once it is this late. */
 #define OVERDUE_MS 2000u
+/* A slow target delays a takeover by at most this long. */
+#define SLOW_TARGET_MS_MAX 60000u
 /* If the cluster is at least this many revisions ahead of its archive, assume that it was restored from a backup with
    --bump-revision. etcd's documentation suggests a bump of one billion. This heuristic works even if the cluster
    doesn't report its Raft log index. */
@@ -88,6 +90,7 @@ static void record_written_file(struct archiver *archiver)
         archiver->audit_at_ms = 0;
     archiver->status.size_bytes += archiver->write.pack.size;
     archiver->status.is_writer = true;
+    archiver->last_write_ms = archiver->now.monotonic_ms - archiver->write.built_ms;
     archiver->write.lists_backup = archiver->write.expires = false;
     buffer_free(&archiver->write.pack);
 }
@@ -320,8 +323,12 @@ static void step_standby(struct archiver *archiver, const struct feed_status *fe
         return;
     archiver_record_target_success(archiver);
 
+    /* The target is probably as slow for the writer as it was for this archiver. Without this allowance, two archivers on
+       a slow target would displace each other forever, and each takeover would download a new base backup in vain. */
+    uint64_t slowness_ms = MIN(2 * archiver->last_write_ms, SLOW_TARGET_MS_MAX);
+    bool is_overdue = now_ms >= archiver->due_since_ms + head->interval_ms + OVERDUE_MS + slowness_ms;
     bool sees_cluster = feed->cluster.monotonic_ms + OVERDUE_MS > now_ms;
-    if (sees_cluster && (head->is_last || now_ms >= archiver->due_since_ms + head->interval_ms + OVERDUE_MS)) {
+    if (sees_cluster && (head->is_last || is_overdue)) {
         begin_verifying(archiver, ARCHIVER_TAKING_OVER);
     } else if (archiver->verified.number != head->number && now_ms - archiver->verified_ms >= period_ms) {
         begin_verifying(archiver, ARCHIVER_VERIFYING);

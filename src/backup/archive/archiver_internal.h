@@ -76,6 +76,7 @@ struct archiver {
 
     /* Used while the archiver doesn't write. */
     uint64_t due_since_ms;
+    uint64_t last_write_ms;   /* how long its last change file took to be written and read back */
     bool has_unused_timeline; /* --new-timeline wasn't needed, and is ignored from now on */
 
     /* Used in NEW_CHAIN and WRITING. */

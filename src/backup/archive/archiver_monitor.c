@@ -355,7 +355,8 @@ static void finish_base_backup(struct archiver *archiver)
     logger_warn(archiver->logger,
                 keeps_download ? "base backup failed; retrying with the same snapshot" : "base backup failed; retrying",
                 "retry_in_seconds=%" PRIu64 " reason=\"%s\"", howmany(next_ms - now_ms, 1000), job->archive->text);
-    fail_if_permanent(archiver, &slot->retry);
+    /* A restarted archiver would download the snapshot again. If the target rejects change files, too, that ends it. */
+    if (!keeps_download) fail_if_permanent(archiver, &slot->retry);
     if (job->error == ERR_NO_SPACE) archiver->audit_at_ms = 0;
 }
 

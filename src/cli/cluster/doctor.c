@@ -355,7 +355,8 @@ static void append_verdict_sentence(const struct survey *survey, struct buffer *
     const json_t *report = verdict_report(survey);
     if (survey->is_divided) {
         buffer_append_format(out, "%s.", survey->diagnostics[0].what);
-    } else if (!survey->best->serves && level_of(json_get_text(report, "level")) != LEVEL_BAD) {
+    } else if (!survey->best->serves && json_object_get(report, "obstacle") == NULL) {
+        /* A leader that can't commit still counts its connected members as serving. */
         buffer_append_string(out, "No endpoint has confirmed that the cluster has a quorum.");
     } else if (report == NULL) {
         buffer_append_string(out, "A leader has a quorum, but no endpoint that serves has sent a report.");

@@ -644,7 +644,8 @@ const struct call undo_calls[] = {
          "confirmation. Other keys aren't touched, and the cluster stays available.\n\n"
          "The old values are written as new revisions, about a hundred keys per transaction. So watchers see\n"
          "them, and an undo can be undone. A key that is modified concurrently is skipped and reported; the\n"
-         "exit code is then 1. Permissions, alarms and quotas are checked before the first change.\n",
+         "exit code is then 1. Only --namespace writes such a key again, since Kubernetes may have begun to\n"
+         "delete it. Permissions, alarms and quotas are checked before the first change.\n",
      .examples = "  coracle history app/ --prefix\n"
                  "  coracle undo app/ --to=14:02\n"
                  "  coracle undo app/ --to=-10m --only-deleted --yes\n"

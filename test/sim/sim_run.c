@@ -1023,6 +1023,8 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     report->failed_starts = run->cluster.failed_starts;
     memcpy(report->faults, run->nemesis.counts, sizeof report->faults);
     memcpy(report->exemptions, run->cluster.exemptions, sizeof report->exemptions);
+    report->seeds_without_exemption = 1;
+    for (unsigned i = 0; i < SIM_EXEMPTION_COUNT; i++) report->seeds_without_exemption &= report->exemptions[i] == 0;
     report->majorities_served = run->liveness.passed;
     report->faults[SIM_FAULT_MEMBERS] = run->members.joined + run->members.removed;
     report->faults[SIM_FAULT_INSIDER] = run->insider.forgeries;

@@ -37,6 +37,7 @@ struct sim_run_report {
     uint64_t elections, checks, crashes, power_losses, stops, failed_starts;
     uint64_t faults[SIM_FAULT_COUNT];
     uint64_t exemptions[SIM_EXEMPTION_COUNT];
+    uint64_t seeds_without_exemption;
     uint64_t majorities_served;     /* checks of sim_liveness.h in which a write succeeded */
     uint64_t recoveries;            /* how often `coracle recover` brought a cluster back */
     struct sim_disk_counters disks; /* sums over all nodes */

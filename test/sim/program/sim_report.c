@@ -40,6 +40,7 @@ static void add_counters(struct sim_run_report *sum, const struct sim_run_report
     sum->failed_starts += one->failed_starts;
     for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) sum->faults[i] += one->faults[i];
     for (unsigned i = 0; i < SIM_EXEMPTION_COUNT; i++) sum->exemptions[i] += one->exemptions[i];
+    sum->seeds_without_exemption += one->seeds_without_exemption;
     sum->recoveries += one->recoveries;
     sum->majorities_served += one->majorities_served;
     sim_disk_counters_add(&sum->disks, &one->disks);
@@ -179,6 +180,7 @@ void sim_report_text(const struct sim_totals *totals, bool with_probes, struct b
     }
     buffer_append_format(out, "  liveness: %" PRIu64 " intact majorities served, %" PRIu64 " lost quorums recovered\n",
                          sum->majorities_served, sum->recoveries);
+    buffer_append_format(out, "  seeds without any exemption: %" PRIu64 "\n", sum->seeds_without_exemption);
     buffer_append_string(out, "  exemptions from checks:\n");
     for (enum sim_exemption i = 0; i < SIM_EXEMPTION_COUNT; i++) {
         buffer_append_format(out, "  %10" PRIu64 "  %-19s %s\n", sum->exemptions[i], sim_exemption_name(i),
@@ -280,6 +282,7 @@ void sim_report_json(const struct sim_totals *totals, const struct sim_failure *
         {"elections", sum->elections},
         {"majorities_served", sum->majorities_served},
         {"recoveries", sum->recoveries},
+        {"seeds_without_exemption", sum->seeds_without_exemption},
         {"kills", sum->crashes},
         {"power_losses", sum->power_losses},
         {"stops", sum->stops},

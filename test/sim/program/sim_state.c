@@ -33,6 +33,7 @@ static size_t stats_of(struct sim_totals *totals, struct stat_field *out)
         {"elections", &sum->elections},
         {"majorities_served", &sum->majorities_served},
         {"recoveries", &sum->recoveries},
+        {"seeds_without_exemption", &sum->seeds_without_exemption},
         {"kills", &sum->crashes},
         {"power_losses", &sum->power_losses},
         {"stops", &sum->stops},

@@ -150,6 +150,8 @@ static bool overflow_commit(size_t offset, size_t size_bytes)
     bool has_size = fstatfs(state.file, &disk) == 0 && disk.f_blocks > 0;
     uint64_t reserve_bytes =
         state.config.disk_reserve_bytes / (state.shortage == MEM_EXHAUSTED ? LAST_RESERVE_DIVISOR : 1);
+    if (has_size && state.config.strict_reserve_bytes != NULL)
+        reserve_bytes = state.config.strict_reserve_bytes(disk.f_blocks * (uint64_t)disk.f_bsize);
     if (has_size && disk.f_bavail * (uint64_t)disk.f_bsize < reserve_bytes + size_bytes)
         return overflow_fail("the disk is nearly full");
 

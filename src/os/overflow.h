@@ -29,7 +29,10 @@ struct os_overflow_config {
     const char *directory;
     uint64_t limit_bytes;        /* a limit on the process besides the system's; 0 for none */
     uint64_t disk_reserve_bytes; /* the file doesn't grow into this much free space */
-    struct logger *logger;       /* borrowed until the process exits; used only by os_overflow_status */
+    /* For a process on somebody else's disk: returns how much of a file system of this size must stay free, even if the
+       process is then killed for lack of memory. If set, it replaces disk_reserve_bytes. */
+    uint64_t (*strict_reserve_bytes)(uint64_t capacity_bytes);
+    struct logger *logger; /* borrowed until the process exits; used only by os_overflow_status */
 };
 
 /* Turns the overflow on for the rest of the process. A forked child shares the file, and must not allocate or free. The

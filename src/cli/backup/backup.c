@@ -12,6 +12,7 @@
 #include "backup/restore/etcd_data.h"
 #include "backup/restore/node_data.h"
 #include "backup/restore/snapshot_file.h"
+#include "backup/storage/free_space.h"
 #include "backup/timestamp.h"
 #include "base/digest.h"
 #include "base/mem.h"
@@ -516,7 +517,8 @@ static int backup_dispatch(struct backup *backup)
     const char *problem = archive_flags_problem(backup, from_files, as_etcd);
     if (problem != NULL) return cli_fail(CLI_USAGE, "%s", problem);
 
-    os_overflow_enable(&(struct os_overflow_config){.directory = backup->path});
+    os_overflow_enable(
+        &(struct os_overflow_config){.directory = backup->path, .strict_reserve_bytes = free_space_reserve_bytes});
     if (backup->only_check) return check_backup_file(backup);
     if (backup->archive.location != NULL) return save_archived(backup, as_etcd);
     int exit_code;

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "backup/storage/free_space.h"
 #include "base/calendar.h"
 #include "base/mem.h"
 #include "cli/cluster/node_view.h"
@@ -86,7 +87,7 @@ struct archive_state *history_load_archive(struct call_run *run, const struct hi
     point.has_time =
         at != NULL && run->problem.size == 0 && timestamp_parse(at, time(NULL), &point.time_s, &run->problem);
     if (!call_connect(run, false)) return NULL;
-    os_overflow_enable(&(struct os_overflow_config){0});
+    os_overflow_enable(&(struct os_overflow_config){.strict_reserve_bytes = free_space_reserve_bytes});
     struct archive_state *state = cli_archive_load(archive->location, archive->key_file, point);
     if (state == NULL) run->exit_code = CLI_FAILED;
     return state;

@@ -20,12 +20,13 @@ static void count_errors(struct logger *logger, enum logger_level level, const c
     error_count += level == LOGGER_LEVEL_ERROR && strstr(fields, "nearly full") != NULL;
 }
 
+static struct logger logger = {LOGGER_LEVEL_INFO, count_errors};
+
 static void enable(uint64_t limit_bytes, uint64_t disk_reserve_bytes)
 {
-    static struct logger logger = {LOGGER_LEVEL_INFO, count_errors};
     char missing[sizeof directory + 16];
     strcat(strcpy(missing, directory), "/not/yet");
-    os_overflow_enable(&(struct os_overflow_config){missing, limit_bytes, disk_reserve_bytes, &logger});
+    os_overflow_enable(&(struct os_overflow_config){missing, limit_bytes, disk_reserve_bytes, NULL, &logger});
     os_overflow_status();
 }
 
@@ -37,6 +38,11 @@ static uint64_t overflow_of_a_block(void)
     uint64_t after_bytes = os_overflow_status().overflow_bytes;
     mem_free(block);
     return after_bytes - before_bytes;
+}
+
+static uint64_t whole_disk(uint64_t capacity_bytes)
+{
+    return capacity_bytes;
 }
 
 static void *churn(void *user)
@@ -83,4 +89,11 @@ TEST(the_file_is_used_only_while_memory_is_short_and_the_disk_is_not)
     assert_int_equal(overflow_of_a_block(), 0);
     assert_int_equal(overflow_of_a_block(), 0);
     assert_int_equal(error_count, 1);
+
+    /* After a pause, it tries the disk again. Even exhausted memory takes nothing of a strict reserve. */
+    enable(1, 0);
+    while (overflow_of_a_block() == 0) usleep(10000);
+    os_overflow_enable(
+        &(struct os_overflow_config){.limit_bytes = 1, .strict_reserve_bytes = whole_disk, .logger = &logger});
+    assert_int_equal(overflow_of_a_block(), 0);
 }

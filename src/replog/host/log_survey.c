@@ -68,7 +68,11 @@ void log_survey_take(const struct member *member, struct log_survey *out)
         }
         out->logs[i] = is_self ? member_own_log(member) : peer->log;
         if (out->logs[i].is_recovering) out->recovering |= 1u << i;
-        if (is_self || peer->hello.cluster_state == PEER_IN_CLUSTER) continue;
+        if (is_self) continue;
+        if (peer->hello.cluster_state == PEER_IN_CLUSTER) {
+            if (!peer->log.is_known) out->silent |= 1u << i;
+            continue;
+        }
 
         /* An empty node that still has its pinned key hasn't been wiped: it is completing the bootstrap. */
         if (peer->admitted.credential == ADMITTED_BY_KEY) {

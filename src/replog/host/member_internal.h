@@ -42,6 +42,7 @@ struct log_survey {
     struct configuration members;      /* replog_members, and then this node and its peers, if that lacks them */
     struct peer_log logs[MEMBERS_MAX]; /* all zero for a member that has reported none */
     member_set unconnected;
+    member_set silent;       /* connected, but its report of its log hasn't arrived */
     member_set recovering;   /* connected, but may have lost data, and so can't vote */
     member_set waiting;      /* connected, but can't complete the bootstrap until the unconnected members return */
     member_id newest;        /* the member that should fork; 0 if none can */

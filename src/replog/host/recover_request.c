@@ -37,6 +37,7 @@ static const char *recover_describe_log(const struct log_survey *survey, uint32_
 {
     const struct peer_log *log = &survey->logs[slot];
     if (survey->unconnected >> slot & 1) return "not connected";
+    if (survey->silent >> slot & 1) return "hasn't reported its log";
     if (log->is_corrupt) return "corrupt; can't fork";
     if (log->last_index == 0) return "reports no entries";
     if (survey->members.items[slot].witness) return "witness; can't fork";
@@ -88,6 +89,7 @@ static const char *recover_describe_loss(const struct log_survey *survey, uint32
 {
     const struct peer_log *log = &survey->logs[slot];
     if (survey->unconnected >> slot & 1) return "it isn't connected, and may have newer writes";
+    if (survey->silent >> slot & 1) return "it runs, and may have newer writes; repair its connection instead";
     if (log->is_corrupt) return "its files are corrupt, but may hold newer writes";
     if (log->last_index == 0) return "it is empty, but its disk may only have failed to mount";
     return "it has newer writes, but a witness can't fork";
@@ -97,7 +99,8 @@ static const char *recover_describe_loss(const struct log_survey *survey, uint32
    in confirms nothing, and during a partition, pasting it would stop a healthy majority. */
 static void recover_explain_choice(struct member *member, const struct log_survey *survey)
 {
-    if (survey->unconnected != 0) {
+    bool is_any_unknown = (survey->unconnected | survey->silent) != 0;
+    if (is_any_unknown) {
         recover_explain(
             member,
             "This node can't tell whether the members that aren't connected are gone, or only cut off from it.\n"
@@ -111,8 +114,8 @@ static void recover_explain_choice(struct member *member, const struct log_surve
     char name[OBSTACLE_NAMES_BYTES];
     member_set_names(&survey->members, configuration_set_of(&survey->members, survey->newest), name);
     recover_explain(member, RECOVER_SURVIVOR_TEXT "%s, %s.\n", name,
-                    survey->unconnected != 0 ? "but only if the members that aren't connected are gone for good"
-                                             : "which has the newest usable log");
+                    is_any_unknown ? "but only if the members that aren't connected are gone for good"
+                                   : "which has the newest usable log");
     if (survey->newest != member->state.member)
         recover_explain(member, "That is another node, so repeat this command where it runs.\n");
 

@@ -217,7 +217,7 @@ class AddressTest(ObstacleTest):
         self.move(moved, others)
         wait_for_obstacle(moved, "wrong_address")
         self.assert_said_everywhere(moved, "A node has moved")
-        self.assertIn("A copy of node-1 was kept out; it connects from 127.0.0.1", e2e.coracle("doctor", f"--endpoints={others[0].endpoint()}").stdout)
+        self.assertIn("A copy of node-1 was kept out; it connects from 127.0.0.1\n", e2e.coracle("doctor", f"--endpoints={others[0].endpoint()}").stdout)
 
         change_members("update", moved.name, peer_address(moved), nodes=others)
         e2e.wait_until_writable(moved)

@@ -722,7 +722,9 @@ static void check_dominant_prefix(const struct cluster_state *cluster, struct di
     WHY(diagnostic, "If it fills the store, all puts are rejected. With a quota, only new keys below this prefix are.");
     uint64_t suggested_mib = (used.bytes + used.bytes / 2) / (1024 * 1024) + 1;
     COMMAND(diagnostic, "coracle usage");
-    if (is_plain) COMMAND(diagnostic, "coracle quota set %s --bytes=%" PRIu64 "MiB", label, suggested_mib);
+    bool would_protect = cluster->quota_bytes == 0 || suggested_mib * 1024 * 1024 < cluster->quota_bytes;
+    if (is_plain && would_protect)
+        COMMAND(diagnostic, "coracle quota set %s --bytes=%" PRIu64 "MiB", label, suggested_mib);
 }
 
 /* ---- alarms ---- */

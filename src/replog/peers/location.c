@@ -143,6 +143,10 @@ void location_record_copy(struct copy_sighting *sighting, const struct peer_conn
     *sighting = (struct copy_sighting){.seen_at = peers_now(connection->peers),
                                        .incarnation = connection->identity.hello.incarnation};
     snprintf(sighting->host, sizeof sighting->host, "%s", connection->url.host);
+
+    /* The source port of an accepted connection means nothing, and an operator might take it for the peer port. */
+    char *source_port = connection->outgoing ? NULL : strrchr(sighting->host, ':');
+    if (source_port != NULL) *source_port = '\0';
 }
 
 void location_receive_own_key(struct peer_connection *accepted)

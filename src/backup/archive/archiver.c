@@ -63,7 +63,11 @@ static void yield_to_other_archiver(struct archiver *archiver)
     archiver->status.is_writer = archiver->has_backup = archiver->may_expire = false;
     archiver->missing_count = 0;
     archiver->backup_slot.generation = 0; /* discard a base backup that is in progress */
-    archiver_reset_retry(&archiver->backup_slot.retry);
+
+    /* A failed base backup is now the other archiver's problem. But the pause between attempts stays, or two archivers
+       that fail in turn would request one snapshot after another. */
+    archiver->backup_slot.retry =
+        (struct retry){.at_ms = archiver->backup_slot.retry.at_ms, .pause_ms = archiver->backup_slot.retry.pause_ms};
     buffer_free(&archiver->write.pack);
     begin_verifying(archiver, ARCHIVER_VERIFYING);
 }

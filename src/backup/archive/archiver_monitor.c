@@ -99,7 +99,7 @@ static void schedule_retry(struct archiver *archiver, struct retry *retry, uint6
 {
     uint64_t now_ms = archiver->now.monotonic_ms;
     archiver->status.error_count++;
-    retry->pause_ms = MIN(retry->error == ERR_OK ? RETRY_PAUSE_MS : 2 * retry->pause_ms, pause_ms_max);
+    retry->pause_ms = MIN(retry->pause_ms == 0 ? RETRY_PAUSE_MS : 2 * retry->pause_ms, pause_ms_max);
     retry->at_ms = now_ms + retry->pause_ms;
     retry->error = error;
     snprintf(retry->text, sizeof retry->text, "%s", text);
@@ -132,7 +132,7 @@ void archiver_record_target_failure(struct archiver *archiver, const char *event
 void archiver_reset_retry(struct retry *retry)
 {
     retry->error = ERR_OK;
-    retry->permanent_since_ms = 0;
+    retry->pause_ms = retry->permanent_since_ms = 0;
 }
 
 void archiver_record_target_success(struct archiver *archiver)

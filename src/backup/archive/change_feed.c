@@ -141,8 +141,8 @@ uint64_t change_feed_begin_watch(struct change_feed *feed)
     feed->expects_repeat = revision > 1 && revision != feed->compacted_repeat && revision != feed->oversized_revision;
 
     const struct failed_watches *failed = current_failures(feed);
-    bool is_far_behind = feed->status.cluster.revision >= revision + FRAGMENTED_BACKLOG_REVISIONS_MIN;
-    feed->has_fragments = failed->without_fragments || (is_far_behind && !failed->with_fragments);
+    feed->was_far_behind = feed->status.cluster.revision >= revision + FRAGMENTED_BACKLOG_REVISIONS_MIN;
+    feed->has_fragments = failed->without_fragments || (feed->was_far_behind && !failed->with_fragments);
     feed->fragments_until = MAX(feed->status.cluster.revision, revision + 1);
     return feed->expects_repeat ? revision : revision + 1;
 }
@@ -179,7 +179,9 @@ void change_feed_handle_slow_fragment(struct change_feed *feed)
 
 void change_feed_handle_lost_etcd_member(struct change_feed *feed)
 {
-    if (feed_is_active(feed) && feed->has_fragments && feed->watch_created_ms != 0) feed->status.state = FEED_TOO_LARGE;
+    bool reads_backlog =
+        feed->was_far_behind && feed->watch_created_ms != 0 && feed->status.position.revision < feed->fragments_until;
+    if (feed_is_active(feed) && reads_backlog) feed->status.state = FEED_TOO_LARGE;
 }
 
 static bool next_watch_event(struct protobuf_reader *reader, struct bytes *event, struct archive_change *change)

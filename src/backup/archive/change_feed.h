@@ -95,6 +95,7 @@ struct change_feed {
     bool expects_repeat;         /* the watch will first resend position.revision, which was already received */
     uint64_t compacted_repeat;   /* a revision that the watch can't resend, because it was compacted */
     uint64_t oversized_revision; /* a watch failed here for its size, so no watch asks to resend this revision */
+    bool was_far_behind;         /* the current watch began with a backlog, which ends at fragments_until */
     bool has_fragments;          /* the current watch must ask for fragments */
     uint64_t fragments_until;    /* with has_fragments: the watch ends once it has reached this revision */
     /* The kinds of watch that have failed to get beyond a revision. */

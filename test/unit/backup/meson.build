@@ -1,5 +1,6 @@
 backup_tests = [
     'aws',
+    'change_feed',
     'drill_budget',
     'etcd_data',
     'retention',

@@ -102,12 +102,14 @@ static int undo_check_pattern(struct call_run *run, const struct undo_plan *plan
 #define ETCD_VERSION_OVERHEAD_BYTES 64
 #define ETCD_PAGE_WASTE_FACTOR 3
 
-/* etcd has no method for backup reports. An empty report changes nothing in Coracle. */
-static bool is_etcd(struct session *session)
+/* etcd has no method for backup reports, and an empty report changes nothing in Coracle. Release 0.8 lacks that method,
+   too, but has the REST API. */
+static bool is_etcd(struct call_run *run)
 {
     Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
-    return session_call(session, ETCD_BACKUP_REPORT, &request.base, 0) == NULL &&
-           session_error(session) == ERR_UNSUPPORTED;
+    session_call(run->session, ETCD_BACKUP_REPORT, &request.base, 0);
+    if (session_error(run->session) != ERR_UNSUPPORTED) return false;
+    return read_usage(run, bytes_of(NULL, 0)) == NULL && session_error(run->session) != ERR_DENIED;
 }
 
 /* An etcd that exceeds its quota rejects the writes of all clients, until an operator clears the alarm. So this check
@@ -151,7 +153,7 @@ static int undo_check_etcd_quota(const struct call_run *run, const struct undo_p
 static int undo_check_quotas(struct call_run *run, const struct undo_plan *plan)
 {
     if (undo_plan_change_count(plan) == 0) return CLI_OK;
-    bool asks_etcd = is_etcd(run->session);
+    bool asks_etcd = is_etcd(run);
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
     const Etcdserverpb__StatusResponse *status = session_call(run->session, ETCD_STATUS, &request.base, 0);
     if (asks_etcd) return status != NULL ? undo_check_etcd_quota(run, plan, status) : CLI_OK;
@@ -644,8 +646,9 @@ const struct call undo_calls[] = {
          "confirmation. Other keys aren't touched, and the cluster stays available.\n\n"
          "The old values are written as new revisions, about a hundred keys per transaction. So watchers see\n"
          "them, and an undo can be undone. A key that is modified concurrently is skipped and reported; the\n"
-         "exit code is then 1. Only --namespace writes such a key again, since Kubernetes may have begun to\n"
-         "delete it. Permissions, alarms and quotas are checked before the first change.\n",
+         "exit code is then 1. With --namespace, such a key is overwritten instead, because the change may\n"
+         "come from Kubernetes, which deletes objects whose owners aren't back yet.\n\n"
+         "Permissions, alarms and quotas are checked before the first change.\n",
      .examples = "  coracle history app/ --prefix\n"
                  "  coracle undo app/ --to=14:02\n"
                  "  coracle undo app/ --to=-10m --only-deleted --yes\n"

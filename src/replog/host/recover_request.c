@@ -197,6 +197,11 @@ static enum recover_state recover_check_cluster(struct member *member, const str
 static enum recover_state recover_check_data(struct member *member, const struct log_survey *survey)
 {
     const struct recover_message *request = &member->recover.request;
+    if (survey->newest == 0 && survey->silent != 0) {
+        recover_explain(member, "This node can't fork, and another member runs, but hasn't reported its log.\n"
+                                "Repair its connection, or repeat this command where it runs.\n");
+        return RECOVER_UNACCOUNTED;
+    }
     if (survey->newest == 0) {
         recover_explain(member,
                         "No connected member can fork. If a member that isn't connected has its data, start it.\n"

@@ -36,7 +36,7 @@ enum recover_state {
     RECOVER_FORKING,      /* the node restarts as a fork */
     RECOVER_POSSIBLE,     /* only for a dry run: this is the member that should fork */
     RECOVER_HAS_QUORUM,   /* there is nothing to recover */
-    RECOVER_UNACCOUNTED,  /* --gone lacks a member that may have newer data, or has an unknown name */
+    RECOVER_UNACCOUNTED,  /* a member that may have newer data isn't accounted for, or --gone has an unknown name */
     RECOVER_NEWER_DATA,   /* another member should fork */
     RECOVER_ELSEWHERE,    /* another fork runs, or the cluster continues without this member */
     RECOVER_NEEDS_SPACE,  /* the disk is so full that the log's newest entries are only in memory */

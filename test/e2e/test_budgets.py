@@ -90,15 +90,17 @@ class BudgetsTest(e2e.TestCase):
         return "root", "bob"
 
     def memory(self):
-        """Unauthenticated clients don't read their responses, and send large requests that they never finish."""
-        body = b"POST /v1/data HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2000000\r\n\r\n" + b"x" * 1900000
-        for i in range(CONNECTIONS // 2):
+        """Unauthenticated clients don't read their responses, and alice opens far more watches than fit."""
+        watch = json.dumps({"create_request": {"key": encode("alice/k")}}).encode()
+        for _ in range(CONNECTIONS // 4):
             self.connect(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n" * 40, buffer_bytes=2048)
-            self.connect(body)
+            greedy = Streams(self.node, self.tokens["alice"])
+            self.kept.append(greedy.socket)
+            greedy.send("/v3/watch", watch, count=1000)
         value = encode("v" * MIB)
-        for i in range(5):
+        for _ in range(5):
             self.call("kv/put", {"key": encode("bob/large"), "value": value}, "bob")
-        return "root", "alice", "bob"
+        return "root", "bob"
 
     def requests(self):
         """Each of alice's transactions visits many keys. She sends far more than the log admits at once."""

@@ -124,9 +124,15 @@ func followEvents(v *visit, eventCount int, beforeEvents, handle func()) {
 		return
 	}
 	beforeEvents()
-	for i := range eventCount {
-		v.note(fmt.Sprint("put ", i), v.direct.put(v.alice, v.key("watched"), randomValue(i, 50_000)))
-	}
+
+	// On a busy machine, the puts may take minutes. A watcher that waited for them would be one that has stopped reading.
+	var puts sync.WaitGroup
+	defer puts.Wait()
+	puts.Go(func() {
+		for i := range eventCount {
+			v.note(fmt.Sprint("put ", i), v.direct.put(v.alice, v.key("watched"), randomValue(i, 50_000)))
+		}
+	})
 
 	var all, values [][]byte
 	for len(all) < eventCount && err == nil {

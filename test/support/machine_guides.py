@@ -529,7 +529,7 @@ class Operator:
                 writer.wait_for_progress()
                 node.paste("systemctl stop coracle; rm -r /var/lib/coracle/member")
             self.computer.paste_until("! coracle status")
-            survivor.paste_until(page.block("readyz"), r"missing: node-\d,node-\d")
+            survivor.paste_until(page.block("curl -s http"), r"missing: node-\d,node-\d")
             self.computer.paste_until(f"! {page.block('coracle doctor').strip()}", "sees only 1 of 3")
             self.fork(page, survivor)
             self.computer.paste_until(page.block("recovered.snap"))

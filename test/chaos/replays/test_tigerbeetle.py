@@ -98,7 +98,7 @@ class Servers(Replay):
         unused = data.index(bytes(16), offset + 9) + 8
         self.assertEqual(flip(segment, unused), 0)
         for name in ("state", "log/metadata"):
-            self.assertEqual(flip(corrupt.data / name, SLOT_BYTES - 1), 0)
+            self.assertEqual(flip(corrupt.data / name, SLOT_BYTES - 2), 0)  # the last byte has flags
         corrupt.start()
         self.assert_hold(nodes, written)
         slots = [f"two slots is corrupt file={corrupt.data / name} " for name in ("state", "log/metadata")]
@@ -137,7 +137,7 @@ class Servers(Replay):
         self.assertEqual([status(node)["recovering"] for node in nodes], [False, True, True])
         if later_writes:
             e2e.wait_until(lambda: status(good)["leader"], "the intact node leads briefly")
-        self.assertIn(f"the data of {good.name} alone", e2e.coracle("recover", f"--data-dir={good.data_dir}").stdout)
+        self.assertIn(f"The survivor to use is {good.name},", e2e.coracle("recover", f"--data-dir={good.data_dir}").stdout)
         kill(nodes)
         configure(good, {"force-new-cluster": "true"})
         good.start()

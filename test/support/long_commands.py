@@ -28,6 +28,11 @@ SHORT_TTL_S = 9
 TOKEN_TTL_S = 2
 
 
+def responds(node):
+    with contextlib.suppress(e2e.Unavailable):
+        return node.request("GET", "/livez") is not None
+
+
 class Gate(threading.Thread):
     """A TCP proxy in front of each node. While it is closed, the commands are disconnected, but the test can still use the cluster."""
 
@@ -497,6 +502,7 @@ class Scenario:
     def restart(self):
         nodes = self.cluster.running()
         for node in nodes:
+            e2e.wait_until(lambda: responds(node), f"{node.name} has started, and so handles SIGTERM")
             self.test.assertEqual(node.stop(), 0)
         for node in nodes:
             node.start()

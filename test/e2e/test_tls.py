@@ -290,7 +290,7 @@ class Test(e2e.TestCase):
         cluster.wait_until_writable()
         self.assertEqual(third.stop(), 0)
         third.start()
-        why = "is valid for node-3, localhost, 127.0.0.1, ::1, not for 127.0.0.3, where this cluster expects the member; issue a certificate"
+        why = "is valid for node-3, localhost, 127.0.0.1, ::1, not for 127.0.0.3, where this cluster expects the member; if the node is meant"
         for node, event in (first, "rejected a peer"), (second, "rejected a peer"), (third, "rejected by a peer"):
             e2e.wait_until(lambda: any(event in line and why in line for line in node.log().splitlines()), f"{node.name} says why")
         self.assertFalse(reaches_third(first) or reaches_third(second))

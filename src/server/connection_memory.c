@@ -42,8 +42,11 @@
 /* The log, the writes that wait for it and the audit queue together stay below 1/OWN_MEMORY_SHARE of the limit. */
 #define OWN_MEMORY_SHARE 2u
 
-/* Memory returns to the system once clients have freed half of theirs, and at least this much. */
+/* Memory returns to the system once clients have freed half of theirs, and at least RELEASE_BYTES_MIN. It also returns
+   once they have freed 1/RELEASE_SHARE of their minimum, which is 4 MiB on a node with 128 MiB. Freed memory counts as
+   used until then, so it could make the store overflow while guests are still being closed to make space for it. */
 #define RELEASE_BYTES_MIN (16u * 1024 * 1024)
+#define RELEASE_SHARE 2u
 
 /* ---- measuring ---- */
 
@@ -256,6 +259,17 @@ static void close_established(struct connections *clients, int64_t excess)
     if (excess > 0) client_memory_write_off(memory);
 }
 
+/* Without this, the store would overflow to the disk long after a crowd has left. */
+static void release_freed_memory(struct connections *clients)
+{
+    size_t held_bytes = clients->api->memory.held_bytes;
+    uint64_t freed_bytes_min =
+        MIN(MAX(held_bytes, RELEASE_BYTES_MIN), clients->api->memory.minimum_bytes / RELEASE_SHARE);
+    if (clients->peak_bytes <= held_bytes + freed_bytes_min) return;
+    clients->peak_bytes = held_bytes;
+    if (clients->ports->memory.release != NULL) clients->ports->memory.release(clients->ports->memory.user);
+}
+
 /* Established connections are closed only if the excess is above `tolerated_bytes`. */
 static void remove_excess(struct connections *clients, int64_t tolerated_bytes)
 {
@@ -265,20 +279,12 @@ static void remove_excess(struct connections *clients, int64_t tolerated_bytes)
     excess = free_unused_memory(clients);
     if (guests_must_give_way(clients, excess, 0)) excess = close_guests(clients, excess);
     if (excess > tolerated_bytes) close_established(clients, excess);
+    release_freed_memory(clients);
 }
 
 void connections_enforce_memory(struct connections *clients)
 {
     remove_excess(clients, margin_of(clients));
-}
-
-/* Without this, the store would overflow to the disk long after a crowd has left. */
-static void release_freed_memory(struct connections *clients)
-{
-    size_t held_bytes = clients->api->memory.held_bytes;
-    if (clients->peak_bytes < held_bytes + MAX(held_bytes, RELEASE_BYTES_MIN)) return;
-    clients->peak_bytes = held_bytes;
-    if (clients->ports->memory.release != NULL) clients->ports->memory.release(clients->ports->memory.user);
 }
 
 void connections_review_memory(struct connections *clients)

@@ -29,6 +29,9 @@ SSH_OPTIONS = ["-F", "none", "-i", str(IMAGE / "key"), "-oIdentitiesOnly=yes", "
 SSH_OPTIONS += ["-oStrictHostKeyChecking=no", "-oUserKnownHostsFile=/dev/null", "-oConnectTimeout=60"]
 DIE_WITH_PARENT = ["setpriv", "--pdeathsig=KILL"]
 
+# Without cmpxchg16b: under QEMU 7.2, the guest's kernel has crashed with corrupt flags just after this instruction.
+EMULATED_CPU = "Westmere,+rdrand,-cx16"
+
 KERNEL_PARAMETERS = f"root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet panic=-1 systemd.default_timeout_start_sec={WAIT_S}"
 # These make emulation faster. With random addresses, QEMU would translate the C library again for each process.
 KERNEL_PARAMETERS += " norandmaps mitigations=off tsc=reliable init_on_alloc=0 cryptomgr.notests"
@@ -102,7 +105,7 @@ class Guest:
         self.directory.cleanup()
 
     def power_on(self):
-        cpu = ["-accel", "kvm", "-cpu", "host"] if os.access("/dev/kvm", os.W_OK) else ["-accel", "tcg", "-cpu", "Westmere,+rdrand"]
+        cpu = ["-accel", "kvm", "-cpu", "host"] if os.access("/dev/kvm", os.W_OK) else ["-accel", "tcg", "-cpu", EMULATED_CPU]
         parameters = f"{KERNEL_PARAMETERS} systemd.hostname={self.name} ADDRESS={self.address}"
         command = ["qemu-system-x86_64", *cpu, "-m", str(self.memory_mib), "-nodefaults", "-display", "none", "-no-reboot"]
         command += ["-kernel", IMAGE / f"kernel-{self.kernel}", "-append", parameters, "-serial", f"file:{self.console}"]

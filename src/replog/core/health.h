@@ -35,9 +35,12 @@
  * If that link takes 60 ms too, or if node-3 is down, nobody is. Learners and members that have just started are neither
  * judged nor compared with. A witness may be far away, so only its disk and lag are judged.
  *
- * A slow leader gives way, if the members that aren't slow are a quorum. So does a healthy leader if another member
- * reaches all that it reaches, and one more, to which the leader's link takes over 500 ms. (Below that, one link to a
- * member that loses packets may look better by chance.) Slow followers shed clients, as long as the others are a quorum.
+ * A slow leader gives way, if the members that aren't slow are a quorum. Slow followers shed clients, as long as the
+ * others are a quorum.
+ *
+ * A healthy leader gives way if another member reaches all that it reaches, and one more, from which the leader has no
+ * fresh report. A link that is merely slow isn't enough. If a member loses packets, its links take turns at looking
+ * best, and the one to the leader recovers last, because it carries the data.
  *
  * A new measurement must be taken continuously, since any verdict moves clients or leadership. It needs a window in
  * health_monitor.c, a field in struct health_statement (health_statement.h) and struct health_report, a rule in

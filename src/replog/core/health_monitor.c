@@ -7,7 +7,7 @@
  * long it has held that, which gives the round trip.
  *
  * - The leader says in its report who sheds clients, so that there is one decision, made on the healthy side.
- * - A leader transfers leadership if its disk is slow, or if another member has better links (leadership_transfer.c).
+ * - A leader transfers leadership if its disk is slow, or if another member reaches more (leadership_transfer.c).
  * - Otherwise a slow leader can't be relied on to do that, so the followers depose it. Each says in its report that it
  *   is against the leader. Once a quorum is, they ignore the leader for an election timeout, and elect another.
  */
@@ -293,7 +293,7 @@ static void monitor_yield(struct replog *replog, enum health_cause cause, struct
     if (!status.may_serve || status.is_transferring || replog->move_request != 0) return;
     PROBE(LEADER_YIELDED);
     logger_warn(replog->logger,
-                cause == HEALTH_OK ? "a link is broken or slow; transferring leadership to a member that reaches more"
+                cause == HEALTH_OK ? "a link is broken; transferring leadership to a member that reaches more"
                                    : "the disk is much slower than the other members' disks; transferring leadership",
                 "member=%016" PRIx64, replog->health.successor);
     leadership_transfer(replog, replog->health.successor, effects);

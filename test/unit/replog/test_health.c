@@ -222,6 +222,19 @@ TEST(the_member_that_reaches_both_others_leads)
     assert_int_equal(judgment.unfit, SET(A) | SET(C));
 }
 
+TEST(a_healthy_leader_stays_while_it_hears_from_all_members)
+{
+    /* The figures still show that the link was down. */
+    begin(3);
+    set_link(A, C, HEALTH_DOWN);
+    expect(SET(C), 0);
+
+    /* One stall of a link that is usually good isn't enough either. */
+    begin(3);
+    reports[C].is_fresh = false;
+    expect(0, 0);
+}
+
 TEST(at_most_a_minority_sheds)
 {
     begin(5);

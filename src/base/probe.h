@@ -97,7 +97,7 @@
     X(SNAPSHOT_ABORTED, "writing a snapshot was aborted")                                                              \
     X(FULL_DISK_TRANSFER, "a leader with a full disk transferred leadership")                                          \
     X(SLOW_LEADER_DEPOSED, "the followers deposed a slow leader")                                                      \
-    X(LEADER_YIELDED, "a leader transferred leadership to a member with a better disk or better links")                \
+    X(LEADER_YIELDED, "a leader transferred leadership to a member with a better disk, or one that reaches more")      \
     X(CLIENTS_SHED, "a slow member began to shed clients")                                                             \
     X(CONNECTION_PARKED, "the new connection of a client that was shed got no preface")                                \
     X(MEMBER_UNAVAILABLE, "a member that couldn't serve began to reject requests")                                     \

@@ -246,7 +246,10 @@ struct health_judgment health_judge(const struct configuration *members, uint32_
     time_ns reference = best_quorum_link(&evidence, healthy);
     member_set leader_reaches = reached_by(&evidence, leader, reference, false);
     member_set cut_off = 0;
-    for (uint32_t i = 0; i < members->count; i++) cut_off |= (member_set)!reports[i].is_fresh << i;
+    for (uint32_t i = 0; i < members->count; i++) {
+        bool has_been_broken = link_between(&evidence, leader, i).usual > BROKEN_LINK_FLOOR;
+        if (has_been_broken && reports[i].silence > BROKEN_LINK_FLOOR) cut_off |= 1u << i;
+    }
     for (uint32_t i = 0; i < members->count && reference < HEALTH_DOWN; i++) {
         if (i == leader || !(healthy >> i & 1) || !may_lead(&evidence, i)) continue;
         if ((leader_reaches & ~reached_by(&evidence, i, reference, false)) != 0) judgment.unfit |= 1u << i;

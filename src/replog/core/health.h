@@ -38,9 +38,9 @@
  * A slow leader gives way, if the members that aren't slow are a quorum. Slow followers shed clients, as long as the
  * others are a quorum.
  *
- * A healthy leader gives way if another member reaches all that it reaches, and one more, from which the leader has no
- * fresh report. A link that is merely slow isn't enough. If a member loses packets, its links take turns at looking
- * best, and the one to the leader recovers last, because it carries the data.
+ * A healthy leader gives way if another member reaches all that it reaches, and one more, to which the leader's link
+ * is broken: it usually takes over 500 ms, and an echo is overdue by that much right now. Less isn't enough. If a
+ * member loses packets, its links take turns at looking best, and the leader's recovers last, since it carries the data.
  *
  * A new measurement must be taken continuously, since any verdict moves clients or leadership. It needs a window in
  * health_monitor.c, a field in struct health_statement (health_statement.h) and struct health_report, a rule in
@@ -82,6 +82,7 @@ struct health_report {
     bool is_fresh;   /* the report is current. An older one only names the cause of a slow link. */
     struct health_figure disk, lag, pause, links[MEMBERS_MAX];
     time_ns load;
+    time_ns silence; /* how long its next echo is overdue, at the member that judges. This isn't part of a statement. */
 };
 
 /* Members send each other these numbers, so only append. */

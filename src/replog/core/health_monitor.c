@@ -143,6 +143,8 @@ static void monitor_gather(struct replog *replog, enum health_span span, struct 
                                         .lag = statement->lag[span],
                                         .pause = statement->pause[span],
                                         .load = statement->load[span]};
+        const struct peer_view *peer_view = replog_peer_view(replog, members->items[i].id);
+        if (peer_view != NULL) out[i].silence = monitor_silence(replog, peer_view);
         for (uint32_t j = 0; j < members->count; j++)
             out[i].links[j] = (struct health_figure){HEALTH_DOWN, HEALTH_DOWN};
         for (uint32_t j = 0; j < statement->link_count; j++) {

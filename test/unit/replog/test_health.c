@@ -209,6 +209,8 @@ TEST(the_member_that_reaches_both_others_leads)
 {
     begin(3);
     set_link(A, C, HEALTH_DOWN);
+    reports[C].silence = 3000 * MS;
+    expect(SET(C), SET(B)); /* C's reports still arrive if only large packets from A are lost */
     reports[C].is_fresh = false;
     expect(SET(C), SET(B));
     reports[B].links[C].high = 300 * MS; /* that link isn't proven */
@@ -222,17 +224,19 @@ TEST(the_member_that_reaches_both_others_leads)
     assert_int_equal(judgment.unfit, SET(A) | SET(C));
 }
 
-TEST(a_healthy_leader_stays_while_it_hears_from_all_members)
+TEST(a_healthy_leader_stays_unless_a_link_has_been_broken_and_still_is)
 {
-    /* The figures still show that the link was down. */
+    /* The figures still show that the link was down, but echoes arrive again. */
     begin(3);
     set_link(A, C, HEALTH_DOWN);
     expect(SET(C), 0);
 
-    /* One stall of a link that is usually good isn't enough either. */
+    /* A slow link stalls once. */
     begin(3);
+    set_link(A, C, 40 * MS);
+    reports[C].silence = 1500 * MS;
     reports[C].is_fresh = false;
-    expect(0, 0);
+    expect(SET(C), 0);
 }
 
 TEST(at_most_a_minority_sheds)

@@ -426,7 +426,6 @@ void leader_peer_connected(struct raft *raft, const struct raft_event *event)
     if (event->connected.peer == raft->leader)
         raft->last_ack_at = ACK_AT_ONCE; /* the leader will search for the match again, and needs an immediate reply */
     if (raft->role != RAFT_LEADER) return;
-    read_index_forget(raft, event->connected.peer);
     /* Messages on the old connection are lost, so resume after the last acknowledged entry. A peer that has restarted
        may also have lost entries, so forget what it had acknowledged. */
     if (restarted) peer->match = 0;

@@ -193,6 +193,7 @@ static void raft_on_peer_connected(struct raft *raft, const struct raft_event *e
     if (peer->incarnation_record.incarnation != event->connected.incarnation)
         raft_forget_votes(raft, event->connected.peer);
     leader_peer_connected(raft, event);
+    read_index_forget(raft, event->connected.peer, effects);
     if (!raft_term_is_implausible(raft, event->connected.peer, event->connected.term))
         raft_record_peer_term(raft, event->connected.peer, event->connected.term);
     raft_fail_forwarded_reads(raft, event->connected.peer, effects);

@@ -429,9 +429,9 @@ bool read_index_on_reply(struct raft *raft, const struct peer_message *message, 
 /* Fails all pending requests for a read index. Called when this member has lost its leadership, or its contact with the
    leader. */
 void read_index_fail_all(struct raft *raft, struct raft_effects *effects);
-/* Drops the read index requests that the peer `from` sent over an earlier connection. The peer may reuse their
-   `context` values, and would then mistake an old reply for a new one. */
-void read_index_forget(struct raft *raft, member_id from);
+/* Drops the read index requests that the peer `from` sent over an earlier connection, and the replies to them that are
+   still in `effects`. The peer may reuse their `context` values, and would then mistake an old reply for a new one. */
+void read_index_forget(struct raft *raft, member_id from, struct raft_effects *effects);
 /* Drops the record of a read that was forwarded to the leader. */
 void read_index_forget_forwarded(struct raft *raft, uint64_t context);
 

@@ -168,6 +168,10 @@ static void carry_out(struct harness *harness, struct harness_member *member)
     kv_drain_results(member->kv, &member->responses);
     for (uint32_t i = 0; i < member->responses.count; i++) {
         struct kv_result *result = &member->responses.items[i];
+        /* Like the server, a client can't complete its read while the store is released (server/awaited_requests.c). */
+        bool is_read =
+            result->request <= harness->request_count && harness->requests[result->request].kind == HARNESS_READ;
+        if (is_read && result->error == ERR_OK && replog_current(member->replog)->released) result->error = ERR_TIMEOUT;
         harness_check_result(harness, member, result);
         if (!harness->options.any_commands) continue;
         harness->requests[result->request].outcome = result->outcome;

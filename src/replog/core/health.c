@@ -194,8 +194,7 @@ static struct health_verdict judge_member(const struct evidence *evidence, uint3
         leads ? best_quorum_link(evidence, others) : quorum_link(evidence, evidence->leader, others).high;
     /* Members that pause in step measure a short round trip to each other, but are no faster. */
     time_ns others_pause = quorum_figure(evidence, others, pauses).high;
-    time_ns common_pause = MIN(others_pause, report->pause.high);
-    time_ns expected_link = MAX(others_link, MAX(common_pause, 2 * report->load));
+    time_ns expected_link = MAX(others_link, MAX(others_pause, 2 * report->load));
     if (may_lead(evidence, member) && is_clearly_worse(link, expected_link, LINK_FLOOR)) {
         bool is_paused = WORSE_FACTOR * report->pause.high >= link;
         return (struct health_verdict){is_paused ? HEALTH_CPU : HEALTH_NETWORK, link, others_link};

@@ -28,8 +28,8 @@
  *      follower: lag                           the lag of a quorum without it                    1 s
  *      leader: lag                             the links, disks and lag of a quorum without it   1 s
  *
- * A link must also be clearly worse than two iterations of the member's highest load, and than a pause that it
- * shares with a quorum of the others.
+ * A link must also be clearly worse than two iterations of the member's highest load, and than the pauses of a quorum
+ * of the others.
  *
  * For example, node-1 leads, and its links take 200 ms, while node-2 and node-3 reach each other in 1 ms: node-1 is slow.
  * If that link takes 60 ms too, or if node-3 is down, nobody is. Learners and members that have just started are neither

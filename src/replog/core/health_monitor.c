@@ -19,11 +19,12 @@
 #include "replog/core/replog_internal.h"
 
 #define REPORT_INTERVAL (100 * TIME_NS_PER_MS)
-/* On a healthy link, at most this much time passes between two echoes. */
-#define ECHO_GAP_MAX (5 * REPORT_INTERVAL / 2)
-/* Each interval differs by up to this much. A CPU limit also has a period of 100 ms, and a timer that fell in step with
-   it would never be late, so the pauses would count against the disk. */
-#define REPORT_JITTER (REPORT_INTERVAL / 5)
+/* Each interval differs by up to this much. The timer is late only by the rest of a pause, so it has to expire at all
+   points of one. With less jitter, it falls in step with pauses of about 100 ms, which a CPU limit causes. It then hardly
+   notices them, and they count against the disk or the links. */
+#define REPORT_JITTER (REPORT_INTERVAL / 2)
+/* On a healthy link, at most this much time passes between two echoes: an interval of each end, and the way. */
+#define ECHO_GAP_MAX (2 * (REPORT_INTERVAL + REPORT_JITTER) + 10 * TIME_NS_PER_MS)
 #define FRESH_TIME TIME_NS_PER_S
 /* By this time after a member has caught up, its peers have forgotten that it was down. */
 #define SETTLING_TIME (6 * HEALTH_PEAK_PERIOD)

@@ -115,6 +115,8 @@ TEST(members_that_are_throttled_in_step_are_no_faster_than_the_third)
     expect(SET(B), 0);
     reports[A].pause = reports[C].pause = steady(80 * MS);
     expect(0, 0);
+    reports[B].pause = steady(20 * MS); /* its own timer has seen little of its pauses */
+    expect(0, 0);
     set_links(B, 400 * MS); /* more than the pauses explain */
     expect(SET(B), 0);
 }

@@ -190,8 +190,10 @@ static void raft_on_peer_connected(struct raft *raft, const struct raft_event *e
 {
     const struct progress *peer = raft_peer(raft, event->connected.peer);
     if (peer == NULL) peer = raft_add_non_member(raft, event->connected.peer);
+    /* If a restarted peer's disk was wiped or rolled back, it may campaign again in the same term with a different log.
+       It must not receive a vote that was meant for the old log. */
     if (peer->incarnation_record.incarnation != event->connected.incarnation)
-        raft_forget_votes(raft, event->connected.peer);
+        raft_drop_unsent(raft, PEER_VOTE_REPLY, event->connected.peer, effects);
     leader_peer_connected(raft, event);
     read_index_forget(raft, event->connected.peer, effects);
     if (!raft_term_is_implausible(raft, event->connected.peer, event->connected.term))

@@ -121,16 +121,22 @@ void raft_issue_save(struct raft *raft, struct raft_effects *effects)
                                        .suspected = raft->suspected};
 }
 
-void raft_forget_votes(struct raft *raft, member_id peer)
+void raft_drop_unsent(struct raft *raft, enum peer_message_type type, member_id peer, struct raft_effects *effects)
 {
+    CHECK(type == PEER_VOTE_REPLY || type == PEER_READ_REPLY); /* these have no entries to release */
     uint32_t kept = 0;
     for (uint32_t i = 0; i < raft->waiting_count; i++) {
         const struct peer_message *message = &raft->waiting[i].message;
-        /* A vote reply has no entries to release, so it can simply be dropped. */
-        if (message->type == PEER_VOTE_REPLY && message->to == peer) continue;
-        raft->waiting[kept++] = raft->waiting[i];
+        if (message->type != type || message->to != peer) raft->waiting[kept++] = raft->waiting[i];
     }
     raft->waiting_count = kept;
+
+    kept = 0;
+    for (uint32_t i = 0; i < effects->message_count; i++) {
+        const struct peer_message *message = &effects->messages[i];
+        if (message->type != type || message->to != peer) effects->messages[kept++] = *message;
+    }
+    effects->message_count = kept;
 }
 
 /* ---- writes of the log ---- */

@@ -350,10 +350,9 @@ struct peer_message raft_message_to(const struct raft *raft, enum peer_message_t
 void raft_send(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 /* Like raft_send, for a follower's reply or read request. It waits for a save only while this member recovers. */
 void raft_send_to_leader(struct raft *raft, struct peer_message *message, struct raft_effects *effects);
-/* Drops this member's vote replies to `peer` that are still waiting for the vote to be saved. Called when the peer
-   reconnects with a new incarnation number. If its disk was wiped or rolled back, it may campaign again in the same
-   term with a different log, and must not receive a vote meant for the old log. */
-void raft_forget_votes(struct raft *raft, member_id peer);
+/* Drops the replies of this type to `peer` that wait for a save, or are still in `effects`. The host would send them over
+   the connection that exists at that later time, which may lead to another process than the one that asked. */
+void raft_drop_unsent(struct raft *raft, enum peer_message_type type, member_id peer, struct raft_effects *effects);
 /* Saves term and vote if they have changed. */
 void raft_issue_save(struct raft *raft, struct raft_effects *effects);
 /* Sends the messages that waited for this save. */
@@ -429,8 +428,8 @@ bool read_index_on_reply(struct raft *raft, const struct peer_message *message, 
 /* Fails all pending requests for a read index. Called when this member has lost its leadership, or its contact with the
    leader. */
 void read_index_fail_all(struct raft *raft, struct raft_effects *effects);
-/* Drops the read index requests that the peer `from` sent over an earlier connection, and the replies to them that are
-   still in `effects`. The peer may reuse their `context` values, and would then mistake an old reply for a new one. */
+/* Drops the read index requests that the peer `from` sent over an earlier connection, and the replies to them that
+   aren't sent yet. The peer may reuse their `context` values, and would then mistake an old reply for a new one. */
 void read_index_forget(struct raft *raft, member_id from, struct raft_effects *effects);
 /* Drops the record of a read that was forwarded to the leader. */
 void read_index_forget_forwarded(struct raft *raft, uint64_t context);

@@ -161,21 +161,9 @@ void read_index_fail_all(struct raft *raft, struct raft_effects *effects)
     raft->forwarded_count = 0;
 }
 
-/* The host sends messages at the end of a loop iteration, over the connection that exists then. */
-static void drop_unsent_replies(struct raft_effects *effects, member_id to)
-{
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < effects->message_count; i++) {
-        const struct peer_message *message = &effects->messages[i];
-        if (message->type == PEER_READ_REPLY && message->to == to) continue; /* it has no entries to release */
-        effects->messages[kept++] = *message;
-    }
-    effects->message_count = kept;
-}
-
 void read_index_forget(struct raft *raft, member_id from, struct raft_effects *effects)
 {
-    drop_unsent_replies(effects, from);
+    raft_drop_unsent(raft, PEER_READ_REPLY, from, effects);
     uint32_t kept = 0, kept_of_round = 0;
     for (uint32_t i = 0; i < raft->read_count; i++) {
         if (raft->reads[i].from == from) continue;

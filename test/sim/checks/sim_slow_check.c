@@ -22,6 +22,7 @@
 #define WATCH_DELAY_MAX (2 * TIME_NS_PER_S)
 /* One change of leader, which may take a split vote, and one more to a member with a higher priority. */
 #define NEW_TERMS_MAX 3u
+#define FIRST_HANDOVER_PAUSE (4 * TIME_NS_PER_S) /* HANDOVER_PAUSE in health_monitor.c */
 /* The leader's decision that one member sheds instead of another one reaches the two at different times. */
 #define MAJORITY_SHEDS_TIME_MAX (2 * TIME_NS_PER_S)
 /* From this degree on, a disk, a CPU or a delay is several times beyond the floors of health.h. */
@@ -177,6 +178,23 @@ static void slow_check_shedding(struct slow_check *check)
                            cluster->node_count);
 }
 
+static bool all_links_lose_packets(const struct slow_check *check)
+{
+    return check->pattern == SLOW_ALIKE && check->fault.part == SIM_SLOW_LOSS;
+}
+
+/* If all links lose packets, each leader in turn may look slow. Only the doubling pause then limits the changes. */
+static raft_term slow_check_new_terms_max(const struct slow_check *check)
+{
+    if (!all_links_lose_packets(check)) return NEW_TERMS_MAX;
+    raft_term repeats = 0;
+    time_ns left = check->cluster->world->now - check->began_at;
+    for (time_ns pause = FIRST_HANDOVER_PAUSE; left >= pause; left -= pause, pause *= 2) repeats++;
+
+    /* A change takes two terms if the witness wins first. */
+    return sim_cluster_had_witness(check->cluster) ? MAX(NEW_TERMS_MAX, 2 * (1 + repeats)) : NEW_TERMS_MAX + repeats;
+}
+
 static void slow_check_leadership(struct slow_check *check)
 {
     struct sim_cluster *cluster = check->cluster;
@@ -187,7 +205,7 @@ static void slow_check_leadership(struct slow_check *check)
     sim_cluster_status(cluster, leader, &status);
     check->past_leaders |= 1u << leader;
     raft_term new_terms = status.raft.term - check->first_term;
-    if (new_terms > NEW_TERMS_MAX ||
+    if (new_terms > slow_check_new_terms_max(check) ||
         (new_terms > 0 && check->pattern == SLOW_ALIKE && !slow_check_exempt(check, true))) {
         sim_checker_failed(&cluster->checker, SIM_FAILURE_LESSER,
                            "leadership isn't stable: node-%u leads after %llu new terms", leader + 1,
@@ -474,7 +492,7 @@ static void slow_check_begin(struct slow_check *check)
     slow_check_run_until(check, QUIET_TIME);
     if (check->pattern == SLOW_STEADY && random_chance(&check->random, 200)) slow_down_each_leader(check);
 
-    bool keeps_sessions = check->pattern <= SLOW_THROTTLED;
+    bool keeps_sessions = check->pattern <= SLOW_THROTTLED || all_links_lose_packets(check);
     check->session_count = keeps_sessions ? SESSION_COUNT : 0;
     for (unsigned i = 0; i < check->session_count; i++) {
         sim_session_init(&check->sessions[i], cluster->network, &cluster->checker,
@@ -522,6 +540,7 @@ void sim_slow_check_run(struct sim_nemesis *nemesis)
         slow_check_watches(&check);
         slow_check_poller(&check);
     }
+    if (all_links_lose_packets(&check) && !slow_check_has_failed(&check)) slow_check_watches(&check);
     if (check.session_count > 0 && !slow_check_has_failed(&check)) slow_check_pinned_clients(&check);
     for (unsigned i = 0; i < check.session_count; i++) sim_session_free(&check.sessions[i]);
     if (check.pattern == SLOW_WANDERING && !slow_check_has_failed(&check)) slow_check_stalled_election(&check);

@@ -152,10 +152,10 @@ static bool slow_links_carry_log(const struct slow_check *check)
    bandwidth, only a leader's links fill up, since it sends each entry several times. */
 static bool slow_check_exempt(struct slow_check *check, bool concerns_leader)
 {
-    bool is_nearly_full = check->fault.part == SIM_SLOW_BANDWIDTH && slow_links_carry_log(check) &&
-                          sim_slow_fault_bandwidth(&check->fault) < 2 * log_bytes_per_s(check);
+    bool is_narrow =
+        check->fault.part == SIM_SLOW_BANDWIDTH && sim_slow_fault_bandwidth(&check->fault) < 2 * log_bytes_per_s(check);
     bool is_uneven = (check->fault.part == SIM_SLOW_LOSS && check->fault.degree < HEAVY_LOSS_DEGREE) ||
-                     (is_nearly_full && (check->pattern != SLOW_ALIKE || concerns_leader));
+                     (is_narrow && (check->pattern == SLOW_ALIKE ? concerns_leader : slow_links_carry_log(check)));
     if (is_uneven && !check->is_exempt) sim_cluster_exempt(check->cluster, SIM_EXEMPT_UNEVEN_LINKS);
     check->is_exempt = is_uneven;
     return is_uneven;

@@ -26,7 +26,7 @@
  *
  * The exemption `uneven-links` lowers the 99 % to 80 %, and treats the pattern `alike` as 4 and 5 do. If a member loses
  * a fifth of its packets and falls behind, 3 must hold only once the fault has ended. The read of 6 may then wait that
- * long, too, but its client must have a connection. If all have the same, nearly exhausted bandwidth, leadership may
+ * long, too, but its client must have a connection. If all have the same, mostly exhausted bandwidth, leadership may
  * move, and only former leaders may shed clients. If all links lose packets, leadership may move whenever the pause
  * between moves has ended, but 2 and 3 must hold, and watches must keep up.
  */

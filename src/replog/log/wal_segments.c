@@ -625,9 +625,11 @@ static void submit_preallocate(struct wal *wal)
     task->begins = task->offset == 0;
     task->ends = task->bytes == left;
     uint64_t end = task->offset + task->bytes;
-    /* Sync after the last step, and after every DISK_UNSYNCED_BYTES_MAX. If the spare is already usable and is only
-       being enlarged, sync after every step, because an append may start using it after any of them. */
-    task->syncs = task->ends || spare->ready || task->offset / DISK_UNSYNCED_BYTES_MAX != end / DISK_UNSYNCED_BYTES_MAX;
+    /* Sync after the last step. If the spare is already usable and is only being enlarged, sync after every step, because
+       an append may start using it after any of them. A sync after every DISK_UNSYNCED_BYTES_MAX keeps the appends' own
+       syncs short, but would only delay an append that waits for the spare. */
+    bool has_many_unsynced = task->offset / DISK_UNSYNCED_BYTES_MAX != end / DISK_UNSYNCED_BYTES_MAX;
+    task->syncs = task->ends || spare->ready || (has_many_unsynced && !wal->write.waiting);
     task->space_needed = check_space ? left : 0;
     task->ready_bytes = spare->ready ? spare->filled_bytes : 0;
     task->saves = false;

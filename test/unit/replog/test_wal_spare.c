@@ -347,3 +347,28 @@ TEST(test_the_spare_of_release_0_8_hides_no_loss)
         wal_fixture_free(&fixture);
     }
 }
+
+static void count_syncs_of_third(void *user, unsigned node, const char *path)
+{
+    (void)node;
+    *(unsigned *)user += strcmp(path, wal_fixture_segment(3)) == 0;
+}
+
+/* On a slow disk that is always busy, the spare isn't ready in time, and clients then wait for each of its syncs. */
+TEST(test_an_append_waits_for_one_sync_of_its_spare)
+{
+    static const struct sim_disk_hooks hooks = {.syncing = count_syncs_of_third};
+    unsigned sync_count = 0;
+    start(16 * 1024 * KIB);
+    wal_fixture_append(&fixture, 1, 10);
+    sim->hooks = &hooks;
+    sim->hooks_user = &sync_count;
+
+    /* Each entry is a batch, and the second segment has space for only one. */
+    wal_fixture_append(&fixture, 2, 3 * 1024 * KIB);
+    assert_int_equal(metadata().last_segment, 3);
+    assert_int_equal(sync_count, 3); /* the zeros, the header, and the batch */
+    sim->hooks = NULL;
+    restart(WAL_CLEAN);
+    wal_fixture_free(&fixture);
+}

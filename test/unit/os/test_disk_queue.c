@@ -41,7 +41,8 @@ struct numbered_job {
     struct disk_job job;
     struct test *test;
     int number;
-    sem_t *gate; /* `run` waits for this semaphore */
+    sem_t *begun; /* `run` posts this semaphore */
+    sem_t *gate;  /* and then waits for this one */
 };
 
 static struct test test;
@@ -52,6 +53,7 @@ static void run(struct disk_job *job, struct disk *disk)
     /* Uses CHECK, because cmocka's assertions work only on the thread that runs the test. */
     CHECK(disk == &numbered->test->disk.port);
     CHECK(!pthread_equal(pthread_self(), numbered->test->core));
+    if (numbered->begun != NULL) sem_post(numbered->begun);
     if (numbered->gate != NULL) {
         while (sem_wait(numbered->gate) != 0) {}
     }
@@ -121,14 +123,17 @@ static void finish(void)
 
 TEST_WITH(jobs_run_in_order_and_urgent_ones_first, begin, end)
 {
-    sem_t gate;
+    sem_t begun, gate;
+    sem_init(&begun, 0, 0);
     sem_init(&gate, 0, 0);
     struct numbered_job *first = new_job(0, false);
+    first->begun = &begun;
     first->gate = &gate;
     test.submitted++;
     disk_submit(test.port, &first->job);
-    /* The writer either waits at the gate, or hasn't begun. If the first job were an ordinary one, and not begun, it
-       would run last. */
+    while (sem_wait(&begun) != 0) {}
+
+    /* The writer waits at the gate, so it finds all of these when it looks for its next job. */
     submit(1, false);
     submit(2, true);
     submit(3, false);
@@ -139,12 +144,9 @@ TEST_WITH(jobs_run_in_order_and_urgent_ones_first, begin, end)
     test.stop_at = 7;
     os_loop_run(test.loop);
     finish();
-    static const int begun[] = {0, 2, 4, 5, 1, 3, 6}, not_begun[] = {2, 4, 5, 0, 1, 3, 6};
-    if (test.ran[0] == 0) {
-        assert_memory_equal(test.done, begun, sizeof begun);
-    } else {
-        assert_memory_equal(test.done, not_begun, sizeof not_begun);
-    }
+    static const int expected[] = {0, 2, 4, 5, 1, 3, 6};
+    assert_memory_equal(test.done, expected, sizeof expected);
+    sem_destroy(&begun);
     sem_destroy(&gate);
 }
 

@@ -195,7 +195,9 @@ enum sim_way_out sim_operator_recover(struct sim_operator *op)
         const struct sim_node *node = &cluster->nodes[(first + i) % cluster->node_count];
         if (node->stay_down || sim_node_replog(node) == NULL) continue;
         any_has_log = true;
-        if (!sim_operator_recovers_for(sim_node_obstacle(node).reason)) continue;
+        /* Outdated settings make a lost quorum look like changed addresses, for which the node suggests the same command. */
+        enum obstacle_reason reason = sim_node_obstacle(node).reason;
+        if (!sim_operator_recovers_for(reason) && reason != OBSTACLE_ADDRESSES_CHANGED) continue;
 
         enum sim_way_out way_out = follow_guide_for_lost_quorum(op, node->number);
         if (way_out != SIM_WAY_OUT_NONE) return way_out;

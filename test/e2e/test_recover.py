@@ -113,6 +113,20 @@ class RenumberingTest(ObstacleTest):
             e2e.wait_until_writable(node)
             self.assertTrue(has(node, "missed"))
 
+    def test_outdated_settings_hide_a_lost_quorum_until_they_are_corrected(self):
+        survivor, one, two = nodes = self.begin()
+        for node in nodes:
+            node.kill()
+
+        def restart_with(members):
+            survivor.end()
+            self.machines.start(survivor, survivor.name, f"--cluster-config-path={self.machines.write_configuration(members)}")
+
+        restart_with({survivor.name: survivor, one.name: two, two.name: one})
+        wait_for_obstacle(survivor, "addresses_changed")
+        restart_with({node.name: node for node in nodes})
+        wait_for_obstacle(survivor, "no_quorum")
+
     def test_a_single_node_moves_without_a_command(self):
         (node,) = self.begin(1)
         node.stop()
@@ -190,9 +204,10 @@ class WitnessTest(ObstacleTest):
     def begin_with_witness(self, size):
         """The last node is the witness."""
         cluster = self.cluster(size, FAST)
-        rows = json.loads(cluster.config_file.read_text())
+        self.config_file = cluster.config_file
+        rows = json.loads(self.config_file.read_text())
         rows[-1]["witness"] = True
-        cluster.config_file.write_text(json.dumps(rows))
+        self.config_file.write_text(json.dumps(rows))
         nodes = cluster.start().nodes
         e2e.wait_until(lambda: all(map(is_ready, nodes)), "all vote")
         put(nodes[0], "first")
@@ -246,6 +261,32 @@ class WitnessTest(ObstacleTest):
         self.recover(survivor, [*lost, witness])
         self.assertEqual((has(survivor, "first"), has(survivor, "missed")), (True, False))
         wait_for_obstacle(witness, "forked")
+
+    def test_the_old_addresses_save_a_write_that_only_the_witness_has(self):
+        lost, behind, witness = self.begin_with_witness(3)
+        behind.kill()
+        put(lost, "missed")
+        lost.end()
+        witness.kill()
+
+        def restart_with(members):
+            self.config_file.write_text(json.dumps(members))
+            for node in (behind, witness):
+                node.end()
+                node.start()
+
+        old = json.loads(self.config_file.read_text())
+        restart_with([{**row, "rpc_url": f"127.0.0.1:{port}"} for row, port in zip(old, e2e.free_ports(3))])
+        rows = {}
+        for node in (behind, witness):
+            printed = follow(wait_for_obstacle(node, "addresses_changed")).stdout
+            term, index, state = re.search(r"(\d+) +(\d+)  (\S.*) \(this node\)", printed).groups()
+            rows[state] = int(term), int(index)
+        self.assertGreater(rows["witness; can't fork"], rows["intact"])
+
+        restart_with(old)
+        e2e.wait_until_writable(behind)
+        self.assertTrue(has(behind, "missed"))
 
 
 class LocalClusterTest(e2e.TestCase):

@@ -47,6 +47,12 @@ def wait_until(condition, what):
     return e2e.wait_until(condition, what, seconds=WAIT_S, interval=1)
 
 
+def has_kvm():
+    """Some virtual hosts have /dev/kvm although their CPU has neither VT-x nor AMD-V. That KVM can't boot a stock kernel."""
+    cpu_flags = pathlib.Path("/proc/cpuinfo").read_text().split()
+    return os.access("/dev/kvm", os.W_OK) and ("vmx" in cpu_flags or "svm" in cpu_flags)
+
+
 def build_image():
     script = pathlib.Path(__file__).with_name("make_guest.sh")
     built_by = IMAGE / script.name
@@ -105,7 +111,7 @@ class Guest:
         self.directory.cleanup()
 
     def power_on(self):
-        cpu = ["-accel", "kvm", "-cpu", "host"] if os.access("/dev/kvm", os.W_OK) else ["-accel", "tcg", "-cpu", EMULATED_CPU]
+        cpu = ["-accel", "kvm", "-cpu", "host"] if has_kvm() else ["-accel", "tcg", "-cpu", EMULATED_CPU]
         parameters = f"{KERNEL_PARAMETERS} systemd.hostname={self.name} ADDRESS={self.address}"
         command = ["qemu-system-x86_64", *cpu, "-m", str(self.memory_mib), "-nodefaults", "-display", "none", "-no-reboot"]
         command += ["-kernel", IMAGE / f"kernel-{self.kernel}", "-append", parameters, "-serial", f"file:{self.console}"]

@@ -27,7 +27,7 @@ struct sim_seen_fork {
     member_id self;
     uint16_t fork_id;
     bool is_alone, has_obeyed;
-    raft_index members_index, last_index, commit;
+    raft_index members_index, last_index, durable_index, commit;
     /* What a fork must retain. A restart would lower these, so they are frozen once a fork is requested. */
     raft_index applied;
     uint32_t applied_chain;

@@ -71,7 +71,9 @@ void sim_forks_check(struct sim_node *node)
     if (!node->has_obeyed && cluster->forked != NULL && cluster->forked->seen.fork_id != status.members->fork_id)
         node->has_obeyed = sim_node_obstacle(node).reason == OBSTACLE_FORKED;
     if (node->has_obeyed && !node->seen.has_obeyed) PROBE(FORK_OBEYED);
-    if (node->has_obeyed && node->seen.has_obeyed && (has_appended || status.raft.commit != node->seen.commit))
+    bool has_leader_synced = status.raft.leader == status.self && status.raft.durable_index > node->seen.durable_index;
+    bool has_committed = status.raft.commit != node->seen.commit;
+    if (node->has_obeyed && node->seen.has_obeyed && (has_appended || (has_committed && !has_leader_synced)))
         forks_violated(node, "has obeyed a fork's notice, and its log still advances");
     if (node->has_obeyed && !sim_node_is_clone(node) && !cluster->checker.only_observes && !node->is_left_behind)
         forks_violated(node, "has obeyed a notice, although its cluster wasn't forked");
@@ -82,6 +84,7 @@ void sim_forks_check(struct sim_node *node)
                                         .has_obeyed = node->has_obeyed,
                                         .members_index = status.members->index,
                                         .last_index = status.raft.last_index,
+                                        .durable_index = status.raft.durable_index,
                                         .commit = status.raft.commit,
                                         .applied = node->may_fork ? node->seen.applied : status.raft.applied,
                                         .applied_chain =

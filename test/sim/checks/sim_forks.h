@@ -6,7 +6,8 @@
  * - A fork's log continues after the last entry that its member had applied.
  * - No entry crosses: two nodes of different forks have no common entry after their configurations.
  * - A member obeys a notice only if the operator has forked its cluster. A fork of a clone doesn't count.
- * - A member that has obeyed a notice appends and commits nothing until it restarts.
+ * - A member that has obeyed a notice appends nothing until it restarts. It commits nothing either, except that a
+ *   leader's own write may still finish, and complete a quorum with what the followers had acknowledged before.
  *
  * sim_checker.h checks the history of one fork.
  */

@@ -639,8 +639,7 @@ void handshake_give_up(struct peer_connection *connection)
     const struct peer_hello *hello = &connection->identity.hello;
     struct peer *peer = peers_find(connection->peers, hello->member);
     bool is_original_connected = peer != NULL && peer_connection_is_identified(peer->connection);
-    if (!is_original_connected &&
-        dial_records_find(&connection->peers->dialed, &hello->peer_url)->name != NAME_RESOLVES) {
+    if (!is_original_connected && location_is_hidden_by_dns(connection)) {
         record_dns_rejection(connection->peers, peer);
         struct peer_reject rejection = {.reason = ERR_NETWORK};
         text_format(rejection.detail, sizeof rejection.detail, "DNS doesn't resolve %s on %s, which must dial it back",

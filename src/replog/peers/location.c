@@ -119,6 +119,19 @@ bool location_find_peer(struct peer_connection *connection)
     return false;
 }
 
+bool location_is_hidden_by_dns(const struct peer_connection *connection)
+{
+    const struct peers *peers = connection->peers;
+    const struct member_url *claimed = &connection->identity.hello.peer_url;
+    /* Only the expected addresses are dialed. The record of any other may be from an outage that is long over. */
+    struct expected_addresses expected = peers->handler->expect(peers->user, &connection->identity, &peers->dialed);
+    for (uint32_t i = 0; i < expected.count; i++) {
+        if (member_url_is_same_address(&expected.items[i], claimed))
+            return dial_records_find(&peers->dialed, claimed)->name != NAME_RESOLVES;
+    }
+    return false;
+}
+
 enum dial_result location_last_dial(const struct peers *peers, const struct peer *dialed)
 {
     if (dialed->last_dial != DIAL_FOUND_PEER) return dialed->last_dial;

@@ -151,6 +151,8 @@ const struct cached_address *location_record_lookup(struct peer_connection *conn
 struct member_urls location_addresses_of_key(const struct peers *peers, const struct public_key *key);
 /* Updates identity.found_at, and dials back if the peer hasn't been found yet. Returns true if it has. */
 bool location_find_peer(struct peer_connection *connection);
+/* Returns true if the peer claims an address at which it is expected, but whose name doesn't resolve. */
+bool location_is_hidden_by_dns(const struct peer_connection *connection);
 /* Returns the result of the last dial, for the survey. If an admitted node has responded under another ID, the result
    is DIAL_FOUND_OTHER only while that node is connected. Until then, startup verification must wait for it, since it
    may be the member that contradicts an impostor. */

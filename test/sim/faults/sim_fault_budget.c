@@ -753,7 +753,8 @@ static void on_poll(struct sim_event *event)
     struct sim_fault_budget *budget = CONTAINER_OF(event, struct sim_fault_budget, poll);
     bool joined = all_have_joined(budget);
     for (unsigned i = 0; i < budget->cluster->node_count; i++) {
-        if (!is_absent(budget, i)) poll_node(budget, i);
+        /* After a fork, the run itself empties and starts the old members, one by one. */
+        if (!is_absent(budget, i) && !budget->cluster->nodes[i].is_left_behind) poll_node(budget, i);
     }
     if (unavailable(budget) > 0 || !joined) schedule_poll(budget);
 }

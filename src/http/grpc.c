@@ -272,6 +272,7 @@ static void reject_grpc_frame(struct grpc_call *call, enum grpc_frame_result res
     } else {
         buffer_append_format(&text, "grpc: received unexpected payload format %u", call->frame.flag);
     }
+    call->stream->lingers = false; /* nothing after a bad frame can be parsed */
     call->rejection = result == GRPC_FRAME_TOO_LARGE ? ERR_TOO_LARGE : ERR_BAD_REQUEST;
     grpc_finish(call->stream, status, buffer_bytes(&text));
     buffer_free(&text);
@@ -288,13 +289,13 @@ static void expect_rest_of_message(struct grpc_call *call, size_t missing_bytes)
     }
 }
 
-/* Delivers the messages in `bytes` until the call is paused or finished, and buffers the rest. */
+/* Delivers the messages in `bytes` until the call is paused or over, and buffers the rest. */
 static void deliver_grpc_messages(struct grpc_call *call, struct bytes bytes)
 {
     const struct http2 *http2 = call->stream->http2;
     struct http2_stream *stream = call->stream;
     call->delivering = true;
-    while (!stream->paused && !stream->finished) {
+    while (!stream->paused && http2_stream_receives(stream)) {
         struct bytes message;
         enum grpc_frame_result result =
             grpc_frame_next(&call->frame, &bytes, http2->limits.message_bytes_max, &message);
@@ -310,12 +311,12 @@ static void deliver_grpc_messages(struct grpc_call *call, struct bytes bytes)
     call->delivering = false;
 
     if (call->frame.delivered) grpc_frame_free(&call->frame);
-    if (bytes.size > 0 && !stream->finished) buffer_append(&call->paused, bytes.data, bytes.size);
+    if (bytes.size > 0 && http2_stream_receives(stream)) buffer_append(&call->paused, bytes.data, bytes.size);
     http2_stream_set_buffered(stream, call->frame.partial.size + call->paused.size);
     size_t missing_bytes = grpc_frame_missing_bytes(&call->frame);
-    if (stream->finished) {
+    if (!http2_stream_receives(stream)) {
         free_call_buffers(call);
-    } else if (missing_bytes > 0 && !stream->paused && stream->grant_state == GRANT_NONE) {
+    } else if (missing_bytes > 0 && !stream->finished && !stream->paused && stream->grant_state == GRANT_NONE) {
         expect_rest_of_message(call, missing_bytes);
     }
 }
@@ -338,7 +339,7 @@ void grpc_resume(struct http2_stream *stream)
     if (!stream->paused) return;
     stream->paused = false;
     stream->received_at = stream->http2->now;
-    if (call->delivering || http2_stream_finished(call->stream)) return;
+    if (call->delivering || !http2_stream_receives(stream)) return;
     struct buffer paused = call->paused;
     call->paused = (struct buffer){0};
     if (paused.size > 0) deliver_grpc_messages(call, buffer_bytes(&paused));
@@ -534,7 +535,7 @@ static void grpc_on_data(void *user, struct http2_stream *stream, struct bytes d
 {
     (void)user;
     struct grpc_call *call = stream->grpc_state;
-    if (call == NULL || http2_stream_finished(stream)) return;
+    if (call == NULL || !http2_stream_receives(stream)) return;
     if (call->plain) {
         plain_data(call, data);
     } else {

@@ -166,6 +166,11 @@ void http2_send_commit(struct http2_stream *stream);
 /* Ends the response. `trailers` is borrowed until the stream is closed. If the request is still incomplete when the
    response has been sent, the stream is reset with NO_ERROR (RFC 9113 §8.1). */
 void http2_finish(struct http2_stream *stream, const struct http2_field *trailers, size_t count);
+/* Call it just before http2_finish, to keep receiving the request after the response has ended. The stream then stays
+   open until the client ends or resets it, or for stall_time_max. */
+void http2_stream_linger(struct http2_stream *stream);
+/* Returns true if the handler still gets the request's data: the stream isn't finished, or it lingers. */
+bool http2_stream_receives(const struct http2_stream *stream);
 
 /* Sends a response without a body. */
 void http2_respond_headers(struct http2_stream *stream, int status, const struct http2_field *fields, size_t count);

@@ -35,6 +35,7 @@ struct http2_stream {
     bool begun;     /* our headers were submitted */
     bool finished;  /* the handler may send nothing more */
     bool sent;      /* END_STREAM was sent */
+    bool lingers;   /* see http2_stream_linger */
     bool closed;
 
     /* Sending. The bytes of `out` from out_sent up to out_committed are waiting to be sent. */

@@ -484,8 +484,19 @@ static int server_on_frame_send(nghttp2_session *session, const nghttp2_frame *f
         rate_limit_refund(http2, REFUND_DATA);
     }
     if (stream->sent) rate_limit_refund(http2, REFUND_RESPONSE);
-    if (stream->sent && !stream->ended) http2_reset(stream, NGHTTP2_NO_ERROR);
+    if (stream->sent && !stream->ended && !stream->lingers) http2_reset(stream, NGHTTP2_NO_ERROR);
     return 0;
+}
+
+void http2_stream_linger(struct http2_stream *stream)
+{
+    stream->lingers = true;
+    if (!stream->sending) stream->progressed_at = stream->http2->now;
+}
+
+bool http2_stream_receives(const struct http2_stream *stream)
+{
+    return !stream->finished || (stream->lingers && !stream->closed);
 }
 
 static void submit_headers(struct http2_stream *stream, int status, const struct http2_field *fields, size_t count,
@@ -625,6 +636,8 @@ bool http2_sweep(struct http2 *http2, time_ns now)
         if (stalled || has_stalled_body(stream)) {
             /* After CANCEL, etcd's Go client would give up its watches. */
             http2_reset(stream, stalled ? NGHTTP2_INTERNAL_ERROR : NGHTTP2_CANCEL);
+        } else if (stream->sent && now - stream->progressed_at > limits->stall_time_max) {
+            http2_reset(stream, NGHTTP2_NO_ERROR); /* it has lingered long enough */
         } else if (stream->sending && now - stream->progressed_at >= UNREAD_TIME &&
                    nghttp2_session_get_stream_remote_window_size(http2->session, stream->id) <= 0) {
             http2->unread_bytes += stream->out_counted;

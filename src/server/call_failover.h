@@ -50,7 +50,8 @@ void call_failover_adapt_error(struct call_failover *call, enum grpc_status *sta
 bool call_failover_end_leaderless_stream(const struct call_failover *call, struct etcd_stream *stream);
 /* Call it at each sweep while this member sheds clients. Ends a watch or keep-alive stream that should resume at another
    member. Returns true if that was only an attempt; the caller counts such sweeps in client_http2.stream_round_count. */
-bool call_failover_shed_stream(const struct call_failover *call, struct etcd_stream *stream, time_ns age);
+bool call_failover_shed_stream(const struct call_failover *call, struct etcd_stream *stream, struct http2_stream *http,
+                               time_ns age);
 /* Call it at each other sweep. Once this member is healthy, forgets what the checks have found about the client. */
 void call_failover_reset_if_healthy(struct client_connection *client);
 

@@ -628,7 +628,7 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
     struct client_connection *client = user;
     struct connections *clients = client->clients;
     struct http2_call *call = http2_stream_user(http);
-    if (http2_stream_finished(http) || call->pending.number != 0) return; /* a unary call has only one message */
+    if (!http2_stream_receives(http) || call->pending.number != 0) return; /* a unary call has only one message */
     call->calls->messages_received++;
     call->load.is_open_ended = etcd_is_open_ended(call->method);
     load_count(&call->load, LOAD_BYTES_RECEIVED, message.size);
@@ -929,7 +929,7 @@ static void shed_streams(struct client_connection *client, time_ns now)
     struct http2_call *call;
     LIST_FOREACH (call, &client->http2->listed, in_list) {
         if (call->stream != NULL)
-            has_tried |= call_failover_shed_stream(&call->failover, call->stream, now - call->began);
+            has_tried |= call_failover_shed_stream(&call->failover, call->stream, call->http, now - call->began);
     }
     client->http2->stream_round_count += has_tried;
 }

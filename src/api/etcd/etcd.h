@@ -65,6 +65,8 @@ bool etcd_is_sheddable(const struct etcd_method *method);
 bool etcd_is_open_ended(const struct etcd_method *method);
 /* Returns true if the method belongs to the gRPC health service. */
 bool etcd_is_check(const struct etcd_method *method);
+/* Each of these returns true for one method: LeaseKeepAlive, Authenticate and Watch. */
+bool etcd_is_keep_alive(const struct etcd_method *method);
 bool etcd_is_login(const struct etcd_method *method);
 bool etcd_is_watch(const struct etcd_method *method);
 /* Returns the method's index, which is below API_METHODS_MAX. etcd_method_at is the inverse, and returns NULL past the

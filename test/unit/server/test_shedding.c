@@ -1,24 +1,18 @@
-/* Which connections a slow member parks, if clients share an address. */
-#include "../http/http2_frames.h"
-#include "../unit.h"
-#include "clients_fixture.h"
+/* Which streams a slow member ends, and which connections it parks if clients share an address. */
+#include "connection_steps.h"
 #include "server/connection.h"
 #include "test/sim/sweeps/sim_script.h"
 
-static struct clients_fixture fixture;
+static void set_shedding(bool sheds)
+{
+    ((struct replog_current *)replog_current(fixture.node.replog))->sheds = sheds;
+}
 
 static int begin(void **state)
 {
     (void)state;
     clients_open(&fixture, 64u * 1024 * 1024);
-    ((struct replog_current *)replog_current(fixture.node.replog))->sheds = true;
-    return 0;
-}
-
-static int finish(void **state)
-{
-    (void)state;
-    clients_close(&fixture);
+    set_shedding(true);
     return 0;
 }
 
@@ -32,6 +26,8 @@ static struct client_socket *connect_by_http2(void)
     clients_settle(&fixture);
     return socket;
 }
+
+/* ---- parking ---- */
 
 static bool is_parked(const struct client_socket *socket)
 {
@@ -47,7 +43,7 @@ static void show_other_endpoints(struct client_socket *socket, uint64_t user)
     connection_review_shedding(client);
 }
 
-TEST_WITH(clients_that_come_back_are_parked_and_later_ones_are_not, begin, finish)
+TEST_WITH(clients_that_come_back_are_parked_and_later_ones_are_not, begin, close_fixture)
 {
     struct client_socket *sockets[] = {connect_by_http2(), connect_by_http2()};
     for (size_t i = 0; i < 2; i++) show_other_endpoints(sockets[i], 1);
@@ -58,7 +54,7 @@ TEST_WITH(clients_that_come_back_are_parked_and_later_ones_are_not, begin, finis
     assert_true(is_parked(sockets[0]) && is_parked(sockets[1]));
 }
 
-TEST_WITH(a_neighbor_that_connects_first_is_released, begin, finish)
+TEST_WITH(a_neighbor_that_connects_first_is_released, begin, close_fixture)
 {
     show_other_endpoints(connect_by_http2(), 1);
     struct client_socket *neighbor = connect_by_http2();
@@ -67,7 +63,7 @@ TEST_WITH(a_neighbor_that_connects_first_is_released, begin, finish)
     assert_false(is_parked(neighbor));
 }
 
-TEST_WITH(clients_that_stay_away_end_the_parking_of_their_address, begin, finish)
+TEST_WITH(clients_that_stay_away_end_the_parking_of_their_address, begin, close_fixture)
 {
     struct client_socket *posers[] = {connect_by_http2(), connect_by_http2(), connect_by_http2()};
     for (size_t i = 0; i < 2; i++) show_other_endpoints(posers[i], 1);
@@ -79,11 +75,130 @@ TEST_WITH(clients_that_stay_away_end_the_parking_of_their_address, begin, finish
     assert_false(is_parked(connect_by_http2()));
 }
 
-TEST_WITH(an_unauthenticated_client_gets_nobody_parked, begin, finish)
+TEST_WITH(an_unauthenticated_client_gets_nobody_parked, begin, close_fixture)
 {
     show_other_endpoints(connect_by_http2(), 0);
     assert_false(is_parked(connect_by_http2()));
 }
+
+/* ---- streams ---- */
+
+enum { WATCH_STREAM = 1, KEEP_ALIVE_STREAM = 3 };
+#define OWN_CLIENT GRPC_FAILOVER_HEADER ": 1\n"
+#define GO_CLIENT "client-api-version: 3.6\n"
+
+static unsigned renewal_count;
+
+static void count_renewals(const struct awaited_request *request)
+{
+    renewal_count += request->wait == API_LEASE_RENEW;
+}
+
+static void open_streams(struct client_socket *socket, const char *headers)
+{
+    struct buffer frames = {0};
+    frame_append_call(&frames, WATCH_STREAM, "/etcdserverpb.Watch/Watch", headers);
+    frame_append_call(&frames, KEEP_ALIVE_STREAM, "/etcdserverpb.Lease/LeaseKeepAlive", headers);
+    socket_send(socket, buffer_bytes(&frames));
+    buffer_free(&frames);
+    clients_settle(&fixture);
+}
+
+/* Sends a renewal, and returns true if the member passes it on to the leader. */
+static bool renews(struct client_socket *socket)
+{
+    struct buffer message = {0}, frames = {0};
+    protobuf_append_number(&message, 1, 42);
+    frame_append_message(&frames, KEEP_ALIVE_STREAM, buffer_bytes(&message), false);
+    renewal_count = 0;
+    fixture.observe = count_renewals;
+    socket_send(socket, buffer_bytes(&frames));
+    clients_settle(&fixture);
+    buffer_free(&message);
+    buffer_free(&frames);
+    return renewal_count == 1;
+}
+
+static bool has_received(const struct client_socket *socket, const char *text)
+{
+    struct buffer lines = {0};
+    describe(socket, &lines);
+    bool found = strstr((const char *)buffer_bytes(&lines).data, text) != NULL;
+    buffer_free(&lines);
+    return found;
+}
+
+/* The member becomes slow, and for six seconds its link carries nothing to the client. The client can't know that its
+   streams have ended, so it keeps renewing on the same one. */
+static void renew_while_the_link_is_full(struct client_socket *socket)
+{
+    set_shedding(true);
+    socket_read(socket, 0);
+    for (unsigned i = 0; i < 3; i++) {
+        clients_wait(&fixture, 2);
+        assert_true(renews(socket));
+    }
+
+    socket_read(socket, SIZE_MAX);
+    clients_settle(&fixture);
+    assert_true(has_received(socket, "HEADERS 1 END_STREAM"));
+    assert_true(has_received(socket, "HEADERS 3 END_STREAM grpc-status=14"));
+    assert_false(has_received(socket, "RST_STREAM 3"));
+}
+
+TEST_WITH(a_client_keeps_renewing_until_it_learns_that_it_was_sent_away, begin, close_fixture)
+{
+    set_shedding(false);
+    struct client_socket *socket = connect_by_http2();
+    open_streams(socket, OWN_CLIENT);
+    renew_while_the_link_is_full(socket);
+}
+
+TEST_WITH(a_go_client_that_is_not_checked_yet_keeps_renewing, begin, close_fixture)
+{
+    struct client_socket *socket = connect_by_http2();
+    open_streams(socket, GO_CLIENT);
+    renew_while_the_link_is_full(socket);
+}
+
+TEST_WITH(a_go_client_keeps_renewing_after_its_goaway, begin, close_fixture)
+{
+    struct client_socket *socket = connect_by_http2();
+    open_streams(socket, GO_CLIENT);
+    show_other_endpoints(socket, 1);
+    renew_while_the_link_is_full(socket);
+    assert_true(has_received(socket, "GOAWAY"));
+}
+
+TEST_WITH(a_keep_alive_stream_that_its_client_never_closes_is_reset_after_a_minute, begin, close_fixture)
+{
+    struct client_socket *socket = connect_by_http2();
+    open_streams(socket, GO_CLIENT);
+    renew_while_the_link_is_full(socket);
+    for (unsigned i = 0; i < 5; i++) {
+        clients_wait(&fixture, 10);
+        assert_true(renews(socket));
+    }
+
+    clients_wait(&fixture, 10);
+    assert_true(has_received(socket, "RST_STREAM 3 0"));
+    assert_false(renews(socket));
+}
+
+TEST_WITH(a_bad_message_ends_the_renewals_of_a_client_that_was_sent_away, begin, close_fixture)
+{
+    struct client_socket *socket = connect_by_http2();
+    open_streams(socket, GO_CLIENT);
+    renew_while_the_link_is_full(socket);
+
+    struct buffer frames = {0};
+    frame_append(&frames, FRAME_DATA, 0, KEEP_ALIVE_STREAM, bytes_of("\x07\0\0\0\0", GRPC_PREFIX_BYTES));
+    socket_send(socket, buffer_bytes(&frames));
+    buffer_free(&frames);
+    assert_false(renews(socket));
+}
+
+/* ---- pauses ---- */
 
 /* Shedding allows for the pauses of a member, and so does the judgment of its disk. */
 TEST(pauses_are_noticed_under_a_cpu_limit_with_the_usual_period)

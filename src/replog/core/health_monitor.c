@@ -237,10 +237,10 @@ void monitor_lose_leadership(struct replog *replog)
     enum health_cause cause = monitor_leader_cause(replog);
     if (!health_cause_allows_transfer(cause)) monitor_pause_handovers(replog);
 
-    /* A link may be wide enough for a follower, so a member that looks well again can still be too slow to lead. The
-       followers may depose it before it has a verdict of its own. */
-    bool may_have_slow_link = cause == HEALTH_NETWORK || (cause == HEALTH_OK && monitor_is_opposed(replog));
-    if (may_have_slow_link && replog->config.avoids_slow_members) leadership_suspend_priority(replog);
+    /* A member that looks well again as a follower can still be too slow to lead. The followers may depose it before it
+       has a verdict of its own. */
+    bool was_slow = cause != HEALTH_OK || monitor_is_opposed(replog);
+    if (was_slow && replog->config.avoids_slow_members) leadership_suspend_priority(replog);
 }
 
 static void monitor_set_shedding(struct replog *replog, bool sheds)

@@ -100,6 +100,8 @@ void leadership_complete_move(struct replog *replog)
 
 void leadership_suspend_priority(struct replog *replog)
 {
+    /* One slow disk can be noticed in two ways, and a transfer can take several tries. Neither doubles the wait. */
+    if (timer_is_running(replog->priority_suspension, replog->current.now)) return;
     timer_set(&replog->priority_suspension,
               leadership_back_off(replog, PRIORITY_SUSPENSION_PAUSES, &replog->suspension_count));
 }

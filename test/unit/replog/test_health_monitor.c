@@ -326,6 +326,23 @@ TEST(priority_does_not_bring_back_a_leader_whose_network_was_slow)
     requests_end(harness);
 }
 
+TEST(priority_brings_back_a_leader_whose_disk_was_slow_only_after_ten_minutes)
+{
+    struct harness *harness = begin_with_preferred_leader();
+    harness->members[1].disk_hangs = true;
+    harness_put(harness, 1, 1);
+    harness_run(harness, 5 * SECOND);
+    harness->members[1].disk_hangs = false;
+    assert_in_range(harness_leader(harness), 2, 3);
+
+    raft_term term = term_of(harness);
+    harness_run(harness, 10 * HARNESS_PRIORITY_PAUSE - 10 * SECOND);
+    assert_int_equal(term_of(harness), term);
+    harness_run(harness, 30 * SECOND);
+    assert_int_equal(harness_leader(harness), 1);
+    requests_end(harness);
+}
+
 TEST(priority_does_not_bring_back_a_leader_that_was_deposed_before_it_found_itself_slow)
 {
     struct harness *harness = begin_with_preferred_leader();

@@ -179,7 +179,10 @@ static const char status_numbers[][3] = {"0", "1",  "2",  "3",  "4",  "5",  "6",
 static void finish_with_status(struct http2_stream *stream, int http_status, enum grpc_status status, struct bytes text)
 {
     CHECK((size_t)status < ARRAY_COUNT(status_numbers));
-    if (http2_stream_finished(stream)) return;
+    if (http2_stream_finished(stream)) {
+        http2_stream_stop_lingering(stream);
+        return;
+    }
     struct grpc_call *call = stream->grpc_state;
     size_t count = 0;
     call->trailers[count++] =
@@ -272,7 +275,6 @@ static void reject_grpc_frame(struct grpc_call *call, enum grpc_frame_result res
     } else {
         buffer_append_format(&text, "grpc: received unexpected payload format %u", call->frame.flag);
     }
-    call->stream->lingers = false; /* nothing after a bad frame can be parsed */
     call->rejection = result == GRPC_FRAME_TOO_LARGE ? ERR_TOO_LARGE : ERR_BAD_REQUEST;
     grpc_finish(call->stream, status, buffer_bytes(&text));
     buffer_free(&text);

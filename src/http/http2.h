@@ -12,7 +12,7 @@
  *                              http2_respond, _begin, _send, _finish, _reset ──▶ http2_out ──▶ bytes
  *
  * A stream lives from `request` until `closed` returns. `closed` is called exactly once for each request: after its
- * response was sent, when either side resets it, or when the connection is freed.
+ * response was sent (unless it lingers), when either side resets it, or when the connection is freed.
  *
  * What a hostile client can use is bounded:
  *   - Headers: a request above HTTP2_HEADER_LIST_BYTES_MAX or HTTP2_HEADER_COUNT_MAX gets status 431. At twice the
@@ -58,7 +58,7 @@ struct http2_limits {
     size_t response_bytes_max; /* limit on all send buffers together; see http2_is_full */
     time_ns ping_interval_min; /* minimum interval between client pings (grpc-go's keepalive MinTime) */
     time_ns header_time_max;   /* the time limit for receiving the preface or a header block */
-    time_ns stall_time_max;    /* how long a request body or a response may make no progress */
+    time_ns stall_time_max;    /* how long a request body or a response may make no progress, or a stream linger */
 };
 struct http2_limits http2_limits_default(void);
 
@@ -169,6 +169,8 @@ void http2_finish(struct http2_stream *stream, const struct http2_field *trailer
 /* Call it just before http2_finish, to keep receiving the request after the response has ended. The stream then stays
    open until the client ends or resets it, or for stall_time_max. */
 void http2_stream_linger(struct http2_stream *stream);
+/* Takes that back. Does nothing if the stream doesn't linger. */
+void http2_stream_stop_lingering(struct http2_stream *stream);
 /* Returns true if the handler still gets the request's data: the stream isn't finished, or it lingers. */
 bool http2_stream_receives(const struct http2_stream *stream);
 

@@ -491,7 +491,13 @@ static int server_on_frame_send(nghttp2_session *session, const nghttp2_frame *f
 void http2_stream_linger(struct http2_stream *stream)
 {
     stream->lingers = true;
-    if (!stream->sending) stream->progressed_at = stream->http2->now;
+    stream->progressed_at = stream->http2->now;
+}
+
+void http2_stream_stop_lingering(struct http2_stream *stream)
+{
+    if (stream->lingers && stream->sent) http2_reset(stream, NGHTTP2_NO_ERROR);
+    stream->lingers = false;
 }
 
 bool http2_stream_receives(const struct http2_stream *stream)

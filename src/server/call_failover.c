@@ -183,7 +183,7 @@ bool call_failover_end_leaderless_stream(const struct call_failover *call, struc
 /*
  * On a full link, the end of a stream takes seconds to reach the client. That only delays a watch. But the client keeps
  * sending renewals to its keep-alive stream meanwhile, and its lease could expire if they were discarded. So only the
- * response ends. The method doesn't notice that, and renews leases until the client closes the stream.
+ * response ends. The method keeps running, and renews leases until the client closes the stream.
  */
 static void send_stream_away(const struct call_failover *call, struct etcd_stream *stream, struct http2_stream *http)
 {

@@ -251,6 +251,7 @@ static bool is_streaming_call(const struct http2_call *call)
 
 static void pause_call_stream(struct http2_call *call)
 {
+    if (http2_stream_finished(call->http)) return; /* its output is discarded */
     if (call->stream != NULL) {
         etcd_stream_full(call->stream);
     } else if (is_streaming_call(call)) {

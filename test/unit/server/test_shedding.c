@@ -170,6 +170,39 @@ TEST_WITH(a_go_client_keeps_renewing_after_its_goaway, begin, close_fixture)
     assert_true(has_received(socket, "GOAWAY"));
 }
 
+TEST_WITH(a_client_that_was_sent_away_keeps_renewing_behind_a_backlog_of_events, begin, close_fixture)
+{
+    set_shedding(false);
+    struct client_socket *socket = connect_by_http2();
+    open_streams(socket, OWN_CLIENT);
+    for (uint32_t stream = 5; stream < 15; stream += 2) watch_by_grpc(socket, stream, "key");
+    clients_settle(&fixture);
+    put_large("key");
+    clients_settle(&fixture);
+    assert_true(http2_is_full(((struct client_connection *)socket->user)->http2->grpc));
+
+    set_shedding(true);
+    for (unsigned i = 0; i < 3; i++) {
+        clients_wait(&fixture, 1);
+        assert_true(renews(socket));
+    }
+}
+
+TEST_WITH(a_client_may_close_the_stream_while_its_late_renewal_is_in_flight, begin, close_fixture)
+{
+    struct client_socket *socket = connect_by_http2();
+    open_streams(socket, GO_CLIENT);
+    renew_while_the_link_is_full(socket);
+
+    struct buffer frames = {0};
+    frame_append_message(&frames, KEEP_ALIVE_STREAM, (struct bytes){0}, false);
+    frame_append_reset(&frames, KEEP_ALIVE_STREAM, NGHTTP2_NO_ERROR);
+    socket_send(socket, buffer_bytes(&frames));
+    buffer_free(&frames);
+    clients_settle(&fixture);
+    assert_int_equal(http2_stream_count(((struct client_connection *)socket->user)->http2->grpc), 0);
+}
+
 TEST_WITH(a_keep_alive_stream_that_its_client_never_closes_is_reset_after_a_minute, begin, close_fixture)
 {
     struct client_socket *socket = connect_by_http2();
@@ -196,6 +229,7 @@ TEST_WITH(a_bad_message_ends_the_renewals_of_a_client_that_was_sent_away, begin,
     socket_send(socket, buffer_bytes(&frames));
     buffer_free(&frames);
     assert_false(renews(socket));
+    assert_true(has_received(socket, "RST_STREAM 3 0"));
 }
 
 /* ---- pauses ---- */

@@ -42,17 +42,8 @@
 /* After a member has given up leadership, it reports priority 0 for this many times priority_pause, so that leadership
    doesn't return to it at once. */
 #define PRIORITY_SUSPENSION_PAUSES 10
-/* The maximum number of times that a transfer backoff is doubled. */
+/* The maximum number of times that a transfer backoff or a suspension is doubled. */
 #define DOUBLINGS_MAX 6u
-
-/* Returns the time at which a new backoff ends. The backoff lasts `pauses` × priority_pause, doubled once for each
-   earlier backoff. *earlier_count is the number of those, and is incremented. */
-static time_ns leadership_back_off(const struct replog *replog, time_ns pauses, uint32_t *earlier_count)
-{
-    time_ns wait = pauses * replog->config.priority_pause << *earlier_count;
-    if (*earlier_count < DOUBLINGS_MAX) ++*earlier_count;
-    return replog->current.now + wait;
-}
 
 static bool peer_is_healthy(const struct raft_peer_status *peer)
 {
@@ -100,10 +91,14 @@ void leadership_complete_move(struct replog *replog)
 
 void leadership_suspend_priority(struct replog *replog)
 {
-    /* One slow disk can be noticed in two ways, and a transfer can take several tries. Neither doubles the wait. */
-    if (timer_is_running(replog->priority_suspension, replog->current.now)) return;
-    timer_set(&replog->priority_suspension,
-              leadership_back_off(replog, PRIORITY_SUSPENSION_PAUSES, &replog->suspension_count));
+    /* One slow disk can be noticed in two ways, and a transfer can take several tries. So a wait that is still running
+       begins again, and isn't doubled. */
+    bool is_suspended = timer_is_running(replog->priority_suspension, replog->current.now);
+    if (!is_suspended && replog->suspension_count <= DOUBLINGS_MAX) replog->suspension_count++;
+
+    uint32_t doublings = MAX(replog->suspension_count, 1u) - 1;
+    time_ns wait = PRIORITY_SUSPENSION_PAUSES * replog->config.priority_pause << doublings;
+    timer_set(&replog->priority_suspension, replog->current.now + wait);
 }
 
 static uint8_t space_penalties(bool is_disk_full, enum memory_level memory)
@@ -380,7 +375,8 @@ static void leadership_follow_priorities(struct replog *replog, struct replog_ef
                 "member=%016" PRIx64 " priority=%u own_priority=%u earlier_tries=%u", best->id, best->priority,
                 replog->config.priority, best->transfer_count);
     timer_set(&replog->priority_backoff, now + replog->config.priority_pause);
-    timer_set(&best->transfer_backoff, leadership_back_off(replog, 2, &best->transfer_count));
+    timer_set(&best->transfer_backoff, now + (2 * replog->config.priority_pause << best->transfer_count));
+    if (best->transfer_count < DOUBLINGS_MAX) best->transfer_count++;
     leadership_transfer(replog, best->id, effects);
 }
 

@@ -473,7 +473,7 @@ void leadership_annotate_messages(const struct replog *replog, struct replog_eff
 void leadership_receive(struct replog *replog, const struct peer_message *message);
 /* Discards what each peer has reported. Called when the leader changes. */
 void leadership_reset(struct replog *replog);
-/* Makes this member report priority 0 for a while, and twice as long each time. Does nothing during that wait. */
+/* Makes this member report priority 0 for a while. Each wait is twice as long as the last one that has ended. */
 void leadership_suspend_priority(struct replog *replog);
 /* These return enum penalty bits: what this member reports of itself, and all that it knows of any member. */
 uint8_t leadership_own_penalties(const struct replog *replog);

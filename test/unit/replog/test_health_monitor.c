@@ -343,6 +343,23 @@ TEST(priority_brings_back_a_leader_whose_disk_was_slow_only_after_ten_minutes)
     requests_end(harness);
 }
 
+TEST(a_leader_that_is_slow_again_during_its_wait_begins_the_same_wait_again)
+{
+    struct harness *harness = begin_with_preferred_leader();
+    for (unsigned i = 0; i < 2; i++) {
+        /* The second time, a transfer stands in for an election, which ignores priorities. */
+        if (i > 0) requests_transfer(harness, harness_leader(harness), 1);
+        harness->members[1].ping_delay = DELAY;
+        harness_run(harness, 5 * SECOND);
+        harness->members[1].ping_delay = 0;
+        harness_run(harness, 9 * HARNESS_PRIORITY_PAUSE);
+        assert_in_range(harness_leader(harness), 2, 3);
+    }
+    harness_run(harness, HARNESS_PRIORITY_PAUSE + 20 * SECOND);
+    assert_int_equal(harness_leader(harness), 1);
+    requests_end(harness);
+}
+
 TEST(priority_does_not_bring_back_a_leader_that_was_deposed_before_it_found_itself_slow)
 {
     struct harness *harness = begin_with_preferred_leader();

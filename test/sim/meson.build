@@ -42,6 +42,7 @@ sim_sources = files(
     'faults/sim_panic.c',
     'faults/sim_relocation.c',
     'faults/sim_scenario.c',
+    'faults/sim_setting_changes.c',
     'faults/sim_slowness.c',
     'mutant.c',
     'ports/sim_corruption.c',

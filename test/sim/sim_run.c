@@ -22,6 +22,7 @@
 #include "test/sim/faults/sim_crowd.h"
 #include "test/sim/faults/sim_insider.h"
 #include "test/sim/faults/sim_panic.h"
+#include "test/sim/faults/sim_setting_changes.h"
 #include "test/sim/mutant.h"
 #include "test/sim/ports/sim_overflow.h"
 #include "test/sim/sim_describe.h"
@@ -49,6 +50,7 @@ struct run {
     struct sim_cluster cluster;
     struct sim_workload workload;
     struct sim_nemesis nemesis;
+    struct sim_setting_changes settings;
     struct sim_liveness liveness;
     struct sim_operator op;
     unsigned removed_leader; /* the node that check_succession removes */
@@ -64,11 +66,6 @@ struct run {
     struct sim_insider insider;
     struct sim_intruder intruder;
     struct sim_tenant tenant;
-    /* A scheduled change to the set of nodes that lack the cluster secret. */
-    time_ns secret_change_at; /* TIME_NS_NEVER if none is scheduled */
-    uint32_t without_secret_afterward;
-    struct random memory_random;
-    time_ns memory_change_at; /* when the memory limits are drawn again */
 };
 
 /* Share of the seeds without the etcd interface that have a tenant with a quota (sim_tenant.h). */
@@ -81,89 +78,6 @@ struct run {
 #define ATTACKED_PER_MILLE 600u
 /* Share of the seeds with membership changes that have an insider. */
 #define INSIDER_PER_MILLE 400u
-
-static const struct private_key secret = {"the simulated cluster's secret"};
-
-/* Draws the admission setup and returns its description. Without a cluster secret, enabling authentication changes the
-   policy to CREDENTIALS. Unless every node has the secret, some need an operator who issues join tokens. */
-static const char *draw_admission(struct run *run, time_ns duration, bool has_operator)
-{
-    struct sim_cluster *cluster = &run->cluster;
-    run->secret_change_at = TIME_NS_NEVER;
-    struct random random;
-    sim_world_random(cluster->world, "admission", 0, &random);
-    uint64_t percent = has_operator ? random_below(&random, 100) : 99;
-    if (percent < 25) return "a bare list";
-    if (percent < 40) {
-        sim_cluster_expect_all(cluster);
-        return "expected nodes";
-    }
-
-    cluster->config.member.secret = &secret;
-    if (percent >= 70) return "a secret";
-    run->secret_change_at = (time_ns)random_below(&random, (uint64_t)duration / 2 + 1);
-    run->without_secret_afterward = (uint32_t)random_between(&random, 1, (1u << cluster->node_count) - 1);
-    if (percent >= 60) return "a secret that some nodes lose";
-    cluster->without_secret = UINT32_MAX;
-    return "a secret that some nodes get later";
-}
-
-/* Longer than the others need to restart and to change the policy. */
-#define STALE_NODE_DOWN_NS (3 * TIME_NS_PER_S)
-
-/* Restarts the nodes that gain or lose the secret. One other node is down meanwhile, and comes back stale. */
-static void change_secrets(struct run *run)
-{
-    struct sim_cluster *cluster = &run->cluster;
-    uint32_t changed = cluster->without_secret ^ run->without_secret_afterward;
-    cluster->without_secret = run->without_secret_afterward;
-    run->secret_change_at = TIME_NS_NEVER;
-    sim_world_note(&run->world, SIM_NO_PROCESS, "nodes without the secret from now on: 0x%x", cluster->without_secret);
-    if (!sim_faults_have(run->nemesis.allowed, SIM_FAULT_KILL_ONE)) return;
-
-    bool one_is_away = false;
-    for (unsigned i = 0; i < cluster->node_count; i++) {
-        if (changed >> i & 1) {
-            sim_cluster_crash(cluster, i, false, 0);
-        } else if (!one_is_away) {
-            sim_cluster_crash(cluster, i, false, STALE_NODE_DOWN_NS);
-            one_is_away = true;
-        }
-    }
-}
-
-/* Share of the seeds without users in which memory is short. */
-#define MEMORY_PER_MILLE 120u
-/* Share of all seeds in which allocations overflow. */
-#define OVERFLOW_PER_MILLE 250u
-
-static void draw_memory(struct run *run, const struct sim_run_options *options, bool has_users)
-{
-    sim_world_random(&run->world, "memory", 0, &run->memory_random);
-    bool may_reject_writes = sim_faults_have(options->faults, SIM_FAULT_KILL_ONE) && options->writes_max == 0;
-    run->cluster.limits_memory =
-        may_reject_writes && !has_users && random_chance(&run->memory_random, MEMORY_PER_MILLE);
-    run->memory_change_at = run->cluster.limits_memory ? 0 : TIME_NS_NEVER;
-    if (random_chance(&run->memory_random, OVERFLOW_PER_MILLE)) sim_overflow_begin(run->world.seed);
-}
-
-/* Gives each node a limit of its own, of which the largest store fills some percent. */
-static void change_memory_limits(struct run *run)
-{
-    struct random *random = &run->memory_random;
-    uint64_t store_bytes = 0;
-    for (unsigned i = 0; i < run->cluster.node_count; i++) {
-        const struct store *store = sim_node_store(&run->cluster.nodes[i]);
-        if (store != NULL && store_memory_bytes(store) > store_bytes) store_bytes = store_memory_bytes(store);
-    }
-    for (unsigned i = 0; i < run->cluster.node_count; i++) {
-        struct sim_node *node = &run->cluster.nodes[i];
-        node->memory.limit_bytes = store_bytes * 100 / SIM_PICK(random, 1, 1, 1, 50, 65, 70, 75, 80, 100, 400);
-        node->memory.overflow_bytes = random_chance(random, 300) ? store_bytes : 0;
-        sim_world_note(&run->world, i, "memory limit: %llu bytes", (unsigned long long)node->memory.limit_bytes);
-    }
-    run->memory_change_at = run->world.now + (time_ns)random_between(random, 1, 8) * TIME_NS_PER_S;
-}
 
 static void on_change(void *user, const struct sim_change *change)
 {
@@ -718,9 +632,7 @@ static bool run_faults(struct run *run, const struct sim_run_options *options, s
     while (world->now < end && !run->cluster.checker.violated && !run->workload.violated &&
            (options->writes_max == 0 || writes_of(run) < options->writes_max)) {
         sim_world_step(world, end);
-        /* Initial members must agree on the secret until they have bootstrapped. */
-        if (world->now >= run->secret_change_at && run->cluster.checker.commit > 0) change_secrets(run);
-        if (world->now >= run->memory_change_at) change_memory_limits(run);
+        sim_setting_changes_step(&run->settings, &run->nemesis);
         if (!sim_liveness_is_due(&run->liveness)) continue;
 
         time_ns began = world->now;
@@ -952,7 +864,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     /* In half of the runs, the operator left this one-time setting on all nodes. It must never take effect. */
     run->cluster.config.member.force_new_cluster = run->world.seed % 2 == 1;
     sim_draw_priorities(&run->cluster, run->is_slow_only);
-    draw_memory(run, &options, has_users);
+    sim_setting_changes_draw_memory(&run->settings, &run->cluster, &options, has_users);
     if (options.witness == SIM_WITNESS_YES) sim_draw_witness(&run->cluster, &options, run->is_slow_only);
     sim_world_random(&run->world, "etcd's flags", 0, &own);
     run->cluster.has_etcd_flags = random_chance(&own, ETCD_FLAGS_PER_MILLE);
@@ -982,7 +894,8 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
         sim_intruder_init(&run->intruder, &run->cluster, &run->users, last, endpoints, node_count);
     last -= 2;
     has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
-    const char *admission = draw_admission(run, options.duration, has_process && !run->is_slow_only);
+    const char *admission = sim_setting_changes_draw_admission(&run->settings, &run->cluster, options.duration,
+                                                               has_process && !run->is_slow_only);
     if (has_process) sim_join_tokens_init(&run->tokens, &run->nemesis.budget, last + 1, endpoints, node_count);
     sim_world_random(&run->world, "attacked", 0, &own);
     if (has_process && sim_faults_have(options.faults, SIM_FAULT_ATTACKER) && random_chance(&own, ATTACKED_PER_MILLE))

@@ -17,5 +17,6 @@ os_tests = [
     'overflow',
     'process',
     'tls',
+    'tls_attacks',
 ]
 test_support += files('net_harness.c', 'tls_files.c', 'tls_fixture.c')

@@ -70,6 +70,10 @@ static void react(struct fuzz_owner *owner, struct http2_stream *call, struct by
         grpc_send(call, message);
         grpc_finish(call, GRPC_OK, (struct bytes){0});
         break;
+    case 8:
+        http2_stream_linger(call);
+        grpc_finish(call, GRPC_UNAVAILABLE, message);
+        break;
     default:
         grpc_send(call, message);
         break;

@@ -79,7 +79,8 @@ struct grpc_handler {
 
     /* The stream's send buffer has drained to its low-water mark. */
     void (*drained)(void *user, struct http2_stream *stream);
-    /* The stream's last callback: the response was sent (NO_ERROR), the call was canceled, or the connection closed. */
+    /* The stream's last callback: the response was sent (NO_ERROR), the call was canceled, or the connection closed. For
+       a stream that lingers, it comes only when the lingering ends (http2_stream_linger). */
     void (*closed)(void *user, struct http2_stream *stream, uint32_t error);
 
     /* A request was rejected before it reached `call` or `http_request`. */

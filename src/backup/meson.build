@@ -21,6 +21,8 @@ backup_sources = files(
     'restore/drill.c',
     'restore/drill_budget.c',
     'restore/etcd_data.c',
+    'restore/etcd_replay.c',
+    'restore/etcd_rules.c',
     'restore/node_data.c',
     'restore/offline_log.c',
     'restore/restore.c',

@@ -41,6 +41,17 @@ enum error etcd_db_read(struct bytes file, snapshot_chunk_consumer *consume, voi
 enum error etcd_db_read_unvalidated(struct bytes file, snapshot_chunk_consumer *consume, void *user,
                                     char text[static ERROR_TEXT_BYTES]);
 
+/* What the imported snapshot doesn't show, but the replay of etcd's WAL depends on. */
+struct etcd_db_facts {
+    bool has_consistent_index; /* if not, the snapshot's index is 1 */
+    uint64_t auth_revision;    /* etcd's own, which may be lower than the snapshot's */
+    /* A role has a permission that the import merges with another one for the same range, or leaves out as invalid. */
+    bool has_redundant_permission;
+    bool has_inverted_permission; /* the range of such a permission doesn't end after its start */
+};
+/* Doesn't read the keys, or verify the SHA-256. Errors are the same as for etcd_db_read. */
+enum error etcd_db_read_facts(struct bytes file, struct etcd_db_facts *out, char text[static ERROR_TEXT_BYTES]);
+
 /* Finds the revision that etcd_db_read would report. Reads only a few pages, and doesn't verify the SHA-256. Errors:
    ERR_CORRUPT_FILE or ERR_BAD_VERSION, described in `text`. */
 enum error etcd_db_read_revision(struct bytes file, int64_t *revision, char text[static ERROR_TEXT_BYTES]);

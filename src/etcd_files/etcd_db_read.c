@@ -1,6 +1,7 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "base/crc32c.h"
 #include "base/digest.h"
@@ -18,6 +19,7 @@
 #include "proto/binary.h"
 #include "proto/etcd_files.pb-c.h"
 #include "replog/core/dedup.h"
+#include "store/range_evaluation.h"
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
 
@@ -70,7 +72,7 @@ struct etcd_db_importer {
     struct alarms alarms;
     struct users *users;
     bool users_enabled;
-    uint64_t users_revision;
+    struct etcd_db_facts facts;
 };
 
 __attribute__((format(printf, 2, 3))) static enum error import_set_corrupt(struct etcd_db_importer *importer,
@@ -333,7 +335,10 @@ static enum error import_meta(struct etcd_db_importer *importer, const struct bo
         if (revision > header->floor) header->floor = revision;
     }
     if (item->value.size != 8) return ERR_OK;
-    if (bolt_key_equals(item->key, "consistent_index")) header->index = get_big_endian(item->value.data);
+    if (bolt_key_equals(item->key, "consistent_index")) {
+        header->index = get_big_endian(item->value.data);
+        importer->facts.has_consistent_index = true;
+    }
     if (bolt_key_equals(item->key, "term")) header->term = get_big_endian(item->value.data);
     return ERR_OK;
 }
@@ -363,8 +368,13 @@ static enum error import_alarm(struct etcd_db_importer *importer, const struct b
     const Etcdserverpb__AlarmMember *alarm =
         import_unpack(importer, &etcdserverpb__alarm_member__descriptor, item->key);
     if (alarm == NULL) return import_set_corrupt(importer, "an alarm is invalid");
-    alarms_set(&importer->alarms, (struct alarm){.member = alarm->memberid, .type = (uint64_t)alarm->alarm}, true);
-    return ERR_OK;
+
+    struct alarm imported = {.member = alarm->memberid, .type = (uint64_t)alarm->alarm};
+    if (alarm_type_is_known(imported.type) && alarms_set(&importer->alarms, imported, true)) return ERR_OK;
+    return error_format(importer->text, ERR_BAD_VERSION,
+                        "etcd has an alarm of an unknown type, or more than %u alarms. Start it, run `etcdctl alarm "
+                        "disarm`, and retry",
+                        ALARMS_MAX);
 }
 
 /* ---- users and roles: rebuilt by replaying the changes that create them ---- */
@@ -377,17 +387,28 @@ static enum error import_users_change(struct etcd_db_importer *importer, const s
                               (const char *)change->name.data, error_text(error));
 }
 
-static enum error import_permission(struct etcd_db_importer *importer, struct bytes role,
-                                    const Authpb__Permission *permission)
+/* etcd can store several permissions of a role for one range, which add up. Older releases also store invalid
+   permissions, which allow nothing. */
+static enum error import_permission(struct etcd_db_importer *importer, struct bytes role_name,
+                                    const Authpb__Permission *stored)
 {
-    if ((unsigned)permission->permtype > PERMISSION_READ_WRITE)
-        return import_set_corrupt(importer, "a role is invalid");
-    struct users_change grant = {.kind = ROLE_GRANT,
-                                 .name = role,
-                                 .permission = {.type = (enum permission_type)permission->permtype,
-                                                .key = proto_bytes(permission->key),
-                                                .range_end = proto_bytes(permission->range_end)}};
-    return import_users_change(importer, &grant);
+    struct permission permission = {.type = (enum permission_type)stored->permtype,
+                                    .key = proto_bytes(stored->key),
+                                    .range_end = proto_bytes(stored->range_end)};
+    if (!permission_is_valid(&permission)) {
+        struct range_span span = range_span_of(permission.key, permission.range_end);
+        if (range_span_is_empty(&span)) importer->facts.has_inverted_permission = true;
+        importer->facts.has_redundant_permission = true;
+        return ERR_OK;
+    }
+
+    const struct permission *earlier = role_find_permission(users_find_role(importer->users, role_name), &permission);
+    if (earlier != NULL) {
+        if (earlier->type != permission.type) permission.type = PERMISSION_READ_WRITE;
+        importer->facts.has_redundant_permission = true;
+    }
+    return import_users_change(importer,
+                               &(struct users_change){ROLE_GRANT, .name = role_name, .permission = permission});
 }
 
 static enum error import_role(struct etcd_db_importer *importer, const struct bolt_item *item)
@@ -424,11 +445,11 @@ static enum error import_auth(struct etcd_db_importer *importer, const struct bo
     if (bolt_key_equals(item->key, "authEnabled"))
         importer->users_enabled = item->value.size == 1 && item->value.data[0] == 1;
     if (bolt_key_equals(item->key, "authRevision") && item->value.size == 8)
-        importer->users_revision = get_big_endian(item->value.data);
+        importer->facts.auth_revision = get_big_endian(item->value.data);
     return ERR_OK;
 }
 
-static enum error import_emit_users(struct etcd_db_importer *importer)
+static enum error import_users(struct etcd_db_importer *importer)
 {
     importer->users = users_new();
     enum error error = import_bucket(importer, "auth", import_auth);
@@ -437,10 +458,20 @@ static enum error import_emit_users(struct etcd_db_importer *importer)
     if (error == ERR_OK && importer->users_enabled) {
         error = import_users_change(importer, &(struct users_change){.kind = USERS_ENABLE});
     }
-    if (error != ERR_OK || importer->users->revision <= 1) return error;
+
+    /* etcd starts with the auth revision 1. */
+    importer->facts.auth_revision = MAX(importer->facts.auth_revision, 1);
     /* Keep etcd's auth revision if it is higher, since clients may have seen it. It can be higher because etcd also
        counted changes to users and roles that were later undone. */
-    if (importer->users->revision < importer->users_revision) importer->users->revision = importer->users_revision;
+    importer->users->revision = MAX(importer->users->revision, importer->facts.auth_revision);
+    return error;
+}
+
+static enum error import_emit_users(struct etcd_db_importer *importer)
+{
+    enum error error = import_users(importer);
+    if (error != ERR_OK || importer->users->revision == 1) return error;
+
     struct buffer payload = {0};
     users_encode(importer->users, &payload);
     for (size_t at = 0; error == ERR_OK && at < payload.size; at += SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET) {
@@ -553,6 +584,21 @@ enum error etcd_db_read_unvalidated(struct bytes file, snapshot_chunk_consumer *
                                     char text[static ERROR_TEXT_BYTES])
 {
     return import_file(file, false, consume, user, text);
+}
+
+enum error etcd_db_read_facts(struct bytes file, struct etcd_db_facts *out, char text[static ERROR_TEXT_BYTES])
+{
+    struct etcd_db_importer importer = {.text = text, .header = mem_alloc_zero(sizeof *importer.header)};
+    text[0] = '\0';
+    enum error error = import_open_bolt(&importer, file);
+    if (error == ERR_OK) error = import_bucket(&importer, "meta", import_meta);
+    if (error == ERR_OK) error = import_users(&importer);
+    *out = importer.facts;
+
+    users_free(importer.users);
+    arena_free(&importer.unpacked);
+    mem_free(importer.header);
+    return error;
 }
 
 /* ---- the revision ---- */

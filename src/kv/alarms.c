@@ -60,9 +60,9 @@ enum error alarms_decode(struct alarms *alarms, struct bytes payload)
     if (payload.size % ALARM_ITEM_BYTES != 0) return ERR_CORRUPT_FILE;
     for (size_t at = 0; at < payload.size; at += ALARM_ITEM_BYTES) {
         struct alarm alarm = {.member = get_u64(payload.data + at), .type = get_u64(payload.data + at + 8)};
-        bool is_known = alarm.type == ALARM_NO_SPACE || alarm.type == ALARM_CORRUPT;
         bool is_in_order = alarms_position(alarms, alarm) == alarms->count;
-        if (!is_known || !is_in_order || !alarms_set(alarms, alarm, true)) return ERR_CORRUPT_FILE;
+        if (!alarm_type_is_known(alarm.type) || !is_in_order || !alarms_set(alarms, alarm, true))
+            return ERR_CORRUPT_FILE;
     }
     return ERR_OK;
 }

@@ -21,6 +21,11 @@
 /* These values are used in the log, in snapshots and in etcd's API. */
 enum alarm_type { ALARM_NO_SPACE = 1, ALARM_CORRUPT = 2 };
 
+static inline bool alarm_type_is_known(uint64_t type)
+{
+    return type == ALARM_NO_SPACE || type == ALARM_CORRUPT;
+}
+
 struct alarm {
     member_id member; /* the member that the alarm refers to, as given when it was raised */
     uint64_t type;    /* an enum alarm_type */

@@ -94,7 +94,7 @@ static void apply_checkpoint(struct kv *kv, struct bytes items)
 
 static void apply_alarm(struct kv *kv, struct alarm alarm, bool raised, struct kv_result *result)
 {
-    if (alarm.type != ALARM_NO_SPACE && alarm.type != ALARM_CORRUPT) return;
+    if (!alarm_type_is_known(alarm.type)) return;
     bool changed = alarms_set(&kv->alarms, alarm, raised);
     result->count = changed || (raised && alarms_has(&kv->alarms, alarm));
     if (!changed) return;
@@ -377,6 +377,7 @@ uint64_t apply_entry(void *machine, struct replog_entry *entry)
             kv_add_result(kv, &result);
         }
     }
+    kv->last_error = result.error;
     if (is_observed) apply_end_observation(kv, &observed, result.error);
     if (!content_scrub_is_due(&kv->scrub, entry->index)) return hash;
     return random_mix(hash ^ content_scrub_step(&kv->scrub, kv->store, replog_dedup_digest(kv->replog)));

@@ -83,6 +83,11 @@ const struct prefix_quotas *kv_prefix_quotas(const struct kv *kv)
     return &kv->prefix_quotas;
 }
 
+enum error kv_last_error(const struct kv *kv)
+{
+    return kv->last_error;
+}
+
 bool kv_awaits_jump(const struct kv *kv)
 {
     return kv->jump_distance != 0;

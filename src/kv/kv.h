@@ -109,6 +109,9 @@ struct kv_results {
 void kv_drain_results(struct kv *kv, struct kv_results *results);
 void kv_results_free(struct kv_results *results);
 
+/* Returns the outcome of the entry that was applied last. It is for tools that apply entries without a client. */
+enum error kv_last_error(const struct kv *kv);
+
 /* ---- observing the commands that this member has proposed ---- */
 
 struct kv_applied {

@@ -191,6 +191,7 @@ struct kv {
     const struct replog_current *time;         /* owned by the replog */
     const struct replog_config *replog_config; /* owned by the replog */
     struct kv_results results;
+    enum error last_error;       /* of the entry that was applied last */
     struct kv_observer observer; /* all zero if there is none */
 
     struct store *store;

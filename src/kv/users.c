@@ -150,10 +150,17 @@ static uint32_t find_permission(const struct role *role, const struct permission
     return i;
 }
 
-/* Returns true if the range is valid for a permission: neither the key nor the range is empty. */
-static bool users_is_range(struct bytes key, struct bytes range_end)
+const struct permission *role_find_permission(const struct role *role, const struct permission *range)
 {
-    return key.size > 0 && (range_end.size == 0 || range_is_endless(range_end) || bytes_compare(key, range_end) < 0);
+    uint32_t position = find_permission(role, range);
+    return position < role->count ? &role->permissions[position] : NULL;
+}
+
+bool permission_is_valid(const struct permission *permission)
+{
+    struct bytes key = permission->key, range_end = permission->range_end;
+    if ((unsigned)permission->type > PERMISSION_READ_WRITE || key.size == 0) return false;
+    return range_end.size == 0 || range_is_endless(range_end) || bytes_compare(key, range_end) < 0;
 }
 
 /* Inserts a copy of the permission. */
@@ -416,8 +423,7 @@ static enum error users_change_user(struct users *users, const struct users_chan
 static enum error users_change_role(struct users *users, const struct users_change *change)
 {
     const struct permission *permission = &change->permission;
-    if (change->kind == ROLE_GRANT && !users_is_range(permission->key, permission->range_end))
-        return ERR_INVALID_AUTH_CHANGE;
+    if (change->kind == ROLE_GRANT && !permission_is_valid(permission)) return ERR_INVALID_AUTH_CHANGE;
     if (change->kind == ROLE_DELETE && users->enabled && name_is_root(change->name)) return ERR_INVALID_AUTH_CHANGE;
     struct role *role = users_lookup_role(users, change->name);
     if (role == NULL) return ERR_ROLE_NOT_FOUND;
@@ -586,8 +592,7 @@ static bool users_decode_role(struct reader *reader, struct users *users)
         struct permission permission = {.type = (enum permission_type)reader_u8(reader)};
         permission.key = users_read_text(reader);
         permission.range_end = users_read_text(reader);
-        valid = !reader->failed && permission.type <= PERMISSION_READ_WRITE &&
-                users_is_range(permission.key, permission.range_end) &&
+        valid = !reader->failed && permission_is_valid(&permission) &&
                 (role->count == 0 || bytes_compare(role->permissions[role->count - 1].key, permission.key) <= 0);
         if (valid) users_insert_permission(role, &permission);
     }

@@ -50,6 +50,9 @@ struct permission {
     struct bytes key, range_end;
 };
 
+/* Returns true if the type is known, and neither the key nor the range is empty. */
+bool permission_is_valid(const struct permission *permission);
+
 /* These values are part of the log format. */
 enum users_change_kind {
     USERS_ENABLE = 1,
@@ -157,6 +160,8 @@ enum error users_change(struct users *users, const struct users_change *change);
 const struct user *users_find(const struct users *users, struct bytes name);
 const struct user *users_find_id(const struct users *users, uint64_t id);
 const struct role *users_find_role(const struct users *users, struct bytes name);
+/* Returns the role's permission for exactly this range, of whichever type, or NULL. */
+const struct permission *role_find_permission(const struct role *role, const struct permission *range);
 bool user_has_role(const struct user *user, struct bytes role);
 /* Returns the hash to compare a password with. If the user is NULL or has no password, this is "*", which no password
    matches. The comparison then takes as long as for a real hash (port/crypto.h), so its time doesn't reveal which

@@ -24,6 +24,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char text[ERROR_TEXT_BYTES];
     struct content content = {0};
+    etcd_db_read_facts(bytes_of(data, size), &(struct etcd_db_facts){0}, text);
     enum error error = etcd_db_read(bytes_of(data, size), collect_content, &content, text);
     CHECK((error == ERR_OK) == (content.last_type == SNAPSHOT_CHUNK_END));
     CHECK((error == ERR_OK) == (text[0] == '\0'));

@@ -12,6 +12,7 @@ fuzz_targets = {
     'client': [sim_dep, cli_dep, nghttp2],
     'credentials': [server_dep],
     'etcd_db': [etcd_files_dep],
+    'etcd_replay': [backup_dep],
     'etcd_wal': [etcd_files_dep],
     'generator_http1': [client_dep],
     'http1': [http_dep],

@@ -1,8 +1,6 @@
 /*
  * etcd_data.h - reads etcd's data as snapshot chunks, from a backup or from the data directory of a stopped member.
- * etcd commits to its database only ten times per second, so its WAL may have newer entries. Those entries are
- * replayed, whether or not the member knew that they were committed: another member may have acknowledged them. Applying
- * an entry that wasn't committed is safe as well, since no client was told that it failed.
+ * A data directory consists of a database and a WAL, which may have newer entries (etcd_replay.h).
  */
 #ifndef CORACLE_BACKUP_RESTORE_ETCD_DATA_H
 #define CORACLE_BACKUP_RESTORE_ETCD_DATA_H
@@ -17,10 +15,10 @@ char *etcd_data_find(const char *path);
 /* Returns true if this is the data directory of an etcd, and not that of a node. */
 bool etcd_data_is_directory(const char *path);
 
-/* Reads the database at a path from etcd_data_find, like etcd_db_read. The message in `text` names the file. Returns
+/* Reads the database at a path from etcd_data_find, like etcd_db_read or etcd_replay. The message in `text` names the file. Returns
    ERR_LOCKED if a running etcd has the database open, and ERR_NO_FILE if a data directory has no WAL. */
 enum error etcd_data_read(const char *database, snapshot_chunk_consumer *consume, void *user, uint64_t *size_bytes,
-                          char text[static ERROR_TEXT_BYTES]);
+                          uint64_t *rejected_count, char text[static ERROR_TEXT_BYTES]);
 
 /* Reads only the WAL of a data directory. Returns the same errors as etcd_data_read. */
 enum error etcd_data_log_end(const char *data_dir, struct log_end *out, char text[static ERROR_TEXT_BYTES]);

@@ -395,6 +395,7 @@ static void warn_of_missing_data(const struct restore_request *request, const st
             "`coracle auth enable`; until then, authentication is off",
             request->source);
     }
+    snapshot_file_report_rejected(summary, request->observer);
     if (summary->lacks_log) {
         observer_warn(request->observer,
                       "%s isn't a backup, but an etcd member's database without its WAL, so the newest writes may be "

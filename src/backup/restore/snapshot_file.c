@@ -164,7 +164,8 @@ enum error snapshot_file_read_observed(const char *path, snapshot_chunk_consumer
         out->is_etcd = true;
         out->lacks_log = etcd_data_lacks_log(etcd);
         observer_progress(observer, phase, PROGRESS_KEYS, 0, 0);
-        enum error error = etcd_data_read(etcd, consume_etcd_chunk, &reading, &out->size_bytes, text);
+        enum error error =
+            etcd_data_read(etcd, consume_etcd_chunk, &reading, &out->size_bytes, &out->rejected_count, text);
         observer_progress_end(observer);
         mem_free(etcd);
         return error;
@@ -184,6 +185,15 @@ enum error snapshot_file_read_observed(const char *path, snapshot_chunk_consumer
     }
     os_disk_destroy(&disk);
     return error;
+}
+
+void snapshot_file_report_rejected(const struct snapshot_summary *summary, const struct observer *observer)
+{
+    if (summary->rejected_count == 0) return;
+    observer_warn(observer,
+                  "skipped %" PRIu64 " of the last requests in etcd's WAL. etcd rejects them too, for example for a "
+                  "missing lease or permission, so no acknowledged write is affected",
+                  summary->rejected_count);
 }
 
 char *snapshot_file_newest(const char *directory, char text[static ERROR_TEXT_BYTES])

@@ -19,7 +19,8 @@ struct snapshot_summary {
     bool is_etcd;       /* an etcd database, converted to chunks while it is read (etcd_files/etcd_db.h) */
     /* The backup omits users and roles, since a user without the root role took it (kv/kv_snapshot.h). */
     bool lacks_users;
-    bool lacks_log; /* an etcd database without its WAL, which may have had newer writes */
+    bool lacks_log;          /* an etcd database without its WAL, which may have had newer writes */
+    uint64_t rejected_count; /* the requests in etcd's WAL that were skipped, because etcd rejects them */
 };
 
 /*
@@ -33,6 +34,9 @@ enum error snapshot_file_read(const char *path, snapshot_chunk_consumer *consume
 enum error snapshot_file_read_observed(const char *path, snapshot_chunk_consumer *consume, void *user,
                                        const struct observer *observer, const char *phase, struct snapshot_summary *out,
                                        char text[static ERROR_TEXT_BYTES]);
+
+/* Tells the observer of summary->rejected_count, unless it is 0. */
+void snapshot_file_report_rejected(const struct snapshot_summary *summary, const struct observer *observer);
 
 /* Adds the number of live keys in a KV_CHUNK_KEYS payload to *count. Returns false if the payload is corrupt. */
 bool snapshot_count_keys(uint64_t *count, struct bytes payload);

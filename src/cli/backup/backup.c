@@ -369,6 +369,7 @@ static int write_etcd_files(void *user, struct new_file *file)
     enum error error = snapshot_file_read_observed(backup->paths[DATA_DIR], append_encoded_chunk, backup,
                                                    cli_observer(), "saving", &summary, text);
     if (error != ERR_OK) return text[0] == '\0' ? CLI_FAILED : cli_fail_with(file->json, error, "%s", text);
+    snapshot_file_report_rejected(&summary, cli_observer());
     if (!summary.lacks_log) return CLI_OK;
     return cli_fail_with(file->json, ERR_NO_FILE, "%s: member/snap/db is a link to a file without a WAL beside it",
                          backup->paths[DATA_DIR]);

@@ -207,7 +207,7 @@ TEST(a_password_without_a_hash_is_rejected)
                  bytes_of_string("\x0a\x03"
                                  "ann\x12\x06secret"));
     assert_int_equal(read_data("v34.etcd", &summary, text), ERR_BAD_VERSION);
-    assert_non_null(strstr(text, "the newest password of the user \"ann\""));
+    assert_non_null(strstr(text, "changes a password"));
     assert_null(strstr(text, "secret"));
     /* A hash in base64 is accepted, as in the database. */
     write_log_of("v34.etcd/member/wal/0.wal", 1100,
@@ -230,11 +230,19 @@ static enum error read_with_entry(struct bytes data, char text[static ERROR_TEXT
     return read_data("entry.etcd", &summary, text);
 }
 
-TEST(only_requests_of_the_v2_interface_are_skipped)
+TEST(an_entry_that_is_no_command_is_skipped_only_if_it_is_harmless)
 {
     char text[ERROR_TEXT_BYTES];
     static const char v2_put[] = "\x08\x01\x12\x03PUT\x1a\x02/0\x22\x01v\x28\x00\x32\x00\x38\x00";
     assert_int_equal(read_with_entry(bytes_of(v2_put, sizeof v2_put - 1), text), ERR_OK);
+
+    static const char v2_put_of_key[] = "\x08\x01\x12\x03PUT\x1a\x04/1/k\x22\x01v\x28\x00\x32\x00\x38\x00";
+    assert_int_equal(read_with_entry(bytes_of(v2_put_of_key, sizeof v2_put_of_key - 1), text), ERR_BAD_VERSION);
+    assert_non_null(strstr(text, "etcd's v2 API"));
+
+    static const char field_12[] = "\xa2\x06\x00\x62\x00";
+    assert_int_equal(read_with_entry(bytes_of(field_12, sizeof field_12 - 1), text), ERR_BAD_VERSION);
+    assert_non_null(strstr(text, "a kind of request that Coracle doesn't know"));
 
     static const char role_with_odd_name[] = "\xa2\x06\x00\x82\x4b\x05\x0a\x03r\x00\xff";
     assert_int_equal(read_with_entry(bytes_of(role_with_odd_name, sizeof role_with_odd_name - 1), text), ERR_OK);
@@ -248,8 +256,11 @@ TEST(only_requests_of_the_v2_interface_are_skipped)
 enum {
     RANGE = 3,
     PUT = 4,
+    DELETE = 5,
+    TXN = 6,
     GRANT = 8,
     REVOKE = 9,
+    ALARM = 10,
     AUTH_ENABLE = 1000,
     ADD_USER = 1100,
     GRANT_ROLE = 1104,
@@ -327,6 +338,7 @@ TEST(a_write_with_an_old_auth_revision_gets_no_revision)
     append_request(&log, auth_revision + 1, PUT, "\x0a\x01k");
     assert_int_equal(read_built_log(&log, &summary, text), ERR_OK);
     assert_int_equal(summary.header.position, 2);
+    assert_int_equal(summary.rejected_count, 1);
 }
 
 /* Without the lease, the put would be lost. */
@@ -356,7 +368,81 @@ TEST(a_revocation_that_would_be_split_is_rejected)
     }
     append_request(&log, 0, REVOKE, "\x08\x07");
     assert_int_equal(read_built_log(&log, &summary, text), ERR_BAD_VERSION);
-    assert_non_null(strstr(text, "involves too many keys"));
+    assert_non_null(strstr(text, "exceeds a limit of Coracle"));
+}
+
+/* ---- requests on which the releases of etcd differ ---- */
+
+static void assert_releases_differ(struct log_builder *log)
+{
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES];
+    assert_int_equal(read_built_log(log, &summary, text), ERR_BAD_VERSION);
+    assert_non_null(strstr(text, "some releases of etcd apply, and others reject"));
+}
+
+#define RAISE_NO_SPACE "\x08\x01\x18\x01"
+#define RAISE_CORRUPT "\x08\x01\x18\x02"
+#define DISARM_CORRUPT "\x08\x02\x18\x02"
+/* Operations in the success branch of a transaction. */
+#define TXN_PUT_K "\x12\x05\x12\x03\x0a\x01k"
+#define TXN_NESTED_PUT_K "\x12\x09\x22\x07" TXN_PUT_K
+#define TXN_RANGE_AT_REVISION_99 "\x12\x07\x0a\x05\x0a\x01k\x20\x63"
+
+TEST(a_nested_put_may_or_may_not_pass_the_nospace_alarm)
+{
+    struct log_builder log = {.checksum = 0};
+    append_request(&log, 0, ALARM, RAISE_NO_SPACE);
+    append_request(&log, 0, TXN, TXN_NESTED_PUT_K);
+    assert_releases_differ(&log);
+}
+
+TEST(an_alarm_may_or_may_not_hold_after_the_other_kind_is_disarmed)
+{
+    struct log_builder log = {.checksum = 0};
+    append_request(&log, 0, ALARM, RAISE_NO_SPACE);
+    append_request(&log, 0, ALARM, RAISE_CORRUPT);
+    append_request(&log, 0, ALARM, DISARM_CORRUPT);
+    append_request(&log, 0, PUT, "\x0a\x01k");
+    assert_releases_differ(&log);
+}
+
+TEST(permissions_may_or_may_not_be_checked_during_an_alarm)
+{
+    struct log_builder log = {.checksum = 0};
+    append_request(&log, append_auth_enable(&log), ALARM, RAISE_NO_SPACE);
+    append_request(&log, 0, DELETE, "\x0a\x01k");
+    assert_releases_differ(&log);
+}
+
+TEST(root_may_or_may_not_revoke_a_lease_with_an_old_auth_revision)
+{
+    struct log_builder log = {.checksum = 0};
+    uint64_t auth_revision = append_auth_enable(&log);
+    append_request(&log, 0, GRANT, "\x08\x3c\x10\x07");
+    append_request(&log, auth_revision, PUT, "\x0a\x01k\x18\x07");
+    append_request(&log, auth_revision - 1, REVOKE, "\x08\x07");
+    assert_releases_differ(&log);
+}
+
+TEST(a_range_at_a_future_revision_may_or_may_not_prevent_a_put)
+{
+    struct log_builder log = {.checksum = 0};
+    append_request(&log, 0, TXN, TXN_RANGE_AT_REVISION_99 TXN_PUT_K);
+    assert_releases_differ(&log);
+}
+
+/* Whether etcd has accepted them or not, they have left no trace. */
+TEST(doubtful_requests_that_change_nothing_are_skipped)
+{
+    struct log_builder log = {.checksum = 0};
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES];
+    append_auth_enable(&log);
+    append_request(&log, 0, TXN, TXN_RANGE_AT_REVISION_99);
+    append_request(&log, 0, TXN, "\x12\x0b\x22\x09\x12\x07\x12\x05\x0a\x01k\x18\x07"); /* the lease is missing */
+    if (read_built_log(&log, &summary, text) != ERR_OK) fail_msg("%s", text);
+    assert_int_equal(summary.header.position, 1);
 }
 
 int main(void)

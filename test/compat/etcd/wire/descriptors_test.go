@@ -214,7 +214,8 @@ func TestMessagesInFilesAreSubsets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	seen := map[protoreflect.FullName]bool{}
+	// etcd 3.7 has no descriptor for a v2 request. In etcd_replay_cases.py, etcd 3.4 writes one.
+	seen := map[protoreflect.FullName]bool{"etcd_files.V2Request": true}
 	for name, theirs := range map[protoreflect.Name]proto.Message{
 		"Lease":               &leasepb.Lease{},
 		"User":                &authpb.User{},
@@ -223,7 +224,6 @@ func TestMessagesInFilesAreSubsets(t *testing.T) {
 		"Snapshot":            &walpb.Snapshot{},
 		"Metadata":            &etcdserverpb.Metadata{},
 		"InternalRaftRequest": &etcdserverpb.InternalRaftRequest{},
-		"RequestWithHeader":   &etcdserverpb.InternalRaftRequest{},
 	} {
 		checkSubset(t, file.Messages().ByName(name), theirs.ProtoReflect().Descriptor(), seen)
 	}

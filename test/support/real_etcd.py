@@ -2,6 +2,7 @@
 
 import functools
 import pathlib
+import shutil
 import subprocess
 
 from support import cluster as e2e
@@ -29,6 +30,16 @@ def build_programs(release=None):
     for name, package in PROGRAMS.items():
         subprocess.run(["go", "build", "-o", directory / name, package], cwd=GO_MODULE if name == "bbolt" else module, check=True)
     return directory
+
+
+@functools.cache
+def fetch_programs(release):
+    """Returns a directory with etcd and etcdctl from conda-forge. It is for etcd 3.4, which isn't a Go module."""
+    prefix = e2e.REPOSITORY / "build/etcd-programs" / release
+    if not (prefix / "bin/etcd").exists():
+        assert shutil.which("micromamba"), "install micromamba, which fetches etcd"
+        e2e.run("micromamba", "create", "--quiet", "--yes", f"--prefix={prefix}", "--channel=conda-forge", f"etcd=={release}")
+    return prefix / "bin"
 
 
 class Etcd:

@@ -1,12 +1,17 @@
 #include "etcd_files/etcd_wal.h"
 
+#include <sys/param.h>
+
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/protobuf_wire.h"
 #include "proto/binary.h"
 #include "proto/etcd_files.pb-c.h"
 
 #define RECORD_HEADER_BYTES 8u
 #define SECTOR_BYTES 512u
+/* A record's header, type and checksum, and the size of its data, lie within this many bytes. */
+#define RECORD_BEGINNING_BYTES 24u
 
 enum record_type { METADATA = 1, ENTRY = 2, CHECKSUM = 4, SNAPSHOT = 5 }; /* other types are ignored */
 
@@ -66,43 +71,86 @@ static enum error etcd_wal_set_metadata(struct etcd_wal *wal, const EtcdFiles__M
     return ERR_OK;
 }
 
-/* Returns the message of the record at *offset, and advances past it. Returns false if the record extends beyond the
-   file. */
-static bool etcd_wal_next_record(struct bytes file, size_t *offset, struct bytes *message)
+/* What the header of a record says. The header has no checksum, and `end` may lie beyond the file. */
+struct record_frame {
+    uint64_t message_bytes;
+    uint64_t end; /* the offset of the next record */
+};
+
+static struct record_frame etcd_wal_frame_at(struct bytes file, size_t begin)
 {
-    uint64_t header = get_u64(file.data + *offset);
+    uint64_t header = get_u64(file.data + begin);
     uint64_t bytes = header & (UINT64_MAX >> 8), padding = header >> 63 != 0 ? header >> 56 & 7 : 0;
-    uint64_t left = file.size - *offset - RECORD_HEADER_BYTES;
-    if (bytes > left || padding > left - bytes) return false;
-    *message = bytes_of(file.data + *offset + RECORD_HEADER_BYTES, (size_t)bytes);
-    *offset += RECORD_HEADER_BYTES + (size_t)(bytes + padding);
-    return true;
+    return (struct record_frame){.message_bytes = bytes, .end = begin + RECORD_HEADER_BYTES + bytes + padding};
 }
 
-static bool etcd_wal_is_zeroed(struct bytes bytes)
+/* Returns true if the file has only zeros from `begin` to `end`. Each byte is compared with the next one. */
+static bool etcd_wal_is_zeroed(struct bytes file, size_t begin, size_t end)
 {
-    size_t i = 0;
-    while (i < bytes.size && bytes.data[i] == 0) i++;
-    return i == bytes.size;
+    const uint8_t *first = file.data + begin;
+    return begin == end || (first[0] == 0 && memcmp(first, first + 1, end - begin - 1) == 0);
 }
 
-/* Returns true if the invalid record from `begin` to `end` is a torn write: nothing follows it, and one of its sectors
-   is still zero. Sector writes are atomic, so anything else is corruption. */
-static bool etcd_wal_is_torn(struct bytes file, size_t begin, size_t end)
+/* Returns true if a record with data begins at `begin`, and its header has the right size. The message states its size
+   a second time, as that of its last field, so this also works if the rest of the record is missing. */
+static bool etcd_wal_has_sound_frame(struct bytes file, size_t begin)
 {
-    if (!etcd_wal_is_zeroed(bytes_of(file.data + end, file.size - end))) return false;
-    for (size_t at = begin + RECORD_HEADER_BYTES; at < end;) {
-        size_t sector_end = (at / SECTOR_BYTES + 1) * SECTOR_BYTES, part_end = sector_end < end ? sector_end : end;
-        if (etcd_wal_is_zeroed(bytes_of(file.data + at, part_end - at))) return true;
-        at = part_end;
+    const uint8_t *message = file.data + begin + RECORD_HEADER_BYTES;
+    struct protobuf_reader reader = protobuf_reader_of(bytes_of(message, file.size - begin - RECORD_HEADER_BYTES));
+    struct protobuf_field type, crc;
+    uint64_t tag, data_bytes;
+    return protobuf_next(&reader, &type) && type.tag == PROTOBUF_TAG(1, PROTOBUF_VARINT) &&
+           protobuf_next(&reader, &crc) && crc.tag == PROTOBUF_TAG(2, PROTOBUF_VARINT) &&
+           protobuf_next_packed(&reader, &tag) && tag == PROTOBUF_TAG(3, PROTOBUF_BYTES) &&
+           protobuf_next_packed(&reader, &data_bytes) &&
+           (uint64_t)(reader.at - message) + data_bytes == etcd_wal_frame_at(file, begin).message_bytes;
+}
+
+static bool etcd_wal_has_record_after(struct bytes file, size_t begin)
+{
+    for (size_t at = begin + RECORD_HEADER_BYTES; file.size - at >= RECORD_HEADER_BYTES; at += RECORD_HEADER_BYTES) {
+        if (etcd_wal_has_sound_frame(file, at)) return true;
     }
     return false;
+}
+
+/* Returns the offset of the record's first part that was never written, or `end` if there is none. Sector writes are
+   atomic, so such a part is zero up to the end of its sector, or is a sector by which the file hasn't grown yet. */
+static uint64_t etcd_wal_find_unwritten(struct bytes file, size_t begin, uint64_t end)
+{
+    size_t at = begin;
+    for (; at < end && at < file.size; at = (at / SECTOR_BYTES + 1) * SECTOR_BYTES) {
+        size_t sector_end = (at / SECTOR_BYTES + 1) * SECTOR_BYTES;
+        if (etcd_wal_is_zeroed(file, at, MIN(sector_end, file.size))) return at;
+    }
+    return at == file.size && at < end ? at : end;
+}
+
+/* Returns true if the invalid record at `begin` is a torn write: a part of it was never written, and nothing follows
+   it. Anything else is corruption. */
+static bool etcd_wal_is_torn(struct bytes file, size_t begin)
+{
+    uint64_t end = etcd_wal_frame_at(file, begin).end, unwritten = etcd_wal_find_unwritten(file, begin, end);
+    if (unwritten == end) return false;
+
+    /* A corrupt header can make a record in the middle seem to reach into the zeros at the end, or beyond the file. All
+       later records would then be dropped as a part of it. So `end` counts only if the message confirms it. */
+    if (unwritten < begin + RECORD_BEGINNING_BYTES) return !etcd_wal_has_record_after(file, begin);
+    return etcd_wal_has_sound_frame(file, begin) && etcd_wal_is_zeroed(file, MIN(end, file.size), file.size);
 }
 
 /* Returns true if there is another record. The preallocated space after the last record is zero. */
 static bool etcd_wal_has_record(struct bytes file, size_t offset)
 {
-    return file.size - offset >= RECORD_HEADER_BYTES && get_u64(file.data + offset) != 0;
+    return file.size - offset >= RECORD_HEADER_BYTES && !etcd_wal_is_zeroed(file, offset, file.size);
+}
+
+/* Ends the log before an invalid record, if it is torn. That is safe, since etcd never acknowledged it. */
+static enum error etcd_wal_end_at_invalid(struct etcd_wal *wal, struct bytes file, size_t begin, const char *what,
+                                          char *text)
+{
+    wal->torn = etcd_wal_is_torn(file, begin);
+    return wal->torn ? ERR_OK : etcd_wal_set_corrupt(begin, what, text);
 }
 
 /* Processes the record at *offset, and advances past it. Messages are unpacked into `scratch`. */
@@ -110,10 +158,13 @@ static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, 
                                        char *text)
 {
     size_t begin = *offset;
-    struct bytes message;
-    if (!etcd_wal_next_record(file, offset, &message))
-        return etcd_wal_set_corrupt(begin, "the record extends beyond the end of the file", text);
+    struct record_frame frame = etcd_wal_frame_at(file, begin);
+    if (frame.message_bytes == 0) return etcd_wal_end_at_invalid(wal, file, begin, "corrupt record", text);
+    if (frame.end > file.size)
+        return etcd_wal_end_at_invalid(wal, file, begin, "the record extends beyond the end of the file", text);
+    *offset = (size_t)frame.end;
 
+    struct bytes message = bytes_of(file.data + begin + RECORD_HEADER_BYTES, (size_t)frame.message_bytes);
     const EtcdFiles__Record *record = etcd_record_unpack(&etcd_files__record__descriptor, message, scratch);
     if (record != NULL && record->type == CHECKSUM) {
         bool follows = wal->checksum == 0 || record->crc == wal->checksum;
@@ -122,11 +173,8 @@ static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, 
         return ERR_OK;
     }
     if (record != NULL) wal->checksum = crc32c(wal->checksum, record->data.data, record->data.len);
-    if (record == NULL || wal->checksum != record->crc) {
-        /* Ignoring a torn record is safe: etcd never acknowledged it. */
-        wal->torn = etcd_wal_is_torn(file, begin, *offset);
-        return wal->torn ? ERR_OK : etcd_wal_set_corrupt(begin, "corrupt record", text);
-    }
+    if (record == NULL || wal->checksum != record->crc)
+        return etcd_wal_end_at_invalid(wal, file, begin, "corrupt record", text);
 
     struct bytes data = proto_bytes(record->data);
     if (record->type == ENTRY)

@@ -21,7 +21,8 @@
  *
  * The commit index in records of type 3 is ignored. It lags, so later entries may have been acknowledged, too.
  *
- * The last record may be torn, if etcd crashed before all of its 512-byte sectors reached the disk.
+ * The last record may be torn, if etcd crashed before all of its 512-byte sectors reached the disk. A missing
+ * sector is zero, or lies beyond the end of the file: etcd preallocates 64 MB, but a file's last records overrun that.
  */
 #ifndef CORACLE_ETCD_FILES_ETCD_WAL_H
 #define CORACLE_ETCD_FILES_ETCD_WAL_H

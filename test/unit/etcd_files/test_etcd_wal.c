@@ -121,6 +121,95 @@ TEST(test_torn_ends)
     buffer_free(&file);
 }
 
+/* Returns the number of entries in the file, or -1 if it is corrupt. */
+static int count_entries(struct bytes file)
+{
+    char text[ERROR_TEXT_BYTES];
+    struct etcd_wal wal = {.count = 0};
+    int count = etcd_wal_read(&wal, file, text) == ERR_OK ? (int)wal.count : -1;
+    etcd_wal_free(&wal);
+    return count;
+}
+
+static void append_long_entry(struct buffer *file, uint64_t index, size_t size)
+{
+    char data[2048] = "";
+    memset(data, 'x', size);
+    append_entry(file, 1, index, data);
+}
+
+/* The file ends inside a record that overran the preallocated space. That record begins anywhere in a sector. */
+TEST(test_a_record_is_torn_at_the_end_of_the_file)
+{
+    struct buffer file = {.data = NULL};
+    for (size_t first_bytes = 1; first_bytes < 530; first_bytes++) {
+        checksum = 0;
+        begin_file(&file);
+        append_long_entry(&file, 1, first_bytes);
+        size_t begin = file.size;
+        append_long_entry(&file, 2, 2000);
+        for (size_t kept = (begin / 512 + 1) * 512; kept < file.size; kept += 512) {
+            assert_int_equal(count_entries(bytes_of(file.data, kept)), 1);
+            /* No crash ends a file inside a sector. This is an incomplete copy, which may lack much more. */
+            if (kept + 1 < file.size) assert_int_equal(count_entries(bytes_of(file.data, kept + 1)), -1);
+        }
+    }
+    buffer_free(&file);
+}
+
+/* After a power failure, any one sector of the last record may be missing, even that with its header. */
+TEST(test_a_missing_sector_is_a_tear_only_in_the_last_record)
+{
+    struct buffer file = {.data = NULL};
+    for (size_t first_bytes = 1; first_bytes < 530; first_bytes++) {
+        for (size_t sector = 0; sector < 3; sector++) {
+            checksum = 0;
+            begin_file(&file);
+            append_long_entry(&file, 1, first_bytes);
+            size_t begin = file.size, sector_end = (begin / 512 + sector + 1) * 512;
+            append_long_entry(&file, 2, 2000);
+            size_t end = file.size, missing = sector == 0 ? begin : sector_end - 512;
+            append_entry(&file, 1, 3, "three");
+            append_zeros(&file, 4096 - file.size);
+
+            memset(file.data + missing, 0, sector_end - missing);
+            assert_int_equal(count_entries(buffer_bytes(&file)), -1);
+            memset(file.data + end, 0, file.size - end);
+            assert_int_equal(count_entries(buffer_bytes(&file)), 1);
+        }
+    }
+    buffer_free(&file);
+}
+
+/* With a wrong size, a record seems to end among the zeros or beyond the file, just as a torn one does. */
+TEST(test_a_corrupt_header_never_shortens_the_log)
+{
+    struct buffer file = {.data = NULL};
+    size_t begins[3];
+    checksum = 0;
+    begin_file(&file);
+    for (size_t i = 0; i < 3; i++) {
+        begins[i] = file.size;
+        append_long_entry(&file, i + 1, 300);
+    }
+    append_zeros(&file, 65536 - file.size);
+
+    for (size_t i = 0; i < 3; i++) {
+        uint8_t *header = file.data + begins[i], intact[8];
+        memcpy(intact, header, 8);
+        for (unsigned bit = 0; bit < 64; bit++) {
+            header[bit / 8] ^= (uint8_t)(1u << bit % 8);
+            int count = count_entries(buffer_bytes(&file));
+            assert_true(count == -1 || (count == 3 && bit >= 56)); /* some bits of the last byte mean nothing */
+            memcpy(header, intact, 8);
+        }
+        memset(header, 0, 8);
+        assert_int_equal(count_entries(buffer_bytes(&file)), -1);
+        memcpy(header, intact, 8);
+    }
+    buffer_free(&file);
+}
+
 static void append_snapshot(struct buffer *file, uint64_t term, uint64_t index)
 {
     struct buffer snapshot = {.data = NULL};

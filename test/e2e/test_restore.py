@@ -2,7 +2,9 @@
 
 # needs: libfaketime
 
+import base64
 import glob
+import random
 import unittest
 
 from support import cluster as e2e
@@ -119,6 +121,32 @@ class RevisionsTest(e2e.TestCase):
         node.environment |= {"LD_PRELOAD": library, "FAKETIME": "@2000-01-01 00:00:00", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
         self.assert_starts_above(self.saved_revision + 10**11, [node])
         self.assertIn("ahead of the clock", node.log())
+
+
+class FileSizeTest(e2e.TestCase):
+    def test_a_backup_whose_size_suggests_a_checksum(self):
+        """A downloaded backup ends with a SHA-256, 32 bytes past a multiple of 512. One that is made from files has none, and any size."""
+        file, value = self.directory() / "backup", random.Random(1).randbytes(10000)
+        length = 600
+        for _ in range(15):
+            (node,) = self.cluster(1).start().nodes
+            e2e.wait_until_writable(node)
+            node.request("POST", "/v3/kv/put", {"key": "a2V5", "value": base64.b64encode(value[:length]).decode()})
+            node.stop()
+            e2e.run(e2e.BINARY, "backup", file, f"--data-dir={node.data.parent}", "--format=coracle")
+            length += (32 - file.stat().st_size) % 512
+            if file.stat().st_size % 512 == 32:
+                break
+        self.assertEqual(file.stat().st_size % 512, 32)
+
+        def restore():
+            return e2e.coracle("etcdutl", "snapshot", "restore", file, f"--data-dir={self.directory()}/new")
+
+        self.assertEqual((done := restore()).returncode, 0, done)
+        intact = file.read_bytes()
+        for at in 0, 16, len(intact) // 2, len(intact) - 1:
+            file.write_bytes(intact[:at] + bytes([intact[at] ^ 1]) + intact[at + 1 :])
+            self.assertEqual((done := restore()).returncode, 1, done)
 
 
 if __name__ == "__main__":

@@ -224,7 +224,7 @@ enum error etcd_data_check(const char *path, char text[static ERROR_TEXT_BYTES])
     uint8_t digest[32];
     enum error error = map_file(path, &file, text);
     struct bytes bytes = file.bytes;
-    if (error == ERR_OK) error = etcd_db_check_digest(&bytes, digest, text);
+    if (error == ERR_OK && !snapshot_has_magic(bytes)) error = etcd_db_check_digest(&bytes, digest, text);
     unmap_file(&file);
     return error;
 }

@@ -249,6 +249,12 @@ const char *snapshot_reader_corruption(const struct snapshot_reader *reader)
 
 /* ---- Salvaging a corrupt snapshot ---- */
 
+bool snapshot_has_magic(struct bytes file)
+{
+    return file.size >= SNAPSHOT_CHUNK_HEADER_BYTES + 4 &&
+           get_u32(file.data + SNAPSHOT_CHUNK_HEADER_BYTES) == SNAPSHOT_MAGIC;
+}
+
 bool snapshot_header_decode(struct bytes payload, struct snapshot_header *out)
 {
     const char *corruption;

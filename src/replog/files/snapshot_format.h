@@ -135,6 +135,8 @@ const char *snapshot_reader_corruption(const struct snapshot_reader *reader);
  */
 bool snapshot_find_chunk(struct bytes bytes, uint64_t snapshot_id, uint32_t number_min, struct snapshot_chunk *out,
                          uint32_t *number, size_t *offset);
+/* Returns true if the file begins like a snapshot. That says nothing about whether it is intact. */
+bool snapshot_has_magic(struct bytes file);
 /* Decodes the payload of a header chunk. Returns false if it is malformed. */
 bool snapshot_header_decode(struct bytes payload, struct snapshot_header *out);
 

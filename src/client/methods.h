@@ -87,6 +87,7 @@ enum {
     X(LOCK, "/v3lockpb.Lock/Lock", v3lockpb__lock_response, CALL_IDEMPOTENT | CALL_NEEDS_LEADER)                       \
     X(CAMPAIGN, "/v3electionpb.Election/Campaign", v3electionpb__campaign_response,                                    \
       CALL_IDEMPOTENT | CALL_NEEDS_LEADER)                                                                             \
+    X(LEADER, "/v3electionpb.Election/Leader", v3electionpb__leader_response, CALL_IDEMPOTENT | CALL_NEEDS_LEADER)     \
     X(OBSERVE, "/v3electionpb.Election/Observe", v3electionpb__leader_response, CALL_IDEMPOTENT | CALL_NEEDS_LEADER)   \
     X(BACKUP_REPORT, "/coracle.Backups/Report", etcdserverpb__auth_status_response, CALL_IDEMPOTENT | CALL_NEEDS_LEADER)
 

@@ -11,6 +11,7 @@ static const struct {
 } texts[] = {
     {"etcdserver: key is not provided", ERR_EMPTY_KEY},
     {"etcdserver: key not found", ERR_KEY_MISSING},
+    {"election: no leader", ERR_KEY_MISSING}, /* the election has no candidate */
     {"etcdserver: request is too large", ERR_TOO_LARGE},
     {"etcdserver: mvcc: required revision has been compacted", ERR_COMPACTED},
     {"etcdserver: mvcc: required revision is a future revision", ERR_FUTURE_REVISION},
@@ -22,6 +23,10 @@ static const struct {
     {"etcdserver: not capable", ERR_OLD_MEMBERS},
     {"etcdserver: not leader", ERR_NO_LEADER}, /* not executed; another member might be the leader */
     {"etcdserver: leader changed", ERR_LEADER_CHANGED},
+    /* The status would identify the next three, but the services for locks and elections always send UNKNOWN. */
+    {"etcdserver: request timed out", ERR_TIMEOUT},
+    {"etcdserver: server stopped", ERR_TIMEOUT},
+    {"etcdserver: corrupt cluster", ERR_DIVERGED},
     {"etcdserver: rpc not supported for learner", ERR_LEARNER}, /* a voting member can serve the call */
     {"coracle: the node serves no data until authentication is on; retry", ERR_NOT_READY},
     {"there is no connection available", ERR_NOT_READY},

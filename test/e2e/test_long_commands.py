@@ -93,6 +93,22 @@ class SpecialCaseTest(CommandLine):
         self.assertNotIn("running", waiter.output())
         self.assertEqual(self.end(holder), 0)
 
+    def test_a_holder_doesnt_download_the_other_keys_below_its_name(self):
+        self.begin(1)
+        (node,) = self.nodes.nodes
+        for number in range(1000):  # 4 MB of names
+            self.assertEqual(node.request("POST", "/v1/data", {"k": f"l/data/{number:04000}", "v": ""}).status // 100, 2)
+
+        for command in ["lock", "l"], ["elect", "l", "value"]:
+            before = node.metrics()["etcd_network_client_grpc_sent_bytes_total"]
+            holder = self.launch(*command)
+            e2e.wait_until(lambda holder=holder: holder.output() and node.metrics()["etcd_debugging_mvcc_watcher_total"], "it watches its key")
+            self.run_ok("put", "l/data/newer", "")
+            self.assertIsNone(holder.poll(), holder.output())
+            self.run_ok("del", holder.output().split()[0])
+            self.assert_fails_with(holder, "was lost: its key was deleted")
+            self.assertLessEqual(node.metrics()["etcd_network_client_grpc_sent_bytes_total"] - before, 2**20)  # the metric counts whole MiB
+
     def test_a_holder_that_may_no_longer_watch_its_key_gives_up(self):
         self.begin(1, **{"bcrypt-cost": 4})
         for command in ("user add root:secret", "user grant-role root root", "user add app:secret", "role add app", "user grant-role app app"):

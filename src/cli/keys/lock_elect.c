@@ -4,14 +4,12 @@
  */
 #include <inttypes.h>
 
-#include "base/hex.h"
 #include "base/mem.h"
 #include "base/types.h"
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/keys/subprocess.h"
 #include "cli/remote.h"
-#include "store/store_request.h"
 
 /* ==== lease keep-alive ==== */
 
@@ -231,51 +229,25 @@ static void holder_watch_key(struct holder *run)
     run->watch = session_stream_open(run->campaign->session, ETCD_WATCH, &request.base);
 }
 
-/* Starts to read the holder's key, and all older keys below the lock's name. It doesn't wait for the response, because
-   the child's deadlines must keep advancing meanwhile. */
+/* Asks for the first key in the queue. A lock has the same queue as an election, so Leader serves both. A range request
+   would also return all other keys below the lock's name. This doesn't wait for the response, because the child's
+   deadlines must keep advancing meanwhile. */
 static void holder_read_queue(struct holder *run)
 {
-    const struct campaign *campaign = run->campaign;
-    struct buffer prefix = {0}, end = {0};
-    buffer_append_format(&prefix, "%s/", campaign->run->arguments[0]);
-    range_append_prefix_end(buffer_bytes(&prefix), &end);
-
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = proto_binary(buffer_bytes(&prefix));
-    request.range_end = proto_binary(buffer_bytes(&end));
-    request.max_create_revision = campaign->revision;
-    request.keys_only = true;
+    V3electionpb__LeaderRequest request = V3ELECTIONPB__LEADER_REQUEST__INIT;
+    request.name = proto_binary(bytes_of_string(run->campaign->run->arguments[0]));
     session_stream_free(run->read);
-    run->read = session_stream_open(campaign->session, ETCD_RANGE, &request.base);
-    buffer_free(&prefix);
-    buffer_free(&end);
-}
-
-/* Returns true if a key below the lock's name is in its queue, which means that it continues with a lease ID. Other
-   keys, such as those of the lock "NAME/other", don't compete for this lock (api/etcd/lock_election_service.c). */
-static bool is_in_queue(const struct campaign *campaign, struct bytes key)
-{
-    size_t at = strlen(campaign->run->arguments[0]) + strlen("/");
-    if (at < key.size && key.data[at] == '-') at++;
-    uint64_t lease;
-    return at < key.size && hex_decode_number(bytes_of(key.data + at, key.size - at), &lease);
+    run->read = session_stream_open(run->campaign->session, ETCD_LEADER, &request.base);
 }
 
 /* Returns NULL if the campaign's key is still the first in the queue, and otherwise why the lock is lost. Its existence
    isn't enough, since a restore may have brought back the key of an earlier holder. */
-static const char *find_loss_in_queue(const struct campaign *campaign, const Etcdserverpb__RangeResponse *queue)
+static const char *find_loss_in_queue(const struct campaign *campaign, const Mvccpb__KeyValue *first)
 {
-    bool exists = false, has_predecessor = false;
-    for (size_t i = 0; i < queue->n_kvs; i++) {
-        struct bytes key = proto_bytes(queue->kvs[i]->key);
-        if (bytes_equal(key, buffer_bytes(&campaign->key))) {
-            exists = queue->kvs[i]->create_revision == campaign->revision;
-        } else if (queue->kvs[i]->create_revision < campaign->revision && is_in_queue(campaign, key)) {
-            has_predecessor = true;
-        }
-    }
-    if (!exists) return KEY_DELETED;
-    return has_predecessor ? "the key of an earlier holder is back, as after a restore" : NULL;
+    if (first == NULL) return KEY_DELETED;
+    if (first->create_revision < campaign->revision) return "the key of an earlier holder is back, as after a restore";
+    bool is_own = bytes_equal(proto_bytes(first->key), buffer_bytes(&campaign->key));
+    return is_own && first->create_revision == campaign->revision ? NULL : KEY_DELETED;
 }
 
 /* A holder that would no longer notice the deletion of its key must assume that it has lost the lock. */
@@ -319,10 +291,13 @@ static const char *holder_poll_watch(struct holder *run)
 static const char *holder_poll_read(struct holder *run)
 {
     if (run->read == NULL) return NULL;
-    const Etcdserverpb__RangeResponse *queue = session_stream_poll(run->read);
-    if (queue == NULL) return holder_handle_end(run, run->read);
+    const V3electionpb__LeaderResponse *first = session_stream_poll(run->read);
+    if (first == NULL) {
+        bool is_empty = session_stream_ended(run->read) && session_error(run->campaign->session) == ERR_KEY_MISSING;
+        return is_empty ? KEY_DELETED : holder_handle_end(run, run->read);
+    }
 
-    const char *loss = find_loss_in_queue(run->campaign, queue);
+    const char *loss = find_loss_in_queue(run->campaign, first->kv);
     session_stream_free(run->read);
     run->read = NULL;
     return loss;

@@ -572,6 +572,8 @@ TEST(the_only_endpoint_is_retried_and_its_error_is_the_outcome)
     } finals[] = {
         {{GRPC_UNAVAILABLE, "etcdserver: leader changed"}, "leader_changed"},
         {{GRPC_UNAVAILABLE, "etcdserver: server stopped"}, "timeout"},
+        {{GRPC_UNKNOWN, "etcdserver: server stopped"}, "timeout"}, /* as the election service sends it */
+        {{GRPC_UNKNOWN, "etcdserver: request timed out"}, "timeout"},
         {{GRPC_NOT_FOUND, "etcdserver: requested lease not found"}, "lease_not_found"},
         {{GRPC_RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded"}, "quota_exceeded"},
         {{GRPC_UNIMPLEMENTED, "unknown method"}, "not_supported"},

@@ -203,6 +203,18 @@ class DoctorTest(CommandLine):
         self.assertCountEqual(names, set(names))
         self.assertEqual(sum(name.endswith("/findings.json") for name in names), 2)
 
+    def test_a_bug_report_has_a_member_whose_address_is_part_of_an_endpoint(self):
+        self.begin(3, **STEADY)
+        first, second, third = self.nodes.nodes
+        e2e.wait_until(lambda: all(node.endpoint() in first.request("GET", "/v1/cluster").body.decode() for node in (second, third)), "it knows both")
+        report = self.directory() / "report.tar"
+        endpoints = f"{first.endpoint()},unix://absent/{second.endpoint()}.old,http://{third.endpoint()}/"
+        done = e2e.coracle("doctor", f"--bundle={report}", "--log=/dev/null", f"--endpoints={endpoints}")
+        self.assertEqual(done.returncode, 0, done)
+        with tarfile.open(report) as tar:
+            views = [tar.extractfile(name).read() for name in tar.getnames() if name.endswith("/cluster.json")]
+        self.assertCountEqual([json.loads(view)["node_id"] for view in views if view.startswith(b"{")], [node.name for node in self.nodes.nodes])
+
     def test_a_bug_report_has_no_secrets(self):
         self.begin(2, **STEADY, **{"cluster-secret-file": e2e.write_secret(self.directory() / "secret")})
         node = self.nodes.nodes[0]

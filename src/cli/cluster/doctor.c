@@ -75,6 +75,21 @@ static const struct {
     {"/metrics", "metrics.txt"},
 };
 
+static bool is_among_endpoints(const struct remote_options *options, const char *address)
+{
+    struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
+    struct buffer ignored = {0};
+    uint32_t count = client_endpoints_parse(options->endpoints, CLIENT_PORT_DEFAULT, endpoints, &ignored);
+    buffer_free(&ignored);
+
+    for (uint32_t i = 0; i < count; i++) {
+        char text[CLIENT_ENDPOINT_TEXT_BYTES];
+        client_endpoint_text(&endpoints[i], text);
+        if (strcmp(text, address) == 0) return true;
+    }
+    return false;
+}
+
 /* Appends the client addresses of the members that aren't in --endpoints. Skips those to which the command may not send
    its credentials. */
 static void append_member_endpoints(const struct remote_options *options, const struct node_view *view,
@@ -83,7 +98,7 @@ static void append_member_endpoints(const struct remote_options *options, const 
     for (uint32_t i = 0; i < view->member_count; i++) {
         const struct member_view *member = &view->members[i];
         bool is_known =
-            strcmp(member->node_id, view->node_id) == 0 || strstr(options->endpoints, member->api_address) != NULL;
+            strcmp(member->member_id, view->member_id) == 0 || is_among_endpoints(options, member->api_address);
         if (is_known || !node_view_may_query(options, member)) continue;
         buffer_append_format(endpoints, "%s%s", endpoints->size > 0 ? "," : "", member->api_address);
     }

@@ -12,6 +12,9 @@ install_data(
 )
 install_data('systemd/coracle.sysusers', rename: 'coracle.conf', install_dir: get_option('prefix') / 'lib/sysusers.d', install_tag: 'runtime')
 
+# Not among the documents, which a system may be set up to leave out.
+install_data('move.sh', install_dir: get_option('datadir') / 'coracle', install_mode: 'rwxr-xr-x', install_tag: 'runtime')
+
 # The manual has the same paths as in the repository, because its links and the binary's messages use them.
 documents = get_option('datadir') / 'doc/coracle'
 install_data('systemd/archive.env', '../CHANGELOG.md', '../CONTRIBUTING.md', '../README.md', '../SECURITY.md', install_dir: documents)

@@ -47,7 +47,7 @@ cp "$doc/sbom.cdx.json" "$out/$name.cdx.json"
 find "$files" -exec touch --no-dereference --date="@$SOURCE_DATE_EPOCH" {} + # dpkg and rpm only clamp timestamps that are later
 
 mkdir "$out/$name"
-cp "$files/usr/local/bin/coracle" "$doc"/{NOTICES,sbom.cdx.json} "$out/$name"
+cp "$files"/usr/local/{bin/coracle,share/coracle/move.sh} "$doc"/{NOTICES,sbom.cdx.json} "$out/$name"
 install -m 644 LICENSE "$out/$name"
 tar -C "$out" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner -c "$name" | gzip -9n >"$out/$name.tar.gz"
 

@@ -23,6 +23,7 @@ for architecture in amd64 arm64; do
     cp build/static/$architecture/package/*.{deb,rpm,tar.gz,cdx.json} $OUT.new
 done
 tools/image.sh --etcd="$OUT.new/coracle-$version-etcd-image.tar" build/static/{amd64,arm64}/out/coracle "$OUT.new/coracle-$version-image.tar"
+install -m 755 deploy/move.sh $OUT.new
 git -c tar.umask=022 archive --prefix="coracle-$version/" HEAD | gzip -9n >"$OUT.new/coracle-$version-source.tar.gz"
 
 notes=$(changes "$version")

@@ -67,6 +67,7 @@ if [ -d /run/systemd/system ]; then systemctl daemon-reload || :; fi
 /usr/lib/systemd/system/coracle*
 /usr/lib/sysusers.d/coracle.conf
 /usr/share/bash-completion/completions/coracle
+/usr/share/coracle
 /usr/share/doc/coracle
 /usr/share/fish/vendor_completions.d/coracle.fish
 /usr/share/man/man1/coracle*

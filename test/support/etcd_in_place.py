@@ -93,7 +93,7 @@ class Machines(Hosts):
 
     def localize(self, text):
         text = re.sub(r"\b10\.0\.0\.(\d+):\d+", lambda address: f"127.0.0.{address[1]}:{self.port(address[0])}", text)
-        return super().localize(text)
+        return super().localize(text).replace("/usr/share/coracle", str(e2e.REPOSITORY / "deploy"))
 
     def install_certificates(self):
         certificates = self.directory / "certs"
@@ -123,8 +123,8 @@ class Machines(Hosts):
     def systemctl(self, member, verb):
         self.test.assertEqual(self.shell(member, f"systemctl {verb} etcd").returncode, 0)
 
-    def save_script(self, way_back):
-        for block in self.page.block("cat >move.sh"), self.page.block("cat >to-coracle.env"), way_back.block("cat >to-etcd.env"):
+    def save_settings(self, way_back):
+        for block in self.page.block("cat >to-coracle.env"), way_back.block("cat >to-etcd.env"):
             self.shell(self.computer, block).check_returncode()
 
     def run_script(self, block):

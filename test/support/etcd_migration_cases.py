@@ -109,8 +109,8 @@ class Migration(coracle.TestCase):
         machines = Machines(self, page, self.programs)
         computer, clients = machines.computer, Clients(machines, megabytes=1)
         list_members, delete_old_data = page.block("member list"), page.block("rm -r")
-        blocks = {"coracle": page.block("bash move.sh"), "etcd": way_back.block("bash move.sh")}
-        machines.save_script(way_back)
+        blocks = {"coracle": page.block("move.sh"), "etcd": way_back.block("move.sh")}
+        machines.save_settings(way_back)
 
         def assert_script_changes_nothing(*programs):
             for program in programs:

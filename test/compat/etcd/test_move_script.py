@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests move.sh of docs/guides/from-etcd.md where something goes wrong, and measures its pause. test_migration.py follows the guide."""
+"""Tests deploy/move.sh where something goes wrong, and measures its pause. test_migration.py follows docs/guides/from-etcd.md."""
 
 # needs: go
 
@@ -17,10 +17,10 @@ class MoveScript(e2e.TestCase):
     def setUp(self):
         page, way_back = Page(None, "guides/from-etcd"), Page(None, "guides/to-etcd")
         self.machines = Machines(self, page, build_programs())
-        self.blocks = {"coracle": page.block("bash move.sh"), "etcd": way_back.block("bash move.sh")}
-        self.delete_old_data = page.block("rm -r")
-        self.machines.computer.paste(page.block("member list"))
-        self.machines.save_script(way_back)
+        self.blocks = {"coracle": page.block("move.sh"), "etcd": way_back.block("move.sh")}
+        self.list_members, self.delete_old_data = page.block("member list"), page.block("rm -r")
+        self.machines.computer.paste(self.list_members)
+        self.machines.save_settings(way_back)
 
     def prepare(self, program):
         for member in self.machines.members:
@@ -39,16 +39,20 @@ class MoveScript(e2e.TestCase):
         (member.root / "usr/local/bin/coracle").unlink()
         install_script(member, "coracle", f'#!/bin/bash\nif [[ $* == "{arguments}"* ]]; then {commands}; fi\nexec {e2e.BINARY} "$@"\n')
 
-    def test_the_pause(self):
+    def test_the_pauses_to_coracle_back_and_to_coracle_again(self):
+        """The clients log in as a user, and write all the time. Each check fails if an acknowledged write is missing."""
         clients = Clients(self.machines, MEGABYTES)
-        for program, block in self.blocks.items():
+        for program in "coracle", "etcd", "coracle":
+            self.machines.computer.paste(self.list_members)
             self.prepare(program)
             clients.check()
             began = time.monotonic()
-            self.machines.run_script(block)
+            self.machines.run_script(self.blocks[program])
             script_s = time.monotonic() - began
             print(f"\n{MEGABYTES} MB to {program}: {clients.check()}; the script took {script_s:.1f} s", flush=True)
             print(f"CPU seconds of its steps, on all machines together: {self.machines.cpu_of_steps()}", flush=True)
+            for member in self.machines.members:
+                self.assertEqual((member.root / "var/lib/etcd/member/state").exists(), program == "coracle")
 
     def test_the_term_counts_before_the_index(self):
         self.prepare("coracle")
@@ -60,16 +64,34 @@ class MoveScript(e2e.TestCase):
         """Checks the other tests' judge, with a script that takes the lowest instead of the highest."""
         machines, clients = self.machines, Clients(self.machines, 1)
         self.prepare("coracle")
-        machines.computer.paste("sed -i 's/sort --version-sort/& --reverse/' move.sh")
+        machines.computer.paste("sed 's/sort --version-sort/& --reverse/' /usr/share/coracle/move.sh >wrong.sh")
         machines.pause(machines.leader())
         clients.wait_for_writes()
-        machines.run_script(self.blocks["coracle"])
+        machines.run_script("bash wrong.sh to-coracle.env")
         self.assertRaisesRegex(AssertionError, "the watcher saw|was acknowledged at revision", clients.check)
 
     def test_a_learner_is_rejected_before_anything_stops(self):
         self.prepare("coracle")
         self.machines.computer.paste("sed -i '1s/false$/true/' members")
         self.assert_script_fails(1, "these members can't be moved")
+
+    def test_incomplete_settings_are_rejected_before_anything_stops(self):
+        self.prepare("coracle")
+        for change, reason in ("/^start=/d", "must set data, ready"), ("/^data=/d", "must set data, ready"), ("s/^to=coracle/to=Coracle/", "must set to="):
+            done = self.machines.shell(self.machines.computer, f"sed '{change}' to-coracle.env >wrong.env; bash /usr/share/coracle/move.sh wrong.env")
+            self.assertEqual((done.returncode, done.stdout), (1, ""), done)
+            self.assertIn(reason, done.stderr)
+
+    def test_a_members_name_isnt_run_as_a_command(self):
+        self.prepare("coracle")
+        self.machines.computer.paste("sed -i 's/etcd-2/$(>injected)/' members")
+        self.machines.shell(self.machines.computer, self.blocks["coracle"])
+        self.assertEqual(list(self.machines.directory.rglob("injected")), [])
+
+    def test_a_restore_without_a_result_switches_no_machine(self):
+        self.prepare("coracle")
+        self.intercept(self.machines.members[1], "etcdutl", 'mkdir "${5#--data-dir=}"; exit 0')
+        self.assert_script_fails(5, "failed on 127.0.0.12")
 
     def test_members_that_are_started_meanwhile(self):
         """Their clients write again, so the converted data is outdated. The next run has those writes."""
@@ -105,7 +127,7 @@ class MoveScript(e2e.TestCase):
         machines.computer.paste("cp members all; sed -i '2,$s/^/#/' members")
         self.assert_script_fails(1, "more than half")
         machines.computer.paste(f"sed '/{lost.address}:/s/^/#/' all >members")
-        machines.run_script("bash move.sh to-coracle.env")
+        machines.run_script("bash /usr/share/coracle/move.sh to-coracle.env")
         clients.check()
 
     def start_watch_on_etcd(self):

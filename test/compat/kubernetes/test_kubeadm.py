@@ -51,7 +51,7 @@ class Machine:
         self.kubelet = threading.Thread(target=self.run_kubelet)
 
     def localize(self, text):
-        return re.sub(r"(/etc/kubernetes|/var/lib/etcd)", rf"{self.root}\1", text)
+        return re.sub(r"(/etc/kubernetes|/var/lib/etcd)", rf"{self.root}\1", text).replace("/usr/share/coracle", str(e2e.REPOSITORY / "deploy"))
 
     def initialize(self, machines):
         """Lets kubeadm write etcd's certificates and manifest. The first machine creates the CA."""
@@ -195,9 +195,8 @@ class GuideTest(e2e.TestCase):
         for machine in self.machines:
             machine.paste(prepare)
         self.paste(self.page.block("member list"))
-        self.paste(Page(None, "guides/from-etcd").block("cat >move.sh"))
         self.paste(self.page.block("cat >to-coracle.env"))
-        self.paste(self.page.block("bash move.sh to-coracle.env"))
+        self.paste(self.page.block("move.sh to-coracle.env"))
 
         eventually(lambda: self.assertRegex(self.paste(self.page.block("coracle status")), r"(?s)cp-3.*\n[1-9]\d*\n$"))
         self.assertEqual(self.runs_coracle(), [True] * 3)

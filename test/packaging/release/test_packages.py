@@ -25,6 +25,14 @@ class FilesTest(e2e.TestCase):
         self.assertIn("\n- ", changes)
         self.assertIn(changes, (dist.REPOSITORY / "CHANGELOG.md").read_text())
 
+    def test_each_package_has_the_script_of_the_move(self):
+        copies = [dist.file("move.sh").read_text()]
+        for architecture, cpu in dist.CPUS.items():
+            copies.append((dist.unpack(self, architecture).parent / "move.sh").read_text())
+            for unpack, package in ("dpkg-deb --fsys-tarfile -", f"coracle_*_{architecture}.deb"), ("rpm2archive -n -", f"coracle-[0-9]*.{cpu}.rpm"):
+                copies.append(e2e.run("sh", "-c", f'{unpack} <"$0" | tar -xO ./usr/share/coracle/move.sh', dist.file(package)))
+        self.assertEqual(set(copies), {(dist.REPOSITORY / "deploy/move.sh").read_text()})
+
     def test_the_sbom_describes_the_binary_of_each_package(self):
         for architecture, cpu in dist.CPUS.items():
             program, place = dist.unpack(self, architecture), self.directory()

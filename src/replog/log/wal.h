@@ -146,8 +146,8 @@ enum error wal_load_identity(struct wal *wal, struct raft_state *out, char text[
  * entries before an error.
  *
  * Corruption isn't an error: *result reports whether it made the WAL uncertain. That state persists across crashes
- * until wal_clear_uncertainty is called. If the metadata is lost, the last segment could be missing unnoticed. The WAL
- * is then uncertain with an unknown extent, unless it is fresh.
+ * until wal_clear_uncertainty has ended it. If the metadata is lost, the last segment could be missing unnoticed. The
+ * WAL is then uncertain with an unknown extent, unless it is fresh.
  */
 enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index base_index, raft_term base_term,
                        uint32_t base_chain, const struct wal_replay_sink *sink, void *sink_user,
@@ -159,8 +159,10 @@ enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index 
 void wal_expect_gap(struct wal *wal);
 
 /* Tells the WAL that this member has finished recovering lost entries from its peers. If the WAL was marked uncertain
-   (possibly missing entries), the next append starts a new segment whose header doesn't have that mark. */
+   (possibly missing entries), it starts a new segment whose header doesn't have that mark. That happens in the
+   background, even if nothing is appended. On a full disk, it waits for space. */
 void wal_clear_uncertainty(struct wal *wal);
+/* Returns true if wal_recover has found the WAL uncertain, until that new segment is durable. */
 bool wal_is_uncertain(const struct wal *wal);
 
 /* Starts an append and takes ownership of its entries, unless the WAL has failed. Only one append may be in flight. An
@@ -213,6 +215,8 @@ uint64_t wal_complete_segment_bytes(const struct wal *wal);
 
 /* Returns the number of live segments that are corrupt. Sets *until to the highest index that they might contain. */
 uint32_t wal_corrupt_segments(const struct wal *wal, raft_index *until);
+/* Returns true if a corrupt segment has been removed from the WAL, but its file isn't quarantined yet. */
+bool wal_is_quarantining(const struct wal *wal);
 /* Marks segment `number` corrupt because the scrub found a bad block at `offset`. Does nothing if the segment has been
    removed. */
 void wal_mark_corrupt(struct wal *wal, uint64_t number, uint64_t offset, const char *why);

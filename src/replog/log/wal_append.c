@@ -197,12 +197,13 @@ void wal_append(struct wal *wal, struct raft_write *from)
 
 bool wal_is_uncertain(const struct wal *wal)
 {
-    return wal->uncertain;
+    return wal->uncertain || wal->clearing;
 }
 
 void wal_clear_uncertainty(struct wal *wal)
 {
     if (!wal->uncertain) return;
     wal->uncertain = false;
-    wal->roll = true; /* WAL rule 3 */
+    wal->clearing = wal->roll = true; /* WAL rule 3 */
+    wal_schedule_maintenance(wal);
 }

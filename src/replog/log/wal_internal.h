@@ -152,6 +152,7 @@ struct wal {
     bool uncertain, extent_known; /* these two fields and known_last_* are copied into new segment headers */
     raft_index known_last_index;
     raft_term known_last_term;
+    bool clearing; /* `uncertain` has become false, but no durable segment header records that yet */
 
     struct wal_spare spare;
     struct wal_retired *retired;

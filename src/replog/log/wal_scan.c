@@ -522,16 +522,19 @@ static void scan_segment_header(struct wal_scan *scan, const uint8_t *block)
     scan->good_file = scan->file;
     /*
      * A segment header can state that no entries are missing. Normally the scan trusts that only once it has accepted
-     * the segment's first batch, because the header's fsync might never have completed. Two kinds of header are trusted
-     * at once:
+     * the segment's first batch, because the header's fsync might never have completed. Three kinds of header are
+     * trusted at once:
      *
+     * - is_complete: the header has no mark, and continues the verified log. Its writer lacked nothing, and had exactly
+     *   this log. That is how a member records the end of its recovery (WAL rule 3).
      * - is_reset: wal_reset wrote the header without a batch, after a snapshot was installed.
      * - old: the segment starts at or below the last committed entry, so its header can't be part of the last write
      *   before a crash.
      */
+    bool is_complete = scan->header_verdict == CHAIN_APPENDS && !header->uncertain;
     bool is_reset = scan->header_verdict == CHAIN_APPENDS && header->first_index == scan->log_chain.base.index + 1;
     bool old = scan->header_verdict == CHAIN_SIDE_BRANCH && scan->log_chain.branch == BRANCH_BELOW_ANCHOR;
-    if (is_reset || old) {
+    if (is_complete || is_reset || old) {
         adopt_header_uncertainty(scan);
     } else if (!is_uncertain(scan)) {
         scan->uncertainty = scan->segment_uncertainty;

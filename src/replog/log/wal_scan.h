@@ -59,8 +59,8 @@
  *    end, start a new segment and never write to an older one again, since good blocks after a torn tail would look
  *    like corruption. wal_scan_next_header supplies the header, with a batch number above any that was used.
  * 3. While the member is recovering (raft.h), mark every new segment header uncertain. Once it has recovered, start a
- *    segment without that mark with the next batch. A crash before that batch is durable makes the member recover
- *    again, unless the extent was known and the log has reached it.
+ *    segment without that mark at once, directly after the last entry. Its header alone ends the uncertainty, since
+ *    an idle cluster may not send another entry for a long time.
  * 4. Remove a segment only if a snapshot covers all its entries. The next segment's header doesn't prove that: if its
  *    first batch was torn, it replaced nothing.
  * 5. Sync a segment's header, then save its number in the metadata, and only then write a batch to it.

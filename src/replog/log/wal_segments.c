@@ -386,7 +386,7 @@ static void segment_switch_done(struct wal *wal)
     const struct wal_segment_header *header = &wal->task.header;
     wal_activate_spare(wal);
     /* If the member finished recovering while the header was written, another segment must record that (WAL rule 3). */
-    wal->roll = header->uncertain && !wal->uncertain;
+    wal->clearing = wal->roll = header->uncertain && !wal->uncertain;
     logger_info(wal->config.logger, "started a new WAL segment",
                 "number=%" PRIu64 " first_index=%" PRIu64 " bytes=%" PRIu64, header->file.number, header->first_index,
                 header->size_bytes);
@@ -609,7 +609,8 @@ static void submit_preallocate(struct wal *wal)
     }
     if (spare->filled_bytes == 0) spare->tags = wal_tag_bit(spare->file.number);
     if (spare->target_bytes == 0) {
-        spare->target_bytes = MIN(wal_spare_size(wal), wal_is_blocked(wal) ? WAL_FIRST_SEGMENT_BYTES : UINT64_MAX);
+        bool tries_small = wal_is_blocked(wal) || (wal->full && wal->clearing);
+        spare->target_bytes = MIN(wal_spare_size(wal), tries_small ? WAL_FIRST_SEGMENT_BYTES : UINT64_MAX);
     }
     if (spare->target_bytes < needed) {
         spare->target_bytes = needed;
@@ -660,17 +661,19 @@ static void submit_spare(struct wal *wal)
 }
 
 /* Returns the header for the spare. The new segment starts with the waiting batch, which may replace entries. If there
-   is none, it starts after the WAL's last entry. */
+   is none, it starts after the WAL's last entry. So does a segment that records the end of a recovery, because only
+   there does the scan believe a header whose first batch is missing (WAL rule 3). */
 static struct wal_segment_header next_header(const struct wal *wal)
 {
     const struct wal_write *write = &wal->write;
+    bool has_batch = write->waiting && !wal->clearing;
     return (struct wal_segment_header){
         .log_id = wal->log_id,
         .file = wal->spare.file,
         .size_bytes = wal->spare.filled_bytes,
-        .first_index = write->waiting ? entry_index(write->entries[write->batch_begin]) : wal->last_index + 1,
-        .previous_term = write->waiting ? write->previous_term : wal->last_term,
-        .previous_chain = write->waiting ? write->previous_chain : wal->last_chain,
+        .first_index = has_batch ? entry_index(write->entries[write->batch_begin]) : wal->last_index + 1,
+        .previous_term = has_batch ? write->previous_term : wal->last_term,
+        .previous_chain = has_batch ? write->previous_chain : wal->last_chain,
         .first_batch_number = wal->next_batch_number,
         .uncertain = wal->uncertain, /* WAL rule 3 in wal_scan.h */
         .extent_known = wal->uncertain && wal->extent_known,
@@ -696,11 +699,11 @@ static void submit_segment_switch(struct wal *wal)
 }
 
 /* Returns true if an append or a reset is waiting for a new segment. An idle WAL needs one if its current segment is
-   corrupt, so that this segment can be removed. */
+   corrupt, so that this segment can be removed. It also needs one to record the end of a recovery (WAL rule 3). */
 static bool needs_new_segment(const struct wal *wal)
 {
     bool corrupt = wal->segment_count > 0 && wal->segments[wal->segment_count - 1].corrupt;
-    return wal->write.waiting || wal->resetting || (corrupt && !wal->write.active);
+    return wal->write.waiting || wal->resetting || ((corrupt || wal->clearing) && !wal->write.active);
 }
 
 /* Returns true if a file is waiting to be deleted, or if the metadata still lists a retired segment. */
@@ -827,6 +830,15 @@ uint32_t wal_corrupt_segments(const struct wal *wal, raft_index *until)
         *until = wal_index_first(wal, i + 1) - 1;
     }
     return count;
+}
+
+bool wal_is_quarantining(const struct wal *wal)
+{
+    for (uint32_t i = 0; i < wal->retired_count; i++) {
+        if (wal->retired[i].corrupt) return true;
+    }
+    const struct wal_maintenance *task = &wal->task;
+    return task->active && task->kind == WAL_CLEAN_UP && task->removes && task->corrupt;
 }
 
 void wal_segment_mark_corrupt(struct wal *wal, struct wal_segment *segment, uint64_t offset, const char *why)

@@ -112,10 +112,9 @@ TEST(test_uncertainty_is_cleared_during_a_write)
             wal_fixture_begin_write(&fixture, 2, 1, 100);
         }
         wal_clear_uncertainty(fixture.manager);
+        assert_true(wal_is_uncertain(fixture.manager));
         disk_fixture_run(&fixture.disk_fixture);
-        recover_uncertain();
-        wal_clear_uncertainty(fixture.manager);
-        wal_fixture_append(&fixture, 1, 100);
+        assert_false(wal_is_uncertain(fixture.manager));
         restart(WAL_CLEAN);
 
         disk_fixture_remove(&fixture.disk_fixture, wal_fixture_segment(metadata().last_segment));

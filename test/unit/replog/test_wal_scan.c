@@ -534,10 +534,10 @@ TEST(a_partial_repair_stays_uncertain)
             }
         }
         /* The member has recovered, and begins a new segment, whose header records no missing entries. The header takes
-           effect with that segment's first batch. */
+           effect without a batch. */
         fixture_add_segment(&fixture, 64 * 1024);
         fixture_write_header(&fixture);
-        fixture_expect(&fixture, endless ? WAL_UNCERTAIN : WAL_CLEAN, &whole);
+        fixture_expect(&fixture, WAL_CLEAN, &whole);
         fixture_write_batch(&fixture, fixture.log.count + 1, 2, 100);
         fixture_expect(&fixture, WAL_CLEAN, &fixture.log);
         fixture_log_free(&whole);

@@ -599,7 +599,7 @@ void replog_look(const struct replog_node *node, struct replog_report *out)
     out->term = status.raft.term;
     out->applied = status.raft.applied;
     out->leads = status.raft.role == RAFT_LEADER;
-    out->recovering = status.raft.recovering;
+    out->recovering = status.recovering;
     const struct configured_member *leader = configuration_find(status.members, status.raft.leader);
     if (leader != NULL) out->leader = leader->node_id;
 }

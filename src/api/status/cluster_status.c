@@ -173,7 +173,7 @@ static struct member_report build_own_report(const struct api *api)
         .audit_lines_missing = audit.sink.lines_missing,
         .audit_gap_count = audit.sink.gap_count,
         .audit_level = audit.level,
-        .is_recovering = host->log.raft.recovering,
+        .is_recovering = host->log.recovering,
         .is_disk_full = host->log.disk_full,
         .lacks_inodes = host->disk_space.lacks_inodes,
         .lacks_files = host->member.lacks_files,
@@ -636,7 +636,7 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
                            store_current_revision(kv_store(api->kv)), status->apply_hash);
     }
     json_append_format(out, ",'last_term':%" PRIu64, raft->last_term);
-    json_append_format(out, ",'recovering':%hhd,'diverged':%hhd,'disk_full':%hhd", raft->recovering, status->diverged,
+    json_append_format(out, ",'recovering':%hhd,'diverged':%hhd,'disk_full':%hhd", status->recovering, status->diverged,
                        status->disk_full);
     if (api->host->disk_space.lacks_inodes) json_append_format(out, ",'lacks_inodes':true");
     write_obstacle_json(&api->host->member.obstacle, out);

@@ -96,7 +96,7 @@ const char *api_vote_problem(const struct replog_status *log)
     if (self != NULL && self->role == MEMBER_LEARNER) return "the node is a learner";
     if (self != NULL && self->role == MEMBER_JOINING) return "the node is not a voter yet";
     if (self != NULL && self->replaces != 0) return "the member that this node replaces hasn't left yet";
-    return log->raft.recovering ? "the node lost data, and doesn't vote until it has caught up" : NULL;
+    return log->recovering ? "the node lost data, and doesn't vote until it has caught up" : NULL;
 }
 
 /* Returns why the check fails, or NULL if it passes. `read` is the result of the linearizable read, or ERR_OK if no

@@ -112,7 +112,7 @@ static void write_consensus(struct buffer *out, const struct api *api)
                  raft->cached_bytes);
     metric_gauge(out, "coracle_raft_recovering",
                  "1 while this member doesn't count toward a quorum, because its log was corrupt or lost.",
-                 raft->recovering);
+                 status->recovering);
     metric_gauge(out, "coracle_diverged", "1 when this member's state differs from the majority's.", status->diverged);
     metric_gauge(
         out, "coracle_split", "1 if a fork has stopped this member, or while another fork runs at a member's address.",

@@ -97,6 +97,11 @@ void replog_set_recovering(struct replog *replog, const struct raft_uncertainty 
     raft_set_recovering(replog->raft, uncertainty);
 }
 
+void replog_set_recovery_unsaved(struct replog *replog, bool is_unsaved)
+{
+    replog->is_recovery_unsaved = is_unsaved;
+}
+
 /* ---- events ---- */
 
 static void replog_on_message(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)

@@ -450,6 +450,8 @@ void replog_boot(struct replog *replog, const struct raft_boot *boot);
 void replog_recover_entry(struct replog *replog, struct entry *entry);
 void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t uncompressed_bytes);
 void replog_set_recovering(struct replog *replog, const struct raft_uncertainty *uncertainty);
+/* Keeps replog_status.recovering set after Raft has finished recovering, as long as a restart would begin again. */
+void replog_set_recovery_unsaved(struct replog *replog, bool is_unsaved);
 
 void replog_step(struct replog *replog, const struct replog_event *event, struct replog_effects *effects);
 time_ns replog_deadline(const struct replog *replog);
@@ -566,6 +568,8 @@ struct replog_status {
     const struct configuration *members; /* the latest committed configuration; valid until the next event */
     uint64_t apply_hash;                 /* the apply hash after the entry at raft.applied */
     raft_index snapshot_index;
+    /* Like raft.recovering, but lasts until the end of the recovery is on disk. This is what operators are told. */
+    bool recovering;
     bool diverged; /* this member's state differs from the majority's, so it serves no requests */
     bool disk_full;
     /* proposals_pending counts the commands that are in flight or waiting for a leader. */

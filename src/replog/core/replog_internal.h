@@ -219,6 +219,7 @@ struct replog {
     struct hash_point hashes[HASH_RING];
     struct peer_view peer_views[MEMBERS_MAX]; /* the other members of the effective configuration */
     uint32_t peer_view_count;
+    bool is_recovery_unsaved;     /* see replog_set_recovery_unsaved */
     uint64_t members_version;     /* raft's members_version when `peer_views` was filled in */
     struct configuration members; /* the configuration as of the last applied entry */
     time_ns undecided_since; /* when differing hashes were first seen with no quorum for either; 0 if there are none */

@@ -151,12 +151,14 @@ bool replog_entry_at(const struct replog *replog, raft_index index, raft_term *t
 
 struct replog_status replog_status(const struct replog *replog)
 {
+    struct raft_status raft = raft_status(replog->raft);
     return (struct replog_status){
         .cluster_id = replog->config.cluster_id,
         .self = replog->config.raft.self,
         .members = raft_committed_members(replog->raft),
         .apply_hash = replog->apply_hash,
         .snapshot_index = replog->snapshot_index,
+        .recovering = raft.recovering || replog->is_recovery_unsaved,
         .diverged = replog->current.diverged,
         .disk_full = replog->current.disk_full,
         .proposals_applied = replog->proposals_applied,
@@ -166,7 +168,7 @@ struct replog_status replog_status(const struct replog *replog)
         .leader_changes = replog->leader_changes,
         .reads = replog->reads,
         .read_rounds = replog->read_rounds,
-        .raft = raft_status(replog->raft),
+        .raft = raft,
     };
 }
 

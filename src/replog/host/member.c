@@ -417,6 +417,7 @@ void member_prepare(struct member *member)
         disk_reserve_reclaim(&member->reserve, member->replog, member_now(member));
     }
     member_report_space(member);
+    repair_track_recovery(&member->repair, member->replog);
     (member->is_witness ? member_compact_witness : member_repair)(member);
 }
 
@@ -426,7 +427,6 @@ static void member_save_state(struct member *member, const struct raft_save *sav
     state->term = save->term;
     state->vote = save->vote;
     state->no_vote_before_term = save->no_vote_before_term;
-    if (state->recovering && !save->recovering) repair_member_recovered(&member->repair);
     state->recovering = save->recovering;
     state->suspected = save->suspected;
     uint64_t incarnation = replog_incarnation(member->replog);

@@ -248,8 +248,6 @@ static void recovering_finish(struct raft *raft)
     raft->state_dirty = true;
     raft->recovering = raft->suspected = false;
     raft->ack_due = true;
-    logger_info(raft->logger, "recovery finished: the log has caught up with the leader",
-                "index=%" PRIu64 " term=%" PRIu64, raft_acknowledged(raft), raft->term);
 }
 
 void recovering_continue(struct raft *raft, struct raft_effects *effects)

@@ -1,5 +1,7 @@
 #include "replog/recovery/corruption_repair.h"
 
+#include <inttypes.h>
+
 #include "base/check.h"
 #include "base/probe.h"
 
@@ -69,17 +71,36 @@ void repair_snapshot_failed(struct repair *repair, time_ns now)
     timer_set(&repair->retry, now + wait);
 }
 
-void repair_member_recovered(struct repair *repair)
+/* Returns true if no file would make the next start recover again. */
+static bool is_recovery_saved(const struct repair *repair)
 {
-    count_repaired(repair, repair->counts->open, "corruption found at startup");
-    repair->counts->open = 0;
+    return !state_file_saved(repair->state_file)->recovering && !wal_is_uncertain(repair->wal) &&
+           !snapshot_store_needs_replacement(repair->snapshots);
+}
+
+void repair_track_recovery(struct repair *repair, struct replog *replog)
+{
+    struct raft_status status = replog_consensus(replog);
+    if (status.recovering) {
+        repair->recovering = true;
+    } else if (repair->recovering && is_recovery_saved(repair)) {
+        repair->recovering = false;
+        logger_info(repair->logger, "recovery finished: the log has caught up with the leader",
+                    "index=%" PRIu64 " term=%" PRIu64, status.durable_index, status.term);
+    }
+    replog_set_recovery_unsaved(replog, repair->recovering);
 }
 
 /* Updates the counters for the repairs that have completed since repair_next last ran. */
 static void count_finished_repairs(struct repair *repair, uint32_t segments, bool renewing)
 {
-    if (segments < repair->segments) count_repaired(repair, repair->segments - segments, "WAL");
+    if (segments < repair->segments) repair->removed_segments += repair->segments - segments;
     repair->segments = segments;
+    /* A recovering member may set a corrupt segment aside before it has fetched the entries that were in it. */
+    if (!wal_is_quarantining(repair->wal) && !repair->recovering) {
+        count_repaired(repair, repair->removed_segments, "WAL");
+        repair->removed_segments = 0;
+    }
     if (!renewing) {
         count_repaired(repair, repair->renewals, "snapshot");
         repair->renewals = 0;
@@ -91,6 +112,10 @@ static void count_finished_repairs(struct repair *repair, uint32_t segments, boo
     if (segments == 0 && !renewing) {
         timer_stop(&repair->retry);
         repair->retry_wait = 0;
+    }
+    if (segments == 0 && repair->removed_segments == 0 && !renewing && !repair->recovering) {
+        count_repaired(repair, repair->counts->open, "corruption found at startup");
+        repair->counts->open = 0;
     }
 }
 
@@ -128,6 +153,6 @@ enum repair_action repair_next(struct repair *repair, const struct replog *replo
 
 time_ns repair_deadline(const struct repair *repair, time_ns now)
 {
-    bool pending = repair->segments > 0 || repair->renewals > 0;
+    bool pending = repair->segments > 0 || snapshot_store_needs_replacement(repair->snapshots);
     return pending && timer_is_running(repair->retry, now) ? timer_deadline(repair->retry) : TIME_NS_NEVER;
 }

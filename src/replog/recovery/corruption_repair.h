@@ -13,6 +13,9 @@
  *
  * A crash before the repair completes is safe: startup recovery then finds the corruption (startup_recovery.h).
  *
+ * A repair is announced only once it is on disk, so that a restart can't bring the corruption back. That also holds
+ * for a member that recovers from its peers (repair_track_recovery).
+ *
  * These functions maintain the counters and decide on the next action, which the member executes.
  */
 #ifndef CORACLE_REPLOG_RECOVERY_CORRUPTION_REPAIR_H
@@ -23,7 +26,7 @@
 
 struct corruption_counts {
     uint64_t found[CORRUPT_FILE_COUNT]; /* corrupt slots, segments and snapshots detected */
-    uint64_t open; /* corrupt files found at startup; they count as repaired once the member has caught up */
+    uint64_t open; /* corrupt files found at startup; they count as repaired once no repair is left */
     uint64_t repaired;
 };
 
@@ -40,7 +43,9 @@ struct repair {
     struct state_file *state_file;
     struct corruption_counts *counts;
 
-    uint32_t segments; /* the number of corrupt WAL segments when repair_next last ran */
+    bool recovering;           /* the member is recovering, or the end of its recovery isn't on disk yet */
+    uint32_t segments;         /* the number of corrupt WAL segments when repair_next last ran */
+    uint32_t removed_segments; /* corrupt segments that have left the WAL, but aren't announced as repaired yet */
     /* The number of problems that require the snapshot to be renewed: corruption in the snapshot or in its metadata.
        Creating one new snapshot repairs them all. */
     uint32_t renewals;
@@ -60,12 +65,14 @@ void repair_bad_snapshot(struct repair *repair, struct replog *replog, uint64_t 
  * - repair_segment_corrupt: a WAL segment was marked corrupt.
  * - repair_state_saved: the raft state was rewritten to repair a slot.
  * - repair_snapshot_failed: creating a snapshot failed.
- * - repair_member_recovered: the member has finished recovering.
  */
 void repair_segment_corrupt(struct repair *repair);
 void repair_state_saved(struct repair *repair);
 void repair_snapshot_failed(struct repair *repair, time_ns now);
-void repair_member_recovered(struct repair *repair);
+
+/* Announces the end of a recovery (raft.h, 'Recovering') once all of it is on disk: logs it, and lets the member report
+   that it is ready. Call it at the end of each loop iteration, before repair_next. */
+void repair_track_recovery(struct repair *repair, struct replog *replog);
 
 enum repair_action {
     REPAIR_NOTHING,

@@ -496,6 +496,8 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
         logger_error(logger, "the snapshot is corrupt; recovering the state from the other members",
                      "corruption=\"%s\"", text);
         count_startup_corruption(startup, CORRUPT_SNAPSHOT);
+        /* Even if the WAL has all entries, each start would find this corruption again until there is a new snapshot. */
+        snapshot_store_mark_bad(startup->snapshots, 0, false);
         error = ERR_OK;
         snapshot = (struct snapshot_metadata){0};
     }

@@ -109,7 +109,7 @@ TEST_WITH(test_follower_without_leader, setup, teardown)
 {
     fixture.host.log.raft.role = RAFT_FOLLOWER;
     fixture.host.log.raft.leader = 0;
-    fixture.host.log.raft.recovering = true;
+    fixture.host.log.recovering = true;
     fixture.host.log.diverged = true;
     fixture.host.log.disk_full = true;
     fixture_raise_alarm(&fixture, (struct alarm){0x22, ALARM_NO_SPACE});

@@ -153,10 +153,10 @@ TEST_WITH(test_readyz_failures, setup, teardown)
     assert_response("GET /readyz/non_learner", API_DONE, 503,
                     "[-]non_learner failed: the member that this node replaces hasn't left yet\n");
     fixture.members.count = 0;
-    fixture.host.log.raft.recovering = true;
+    fixture.host.log.recovering = true;
     assert_response("GET /readyz/non_learner", API_DONE, 503,
                     "[-]non_learner failed: the node lost data, and doesn't vote until it has caught up\n");
-    fixture.host.log.raft.recovering = false;
+    fixture.host.log.recovering = false;
 
     fixture.host.shutting_down = true;
     assert_response("GET /readyz?exclude=linearizable_read", API_DONE, 503,

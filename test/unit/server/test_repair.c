@@ -5,6 +5,7 @@
 
 #include "../quick.h"
 #include "../unit.h"
+#include "api/api.h"
 #include "base/mem.h"
 #include "replog/files/slots.h"
 #include "replog/host/member_internal.h"
@@ -19,6 +20,8 @@
 #define LOG_METADATA "/data/log/metadata"
 #define SNAPSHOTS "/data/snapshot/"
 #define SNAPSHOT_METADATA "/data/snapshot/metadata"
+
+#define RECOVERY_FINISHED "recovery finished: the log has caught up with the leader"
 
 /* ---- the cluster and its clients ---- */
 
@@ -146,7 +149,7 @@ static bool agrees(void)
     struct replog_status first = {0};
     for (unsigned i = 0; i < scene->cluster.node_count; i++) {
         struct replog_status status;
-        if (!sim_cluster_status(&scene->cluster, i, &status) || status.raft.recovering) return false;
+        if (!sim_cluster_status(&scene->cluster, i, &status) || status.recovering) return false;
         if (status.raft.applied != status.raft.last_index) return false;
         if (i == 0) first = status;
         if (status.raft.applied != first.raft.applied || status.apply_hash != first.apply_hash) return false;
@@ -353,8 +356,7 @@ TEST(test_found_by_the_scrub)
             for (unsigned i = 0; i < 3; i++) take_down(i);
             for (unsigned i = 0; i < 3; i++) sim_cluster_start(&scene->cluster, i);
             assert_healthy();
-            assert_int_equal(count_logged("recovery finished: the log has caught up with the leader"),
-                             0); /* no node was recovering */
+            assert_int_equal(count_logged(RECOVERY_FINISHED), 0); /* no node was recovering */
             assert_int_equal(count_logged("two slots is corrupt"), 0);
             run_for(3 * TIME_NS_PER_S);
             assert_int_equal(count_logged("repaired corruption"), repaired);
@@ -448,6 +450,107 @@ static void lose(unsigned number, const char *path, enum loss loss)
     sim_checker_corrupt(&scene->cluster.checker, number, 1, true);
 }
 
+enum harm { HARM_LAST_SEGMENT, HARM_BLOCK, HARM_LOG_METADATA, HARM_STATE, HARM_SNAPSHOT_AND_METADATA, HARM_COUNT };
+
+/* Starts a cluster, lets it become idle, and returns a follower that is down and has suffered this harm. */
+static unsigned begin_with_harmed_follower(enum harm harm)
+{
+    /* The snapshot comes so early that the log stays complete. So the leader has no reason to send its own. */
+    bool has_snapshot = harm == HARM_SNAPSHOT_AND_METADATA;
+    snapshot_log_bytes = has_snapshot ? 32 * 1024 : 64 * 1024 * 1024;
+    begin(harm, 3, 0);
+    unsigned number = (leader() + 1) % 3;
+    write_more(5);
+    while (has_snapshot && count_files(number, SNAPSHOTS, ".snap") == 0) write_more(1);
+    run_for(2 * TIME_NS_PER_S);
+    snapshot_log_bytes = 256 * 1024;
+
+    take_down(number);
+    if (harm == HARM_LAST_SEGMENT) lose(number, current_segment(number), LOSS_REMOVED);
+    if (harm == HARM_BLOCK) corrupt_file(number, CURRENT_SEGMENT);
+    if (harm == HARM_LOG_METADATA) lose(number, LOG_METADATA, LOSS_REMOVED);
+    if (harm == HARM_STATE) lose(number, STATE, LOSS_REMOVED);
+    if (harm == HARM_SNAPSHOT_AND_METADATA) {
+        lose(number, find_file(number, SNAPSHOTS, ".snap", 0), LOSS_REMOVED);
+        lose(number, SNAPSHOT_METADATA, LOSS_FLIPPED);
+    }
+    sim_checker_corrupt(&scene->cluster.checker, number, 1, true);
+    return number;
+}
+
+static bool is_ready(unsigned number)
+{
+    struct replog_status status;
+    return sim_cluster_status(&scene->cluster, number, &status) && api_vote_problem(&status) == NULL;
+}
+
+static bool logged_recovery(unsigned number)
+{
+    (void)number;
+    return count_logged(RECOVERY_FINISHED) > 0;
+}
+
+static bool logged_repair(unsigned number)
+{
+    (void)number;
+    return count_logged("repaired corruption") > 0;
+}
+
+/* Cuts the power of all nodes in the instant of the announcement. The node and one other must then be a majority. */
+static void assert_announcement_holds(unsigned number, bool (*has_announced)(unsigned number))
+{
+    time_ns limit = scene->world.now + 60 * TIME_NS_PER_S;
+    while (!has_announced(number)) assert_true(sim_world_step(&scene->world, limit));
+    for (unsigned i = 0; i < 3; i++) take_down(i);
+    unsigned repairs = count_logged("repaired corruption");
+
+    sim_cluster_start(&scene->cluster, number);
+    sim_cluster_start(&scene->cluster, (number + 1) % 3);
+    write_more(10);
+    assert_false(scene->cluster.checker.nodes[number].was_recovering);
+
+    sim_cluster_start(&scene->cluster, (number + 2) % 3);
+    assert_healthy();
+    run_for(2 * TIME_NS_PER_S);
+    if (has_announced == logged_repair) assert_int_equal(count_logged("repaired corruption"), repairs);
+}
+
+TEST(test_a_repair_in_an_idle_cluster_is_saved_before_it_is_announced)
+{
+    bool (*const announcements[])(unsigned) = {is_ready, logged_recovery, logged_repair};
+    for (enum harm harm = 0; harm < HARM_COUNT; harm++) {
+        for (size_t i = 0; i < ARRAY_COUNT(announcements); i++) {
+            unsigned number = begin_with_harmed_follower(harm);
+            sim_cluster_start(&scene->cluster, number);
+            assert_announcement_holds(number, announcements[i]);
+            end();
+        }
+    }
+}
+
+/* The end of the recovery needs a new segment or a snapshot, for which there is no space at first. */
+TEST(test_a_full_disk_delays_the_announcement)
+{
+    static const enum harm harms[] = {HARM_LOG_METADATA, HARM_SNAPSHOT_AND_METADATA};
+    for (size_t i = 0; i < ARRAY_COUNT(harms); i++) {
+        unsigned number = begin_with_harmed_follower(harms[i]);
+        sim_cluster_start(&scene->cluster, number);
+        uint64_t starts = node(number)->starts;
+        node(number)->disk.capacity_bytes = 1;
+        run_for(20 * TIME_NS_PER_S);
+
+        struct replog_status status;
+        assert_true(sim_cluster_status(&scene->cluster, number, &status));
+        assert_int_equal(node(number)->starts, starts);
+        assert_false(status.raft.recovering);
+        assert_false(is_ready(number) || logged_recovery(number) || logged_repair(number));
+
+        node(number)->disk.capacity_bytes = 0;
+        assert_announcement_holds(number, is_ready);
+        end();
+    }
+}
+
 TEST(test_a_lost_raft_state)
 {
     snapshot_log_bytes = 64 * 1024 * 1024;
@@ -462,7 +565,7 @@ TEST(test_a_lost_raft_state)
             sim_cluster_start(&scene->cluster, number);
             write_more(50);
             assert_healthy();
-            assert_int_equal(count_logged("recovery finished: the log has caught up with the leader"), 1);
+            assert_int_equal(count_logged(RECOVERY_FINISHED), 1);
             assert_int_equal(count_logged("sending snapshot"), 0); /* the node's log was good */
             /* The node counts as a full member again: with another one down, there is still a quorum. */
             take_down((number + 1) % 3);

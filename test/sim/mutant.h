@@ -49,6 +49,7 @@
     X(RECOVERING_VOTES_LIKE_ANY, "a recovering member votes as if its log were intact")                                \
     X(RESOLVED_WITHOUT_BARRIER, "a member leaves recovery without a confirmed read index")                             \
     X(CRASH_CLEARS_RECOVERING, "a crash during recovery clears the recovering state")                                  \
+    X(REPAIR_AWAITS_NEXT_WRITE, "a repair of the WAL is announced at once, but saved only with the next write")        \
     X(WIPED_VOTES, "a wiped member votes before it caught up")                                                         \
     X(COMMITS_BY_OLD_MEMBERS, "a leader commits with the previous configuration until the new one is committed")       \
     X(ELECTED_BY_OLD_MEMBERS,                                                                                          \

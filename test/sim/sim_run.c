@@ -54,6 +54,7 @@ struct run {
     struct sim_liveness liveness;
     struct sim_operator op;
     unsigned removed_leader; /* the node that check_succession removes */
+    unsigned repaired_node;  /* the node that check_idle_repair harms */
     bool is_slow_only;       /* sim_slow_check.h replaces the phase of random faults */
     /* Additional clients, which only some seeds have. */
     struct sim_changes changes;
@@ -199,7 +200,7 @@ static bool has_converged(struct run *run)
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
         struct replog_status status;
         if (run->cluster.nodes[i].stay_down) continue;
-        if (!sim_cluster_status(&run->cluster, i, &status) || status.raft.recovering) return false;
+        if (!sim_cluster_status(&run->cluster, i, &status) || status.recovering) return false;
         if (status.raft.applied != status.raft.last_index) return false;
         if (first) reference = status;
         first = false;
@@ -512,6 +513,45 @@ static void check_succession(struct run *run, struct sim_run_report *report)
     describe_nodes(run, report);
 }
 
+#define IDLE_REPAIR_PER_MILLE 400u
+
+static bool repaired_node_has_log(struct run *run)
+{
+    struct replog_status status;
+    return sim_cluster_status(&run->cluster, run->repaired_node, &status);
+}
+
+static bool repaired_node_is_recovering(struct run *run)
+{
+    struct replog_status status;
+    return !sim_cluster_status(&run->cluster, run->repaired_node, &status) || status.recovering;
+}
+
+/* A member loses a file while no client writes, and loses power in the instant in which it reports that it has
+   recovered. It must then start intact. The other phases can't show that, because there the next write follows soon. */
+static void check_idle_repair(struct run *run, struct sim_run_report *report, struct random *random)
+{
+    struct sim_cluster *cluster = &run->cluster;
+    unsigned number = run->repaired_node = (unsigned)random_below(random, cluster->node_count);
+    if (!sim_budget_lose_file(&run->nemesis.budget, number)) return;
+
+    time_ns end = run->world.now + AGREE_WITHIN;
+    while (repaired_node_is_recovering(run) && sim_world_step(&run->world, end)) continue;
+    if (violated(run, report)) return;
+    if (repaired_node_is_recovering(run)) {
+        report_stuck(report, SIM_FAILURE_OUTAGE, "node-%u doesn't recover in an idle cluster", number + 1);
+        describe_nodes(run, report);
+        return;
+    }
+
+    sim_cluster_crash(cluster, number, true, 0);
+    if (!await(run, report, SIM_FAILURE_OUTAGE, AGREE_WITHIN, repaired_node_has_log, "a repaired member doesn't start"))
+        return;
+    if (cluster->checker.nodes[number].was_recovering)
+        report_stuck(report, SIM_FAILURE_OUTAGE, "node-%u had reported its recovery, but a restart undid it",
+                     number + 1);
+}
+
 #define PANIC_PER_MILLE 400u
 
 static void check_panic(struct run *run, struct sim_run_report *report)
@@ -804,6 +844,8 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
 
     if (sim_faults_have(options->faults, SIM_FAULT_PANIC) && random_chance(random, PANIC_PER_MILLE)) {
         check_panic(run, report);
+    } else if (sim_faults_have(options->faults, SIM_FAULT_DELETED) && random_chance(random, IDLE_REPAIR_PER_MILLE)) {
+        check_idle_repair(run, report, random);
     } else if (sim_faults_have(options->faults, SIM_FAULT_MEMBERS)) {
         check_succession(run, report);
     }

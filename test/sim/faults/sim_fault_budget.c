@@ -611,6 +611,33 @@ static bool may_lose_state(struct sim_fault_budget *budget, unsigned number)
     return false;
 }
 
+/* Leaves the last file of this kind in `out`, not counting a spare. Changes nothing if there is none. */
+static void find_last_file(const struct sim_disk *disk, enum sim_file_kind kind, char out[static SIM_PATH_BYTES])
+{
+    struct file_list list = {.kind = kind};
+    sim_disk_each_file(disk, "/data/", list_file, &list);
+    for (unsigned i = 0; i < list.count; i++) {
+        if (kind != SIM_FILE_LOG || sim_files_segment_is_in_use(disk, list.paths[i])) strcpy(out, list.paths[i]);
+    }
+}
+
+bool sim_budget_lose_file(struct sim_fault_budget *budget, unsigned number)
+{
+    if (!is_healthy(budget, number) || !sim_budget_can_lose(budget, 1) || !may_lose_state(budget, number)) return false;
+
+    sim_cluster_crash(budget->cluster, number, true, 0);
+    char path[SIM_PATH_BYTES] = SIM_LOG_DIRECTORY "metadata";
+    uint64_t choice = random_below(&budget->random, 3);
+    if (choice > 0) find_last_file(disk_of(budget, number), choice == 1 ? SIM_FILE_LOG : SIM_FILE_SNAPSHOT, path);
+
+    sim_world_note(budget->cluster->world, number, "disk: %s is lost", path);
+    sim_disk_unlink(disk_of(budget, number), path);
+    sim_disk_sync_all(disk_of(budget, number));
+    set_suspect(budget, number);
+    budget->cluster->nodes[number].was_corrupted = true;
+    return true;
+}
+
 static void set_state_lost(struct sim_fault_budget *budget, unsigned number)
 {
     set_suspect(budget, number);
@@ -689,8 +716,7 @@ bool sim_budget_trust_readiness(struct sim_fault_budget *budget, unsigned number
     struct replog_status status;
     if (!sim_cluster_status(budget->cluster, number, &status) || status.raft.leader == 0) return false;
     if (api_vote_problem(&status) != NULL) return false;
-    /* Readiness says nothing about corruption: a node detects it only at startup, and persists the end of its recovery
-       only with the next batch. */
+    /* Readiness says nothing about corruption: a node may detect it only at its next start. */
     if (budget->nodes[number].only_wiped) set_healthy(budget, number);
     return true;
 }
@@ -729,16 +755,7 @@ static void poll_node(struct sim_fault_budget *budget, unsigned number)
     if (tracked->has_moved && knows_own_address(budget, number)) tracked->has_moved = false;
     if (!tracked->suspect && !tracked->was_copied) return;
     if (node->starts == tracked->starts || !sim_cluster_status(budget->cluster, number, &status)) return;
-    if (status.raft.recovering || tracked->recovered_start != node->starts) {
-        tracked->recovered_start = status.raft.recovering ? 0 : node->starts;
-        tracked->recovered_index = status.raft.durable_index;
-        return;
-    }
-    if (status.raft.durable_index < budget->cluster->checker.commit) return;
-    if (status.raft.durable_index == tracked->recovered_index) return;
-    /* Until the end of recovery is on disk, a crash would resume it. */
-    struct raft_state saved;
-    if (!sim_files_read_state(disk_of(budget, number), &saved) || saved.recovering) return;
+    if (status.recovering || status.raft.durable_index < budget->cluster->checker.commit) return;
     /* A member that was down may be the only one that knows of an incarnation missing from the node's files. The node
        would then reenter recovery (docs/design/recovery.md). */
     if (tracked->incarnation_lost && !others_know_incarnation(budget, number, 0)) return;

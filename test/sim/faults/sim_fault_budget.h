@@ -3,8 +3,8 @@
  *
  * The fault budget tracks which members have intact durable replicas, and enforces three rules:
  *
- * 1. Replicas. A corrupted member is *suspect* until it has restarted, has left recovery (raft.h, 'Recovering'), has
- *    written a batch since then, and holds all committed entries. At most (n - 1) / 2 members are suspect at a time.
+ * 1. Replicas. A corrupted member is *suspect* until it has restarted, no longer reports that it is recovering
+ *    (raft.h, 'Recovering'), and holds all committed entries. At most (n - 1) / 2 members are suspect at a time.
  *    Committed entries are on a majority, so at least one healthy member has them, and the healthy members form a
  *    quorum with intact votes.
  * 2. Evidence. Recovery can distinguish corruption from a torn write only if evidence remains. If a sector of the last
@@ -89,11 +89,9 @@ struct sim_budget_node {
     bool only_wiped; /* nothing was corrupted since its disk was wiped */
     /* Its files may lack an incarnation; lasts until all others have persisted its current one. */
     bool incarnation_lost;
-    uint64_t starts;          /* number of starts when the last corruption happened */
-    uint64_t recovered_start; /* the start in which it was seen recovered, and its durable index then */
-    raft_index recovered_index;
+    uint64_t starts;        /* number of starts when the last corruption happened */
     bool joined;            /* it was once seen not recovering, and has written a batch since */
-    uint64_t joining_start; /* like recovered_start, until it has joined */
+    uint64_t joining_start; /* the start in which it was seen not recovering, and its durable index then */
     raft_index joining_index;
     bool lose_armed;     /* the next sync of a file that may lose a sector loses one */
     bool misread_armed;  /* the next read may return another sector */
@@ -125,6 +123,9 @@ void sim_budget_free(struct sim_fault_budget *budget);
 bool sim_budget_corrupt(struct sim_fault_budget *budget, unsigned node, enum sim_corruption kind);
 /* Deletes a segment or a snapshot of a running node. Returns false if that isn't allowed now. */
 bool sim_budget_delete_file(struct sim_fault_budget *budget, unsigned node);
+/* Restarts the node without its last segment, the metadata of its log, or its snapshot. Returns false unless all
+   members are healthy, and the cluster can do without this one. */
+bool sim_budget_lose_file(struct sim_fault_budget *budget, unsigned node);
 /* Wipes the node's disk by the safe procedure: one node at a time, while all others are healthy. Returns false if that
    isn't possible now. */
 bool sim_budget_wipe(struct sim_fault_budget *budget, unsigned node, time_ns down_for);

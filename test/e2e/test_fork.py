@@ -75,6 +75,7 @@ class ForkTest(e2e.TestCase):
         for node in nodes:
             node.kill()
         self.start_until(survivor, IGNORED)
+        self.assertIn("start it once without the flag, stop it, and start it again with the flag", survivor.log())
         survivor.stop()
 
         survivor.flags.remove("--force-new-cluster")

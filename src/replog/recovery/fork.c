@@ -21,6 +21,17 @@ static const char *fork_objection(const struct startup *startup, const struct ra
     return replog == NULL || replog_consensus(replog).last_index == 0 ? "it has no data" : NULL;
 }
 
+/* Returns what the operator can do about an objection. */
+static const char *fork_advice(const struct member_config *config, const struct raft_state *state)
+{
+    if (!config->force_new_cluster) return "if the quorum is lost, run `coracle recover` to see your options";
+    if (startup_wants_fork(config, state))
+        return "remove --force-new-cluster from the settings; if the quorum is lost, run `coracle recover` to see your "
+               "options";
+    return "remove --force-new-cluster from the settings; if the quorum is lost and this node must become a cluster of "
+           "one, start it once without the flag, stop it, and start it again with the flag";
+}
+
 /* Returns true if only step 1 is on disk. A member that is left alone by `member remove` always has that entry in its
    log, because nobody else could have committed it. */
 static bool fork_is_interrupted(const struct raft_state *state, const struct replog *replog)
@@ -90,6 +101,7 @@ enum error fork_at_startup(const struct startup *startup, struct raft_state *sta
 {
     const struct member_config *config = startup->config;
     const char *objection = fork_objection(startup, state, replog);
+    const char *advice = fork_advice(config, state);
     bool has_flag_changed = state->had_force_flag != config->force_new_cluster;
     state->had_force_flag = config->force_new_cluster;
 
@@ -106,8 +118,7 @@ enum error fork_at_startup(const struct startup *startup, struct raft_state *sta
 
     if (config->force_new_cluster || config->fork_requested) {
         logger_warn(startup->ports->logger, "this node doesn't fork, and starts as usual",
-                    "reason=\"%s\" advice=\"%sif the quorum is lost, run `coracle recover` to see your options\"",
-                    objection, config->force_new_cluster ? "remove --force-new-cluster from the settings; " : "");
+                    "reason=\"%s\" advice=\"%s\"", objection, advice);
     }
     if (!has_flag_changed) return ERR_OK;
     if (replog != NULL) wal_save_identity(startup->wal);

@@ -5,8 +5,8 @@
 #include <sys/param.h>
 
 #include "backup/archive/base_backup.h"
+#include "backup/restore/etcd_data.h"
 #include "backup/timestamp.h"
-#include "base/check.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "kv/kv_snapshot.h"
@@ -23,6 +23,8 @@ struct archive_state {
     struct snapshot_header header;
     uint64_t cluster_id, timeline, newest_timeline;
     uint64_t highest_revision; /* in the entire archive */
+    /* The recovery target in a snapshot, whose store also has the later revisions. 0 if this is from an archive. */
+    store_revision snapshot_revision;
     struct store *store;
     struct store_loader *loader;
     struct store *later_leases; /* the leases that replayed changes refer to; a TTL of 0 means unknown */
@@ -534,10 +536,79 @@ uint64_t archive_state_input_bytes(const struct archive *archive)
            MIN(archive_listed_bytes(archive, backup->first_file, archive->last_number), backup_bytes / 2 + (64u << 20));
 }
 
+/* ---- loading a snapshot ---- */
+
+/* Returns false with the reason in `problem`. */
+static bool read_snapshot_into_state(const char *path, struct archive_state *state, struct buffer *problem)
+{
+    char text[ERROR_TEXT_BYTES], *database = etcd_data_find(path);
+    struct snapshot_summary summary;
+    enum error error = database != NULL ? etcd_data_read_backup(database, load_base_backup_chunk, state, text)
+                                        : snapshot_file_read(path, load_base_backup_chunk, state, &summary, text);
+    mem_free(database);
+    if (error == ERR_OK) return true;
+
+    if (text[0] == '\0') return buffer_fail(problem, "%s: the keys or leases are inconsistent\n", path);
+    return buffer_fail(problem, "%s\n", text);
+}
+
+/* Returns false with the reason in `problem`. A `revision` of 0 chooses the last one. */
+static bool choose_snapshot_revision(const char *path, struct archive_state *state, store_revision revision,
+                                     struct buffer *problem)
+{
+    store_revision first = MAX(store_compacted_revision(state->store), 1), last = store_current_revision(state->store);
+    state->snapshot_revision = revision > 0 ? revision : last;
+    if (state->snapshot_revision >= first && state->snapshot_revision <= last) return true;
+
+    return buffer_fail(problem, "%s has only revisions %" PRId64 " to %" PRId64 ". Revision %" PRId64 " %s\n", path,
+                       first, last, revision,
+                       revision < first ? "was compacted before it was saved; use an older snapshot"
+                                        : "is newer than the snapshot");
+}
+
+struct archive_state *archive_state_load_snapshot(const char *path, struct recovery_target target_point,
+                                                  struct buffer *problem)
+{
+    if (target_point.has_time) {
+        buffer_append_format(problem,
+                             "%s is a snapshot, which has revisions but no times. List its revisions with `coracle "
+                             "history`, without --at, and pass one to `get` or `undo` as --rev=N\n",
+                             path);
+        return NULL;
+    }
+    if (target_point.timeline > 1) {
+        buffer_append_format(problem, "%s is a snapshot, which has only timeline 1\n", path);
+        return NULL;
+    }
+
+    struct archive_state *state = mem_alloc(sizeof *state);
+    *state =
+        (struct archive_state){.timeline = 1, .newest_timeline = 1, .store = store_new(), .later_leases = store_new()};
+    if (read_snapshot_into_state(path, state, problem) &&
+        choose_snapshot_revision(path, state, target_point.revision, problem))
+        return state;
+    archive_state_free(state);
+    return NULL;
+}
+
+/* ---- reading the state ---- */
+
 struct archive_point archive_state_point(const struct archive_state *state)
 {
-    return (struct archive_point){state->cluster_id, state->timeline, state->newest_timeline,
-                                  store_current_revision(state->store), state->complete_until_ms};
+    bool is_snapshot = state->snapshot_revision != 0;
+    return (struct archive_point){
+        .cluster_id = state->cluster_id,
+        .timeline = state->timeline,
+        .newest_timeline = state->newest_timeline,
+        .revision = is_snapshot ? state->snapshot_revision : store_current_revision(state->store),
+        .time_ms = state->complete_until_ms,
+        .is_snapshot = is_snapshot,
+    };
+}
+
+const struct store *archive_state_store(const struct archive_state *state)
+{
+    return state->store;
 }
 
 void archive_state_warn(const struct archive_state *state, const struct observer *observer)
@@ -554,7 +625,9 @@ void archive_state_warn(const struct archive_state *state, const struct observer
 const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *state,
                                                        const Etcdserverpb__RangeRequest *request)
 {
+    store_revision newest = archive_state_point(state).revision;
     struct range_request range = {
+        .revision = request->revision > 0 ? request->revision : newest,
         .key = proto_bytes(request->key),
         .range_end = proto_bytes(request->range_end),
         .limit = request->limit,
@@ -567,13 +640,14 @@ const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *sta
         .create_max = request->max_create_revision,
     };
     struct range_result result;
-    CHECK(range_collect(state->store, &range, &result) == ERR_OK);
+    if (range.revision > newest || range_collect(state->store, &range, &result) != ERR_OK) return NULL;
+
     arena_reset(&state->response);
     Etcdserverpb__RangeResponse *response = arena_alloc(&state->response, sizeof *response);
     etcdserverpb__range_response__init(response);
     response->header = arena_alloc(&state->response, sizeof *response->header);
     etcdserverpb__response_header__init(response->header);
-    response->header->revision = store_current_revision(state->store);
+    response->header->revision = newest;
     response->count = (int64_t)result.count;
     response->more = result.more;
     response->n_kvs = result.record_count;

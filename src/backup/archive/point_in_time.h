@@ -28,6 +28,11 @@ struct archive_state;
    which may outlive the archive. */
 struct archive_state *archive_state_load(struct archive *archive, struct recovery_target target_point,
                                          struct buffer *problem);
+/* Loads a snapshot instead of an archive: a file from `etcdctl snapshot save` or `coracle backup`. It has the revisions
+   since the last compaction, no times, and only timeline 1. Fails like archive_state_load, also if the file is corrupt,
+   or is an etcd database without a checksum. The state is only for reading: it must not be written, visited or jumped. */
+struct archive_state *archive_state_load_snapshot(const char *path, struct recovery_target target_point,
+                                                  struct buffer *problem);
 /* Estimates the size of the newest state: its uncompressed base backup, plus some growth for later changes. */
 uint64_t archive_state_input_bytes(const struct archive *archive);
 /* Accepts NULL. */
@@ -39,14 +44,18 @@ struct archive_point {
     uint64_t timeline, newest_timeline; /* the timeline of this state, and the newest timeline in the archive */
     store_revision revision;
     uint64_t time_ms; /* the state includes every change from before this Unix time */
+    bool is_snapshot; /* if so, cluster_id and time_ms are 0, and both timelines are 1 */
 };
 struct archive_point archive_state_point(const struct archive_state *state);
 /* Warns if the state's users or leases might differ from those at the recovery target. */
 void archive_state_warn(const struct archive_state *state, const struct observer *observer);
-/* Serves a range request from the restored state, ignoring the request's revision. The response is valid until the next
-   archive_state_range. */
+/* Serves a range request at the request's revision, or at the state's if the request has none. Returns NULL if that
+   revision is after the state's, or the state's history doesn't reach back to it. A snapshot keeps its history, but a
+   state from an archive usually has none. The response is valid until the next archive_state_range. */
 const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *state,
                                                        const Etcdserverpb__RangeRequest *request);
+/* Returns the state's store, borrowed. That of a snapshot also has the revisions after the recovery target. */
+const struct store *archive_state_store(const struct archive_state *state);
 /* Passes the state to `consume` as snapshot chunks. Returns ERR_IO if `consume` returns false. */
 enum error archive_state_write(struct archive_state *state, snapshot_chunk_consumer *consume, void *user,
                                struct snapshot_summary *out);

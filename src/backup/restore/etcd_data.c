@@ -188,6 +188,24 @@ enum error etcd_data_read(const char *database, snapshot_chunk_consumer *consume
     return error;
 }
 
+enum error etcd_data_read_backup(const char *path, snapshot_chunk_consumer *consume, void *user,
+                                 char text[static ERROR_TEXT_BYTES])
+{
+    struct mapped_file file;
+    char what[ERROR_TEXT_BYTES] = "";
+    text[0] = '\0';
+    enum error error = map_file(path, &file, text);
+    if (error == ERR_OK && file.bytes.size % SNAPSHOT_COPY_ALIGNMENT == 0) {
+        error = error_format(what, ERR_CORRUPT_FILE,
+                             "the file doesn't end with a SHA-256 checksum, so it is truncated, or it is a copy of a "
+                             "member's database. Use a complete file from `etcdctl snapshot save`");
+    }
+    if (error == ERR_OK) error = etcd_db_read_unvalidated(file.bytes, consume, user, what);
+    if (what[0] != '\0') snprintf(text, ERROR_TEXT_BYTES, "%.300s: %.400s", path, what);
+    unmap_file(&file);
+    return error;
+}
+
 enum error etcd_data_log_end(const char *data_dir, struct log_end *out, char text[static ERROR_TEXT_BYTES])
 {
     char *database = path_join(data_dir, "member/snap/db"), *directory = path_join(data_dir, "member/wal");

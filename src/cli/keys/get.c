@@ -1,4 +1,4 @@
-/* get.c - `coracle get`: prints keys and values, from the cluster or from an archive. */
+/* get.c - `coracle get`: prints keys and values, from the cluster, an archive or a snapshot. */
 #include <inttypes.h>
 
 #include "backup/key_pages.h"
@@ -214,6 +214,7 @@ static int run_get(struct call_run *run)
     if (archive.location != NULL) {
         archived = history_load_archive(run, &archive, at_time, request->revision);
         if (archived == NULL) return run->exit_code;
+        request->revision = archive_state_point(archived).revision;
     } else if (at_time != NULL) {
         const json_t *page = history_query_at(run, proto_bytes(request->key), at_time);
         if (page == NULL) return run->exit_code;
@@ -262,6 +263,7 @@ const struct call get_calls[] = {
          "With --separator, lists one level of a tree: the keys and common prefixes directly under KEY.\n",
      .examples = "  coracle get message\n"
                  "  coracle get message --at=14:02\n"
+                 "  coracle get message --archive=snapshot.db --rev=1200\n"
                  "  coracle get config/app --raw > app.json\n"
                  "  coracle get services/ --prefix --keys-only\n"
                  "  coracle get services/ --separator=/\n"

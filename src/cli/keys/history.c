@@ -5,6 +5,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "backup/storage/free_space.h"
@@ -25,6 +27,7 @@
 #define PATH_BYTES_MAX (60u * 1024)
 /* A key of this size fits into a path even if every byte is percent-encoded. */
 #define KEY_BYTES_THAT_FIT (16u * 1024)
+#define PAGE_CHANGES 1000u
 
 /* Appends the URL path that requests the first page of changes to a key or a prefix. If `at` isn't NULL, only changes
    before that time are requested. Records a usage error in `run` if the time is invalid or the key is too long. */
@@ -56,7 +59,9 @@ static const json_t *history_query(struct call_run *run, struct bytes path, stru
         if (session_error(run->session) == ERR_COMPACTED && !run->remote.json) {
             fputs("To read older history from an archive, add --archive=TARGET.\n", stderr);
         } else if (session_error(run->session) == ERR_INTERNAL && !run->remote.json) {
-            fputs("If this is an etcd, only its archive knows the times of changes: add --archive=TARGET.\n", stderr);
+            fputs("If this is an etcd, only its archive knows the times of changes: add --archive=TARGET.\n"
+                  "Without an archive, run `etcdctl snapshot save FILE` now, and add --archive=FILE.\n",
+                  stderr);
         }
         return NULL;
     }
@@ -80,6 +85,12 @@ const json_t *history_query_at(struct call_run *run, struct bytes key, const cha
     return page;
 }
 
+bool history_archive_is_snapshot(const struct history_archive *archive)
+{
+    struct stat status;
+    return archive->location != NULL && stat(archive->location, &status) == 0 && S_ISREG(status.st_mode);
+}
+
 struct archive_state *history_load_archive(struct call_run *run, const struct history_archive *archive, const char *at,
                                            store_revision revision)
 {
@@ -88,7 +99,16 @@ struct archive_state *history_load_archive(struct call_run *run, const struct hi
         at != NULL && run->problem.size == 0 && timestamp_parse(at, time(NULL), &point.time_s, &run->problem);
     if (!call_connect(run, false)) return NULL;
     os_overflow_enable(&(struct os_overflow_config){.strict_reserve_bytes = free_space_reserve_bytes});
-    struct archive_state *state = cli_archive_load(archive->location, archive->key_file, point);
+
+    struct archive_state *state;
+    if (history_archive_is_snapshot(archive)) {
+        struct buffer problem = {0};
+        state = archive_state_load_snapshot(archive->location, point, &problem);
+        if (state == NULL) cli_print_error(buffer_bytes(&problem));
+        buffer_free(&problem);
+    } else {
+        state = cli_archive_load(archive->location, archive->key_file, point);
+    }
     if (state == NULL) run->exit_code = CLI_FAILED;
     return state;
 }
@@ -133,7 +153,7 @@ static void append_archive_check(const struct history_archive *archive, struct b
     buffer_append_byte(out, '`');
 }
 
-/* An iterator over an archive's changes. The caller sets the first four fields, and zeroes the rest. */
+/* An iterator over the changes in an archive or a snapshot. The caller sets the first four fields, and zeroes the rest. */
 struct archived_changes {
     const struct history_archive *from;
     struct bytes key;
@@ -145,6 +165,10 @@ struct archived_changes {
     uint64_t number; /* the number of the next change file to read; 0 if there is none */
     uint32_t corrupt_count;
     bool has_reached_time; /* a change file with data from before `at` has been read */
+
+    struct archive_state *snapshot;     /* the caller frees it */
+    uint64_t position;                  /* for a prefix: the position in the snapshot's history to continue from */
+    const struct store_record *version; /* for a key: its next older version, or NULL */
 };
 
 static void append_archived_change(const struct archive_change *change, struct buffer *out)
@@ -246,6 +270,62 @@ static const json_t *archived_changes_next(struct call_run *run, struct archived
         }
     }
     json_append_format(&out, "],'next':%s}", query->number != 0 ? "more" : "");
+    const json_t *page = json_parse(buffer_bytes(&out), arena, NULL);
+    buffer_free(&out);
+    return page;
+}
+
+/* ==== changes from a snapshot ==== */
+
+/* Returns the next older change that matches the query, or NULL if there is none. As in GET /v1/history, the versions
+   of a single key end with the one that it had at the compacted revision, however old that is. */
+static const struct store_record *snapshot_changes_take(struct archived_changes *query)
+{
+    const struct store *store = archive_state_store(query->snapshot);
+    for (;;) {
+        const struct store_record *record =
+            query->is_prefix ? store_history_before(store, query->position) : query->version;
+        if (record == NULL) return NULL;
+
+        bool is_oldest = record->mod_revision <= store_compacted_revision(store);
+        if (query->is_prefix) {
+            query->position--;
+        } else {
+            query->version = is_oldest ? NULL : store_record_previous(record);
+        }
+        /* A deletion at the compacted revision can't be undone, and may be a placeholder (store_snapshot.h). */
+        if (is_oldest && store_record_is_tombstone(record)) continue;
+        if (bytes_has_prefix(store_record_key(record), query->key)) return record;
+    }
+}
+
+/* Like archived_changes_next, for a snapshot. Its changes have no times. */
+static const json_t *snapshot_changes_next(struct call_run *run, struct archived_changes *query, struct arena *arena)
+{
+    if (query->snapshot == NULL) {
+        query->snapshot = history_load_archive(run, query->from, query->at, 0);
+        if (query->snapshot == NULL) return NULL;
+        const struct store *store = archive_state_store(query->snapshot);
+        query->position = store_history_end(store, store_current_revision(store));
+        if (!query->is_prefix) query->version = store_last_change(store, query->key, store_current_revision(store));
+    }
+
+    struct buffer out = {0};
+    json_append_format(&out, "{'changes':[");
+    const struct store_record *record = NULL;
+    for (uint32_t count = 0; count < PAGE_CHANGES && (record = snapshot_changes_take(query)) != NULL; count++) {
+        int64_t version = store_record_version(record), lease = (int64_t)store_record_lease(record);
+        json_append_format(&out, ",{");
+        json_append_data(&out, "k", store_record_key(record));
+        json_append_format(&out, ",'revision':%ld,'op':%s", record->mod_revision,
+                           version == 0   ? "delete"
+                           : version == 1 ? "create"
+                                          : "change");
+        if (version > 0) json_append_format(&out, ",'size':%u", record->value_bytes);
+        if (lease != 0) json_append_format(&out, ",'lease':'%ld'", lease);
+        json_append_format(&out, "}");
+    }
+    json_append_format(&out, "],'next':%s}", record != NULL ? "more" : "");
     const json_t *page = json_parse(buffer_bytes(&out), arena, NULL);
     buffer_free(&out);
     return page;
@@ -566,14 +646,11 @@ static void writers_append_note(const struct writers *writers, struct buffer *ou
 {
     if (!writers->lacks_some) return;
     const struct buffer *without = &writers->without_log, *unreachable = &writers->unreachable;
-    if (!writers->queries_members) {
-        buffer_append_string(out,
-                             "To see who made each change, pass all nodes' audit logs as --audit-log=FILE,FILE.\n");
-    } else if (writers->is_denied) {
+    if (writers->is_denied) {
         buffer_append_string(out, "Only root may see who made a change.\n");
     } else if (!writers->has_log && without->size > 0 && unreachable->size == 0) {
         buffer_append_string(out, "The nodes don't record who made a change, because they keep no audit log.\n");
-    } else {
+    } else if (writers->queries_members) { /* an archive or a snapshot may be from an etcd, which has no audit log */
         if (without->size > 0)
             buffer_append_format(out, "Members without an audit log: %.*s. ", (int)without->size, without->data);
         if (unreachable->size > 0)
@@ -585,8 +662,6 @@ static void writers_append_note(const struct writers *writers, struct buffer *ou
 }
 
 /* ==== the command ==== */
-
-#define PAGE_CHANGES 1000u
 
 static struct history_archive archive;
 static bool is_prefix;
@@ -672,13 +747,18 @@ static int run_history(struct call_run *run)
     history_append_path(run, key, is_prefix, at, &path);
     buffer_append_format(&path, "&limit=%" PRIu64, limit > 0 && limit < PAGE_CHANGES ? limit + 1 : PAGE_CHANGES);
     uint64_t printed = 0;
-    bool is_cut = false;
+    bool is_cut = false, is_snapshot = history_archive_is_snapshot(&archive);
     struct archived_changes archived = {.from = &archive, .key = key, .is_prefix = is_prefix, .at = at};
     const json_t *page;
     do {
         arena_reset(&arena);
-        page = archive.location != NULL ? archived_changes_next(run, &archived, &arena)
-                                        : history_query(run, buffer_bytes(&path), &arena);
+        if (is_snapshot) {
+            page = snapshot_changes_next(run, &archived, &arena);
+        } else if (archive.location != NULL) {
+            page = archived_changes_next(run, &archived, &arena);
+        } else {
+            page = history_query(run, buffer_bytes(&path), &arena);
+        }
         if (page != NULL) is_cut = print_history_page(page, run->remote.json, writers, &printed);
         buffer_set(&path, bytes_of_string(json_get_text(page, "next")));
     } while (path.size > 0 && !is_cut);
@@ -688,7 +768,11 @@ static int run_history(struct call_run *run)
             buffer_append_string(&note, is_prefix ? "No changes under this prefix. "
                                                   : "No versions of this key; to search by prefix, add --prefix. ");
         if (is_cut) buffer_append_string(&note, "There are older changes; --limit=0 prints all. ");
-        if (archive.location != NULL) {
+        if (is_snapshot) {
+            const struct store *store = archive_state_store(archived.snapshot);
+            buffer_append_format(&note, "The snapshot has revisions %" PRId64 " to %" PRId64 ", and no times.\n",
+                                 MAX(store_compacted_revision(store), 1), store_current_revision(store));
+        } else if (archive.location != NULL) {
             append_archive_check(&archive, &note);
             buffer_append_string(&note, " shows how far back the archive goes.\n");
         } else {
@@ -702,6 +786,7 @@ static int run_history(struct call_run *run)
     buffer_free(&path);
     arena_free(&arena);
     archive_close(archived.archive);
+    archive_state_free(archived.snapshot);
     return run->exit_code;
 }
 
@@ -728,6 +813,7 @@ const struct call history_calls[] = {
          "restarts. For older changes, pass the nodes' audit log files as --audit-log.\n",
      .examples = "  coracle history app/color\n"
                  "  coracle history app/ --prefix\n"
+                 "  coracle history app/ --prefix --archive=snapshot.db\n"
                  "  coracle history \"\" --prefix --at=14:03 --limit=10\n",
      .flags = CALL_FLAGS(history_flags),
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,

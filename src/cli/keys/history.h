@@ -13,21 +13,24 @@
    read permission for `key`. */
 const json_t *history_query_at(struct call_run *run, struct bytes key, const char *at);
 
-/* The flags for reading from an archive instead of the cluster. */
+/* The flags for reading from an archive or a snapshot instead of the cluster. */
 struct history_archive {
     const char *location, *key_file; /* NULL if the flag isn't given */
     uint64_t timeline;               /* 0 if it isn't given */
 };
 #define HISTORY_ARCHIVE_ROWS(archive)                                                                                  \
     OPT_TEXT("archive", &(archive)->location, "TARGET",                                                                \
-             "Read from this archive (see `coracle archive`) instead of the cluster."),                                \
+             "Read from this archive (see `coracle archive`) instead of the cluster. It may also be a file from "      \
+             "`etcdctl snapshot save` or `coracle backup`, which has revisions but no times."),                        \
         OPT_NUMBER("timeline", &(archive)->timeline, "N",                                                              \
                    "Read this timeline of the archive; `coracle archive check` lists them.", .low = 1,                 \
                    .high = ARCHIVE_NUMBER_MAX),                                                                        \
         ARCHIVE_KEY_ROW(&(archive)->key_file)
+/* Returns true if --archive names a file, which is read as a snapshot. Doesn't open the file. */
+bool history_archive_is_snapshot(const struct history_archive *archive);
 /* Loads the archive's state at the time `at` if that isn't NULL, else at `revision` if that isn't 0, else the newest
-   state. Also creates the session, without connecting. The caller frees the state. On failure, prints the error and
-   returns NULL. */
+   state. A snapshot has no times, so it fails with `at`. Also creates the session, without connecting. The caller frees
+   the state. On failure, prints the error and returns NULL. */
 struct archive_state *history_load_archive(struct call_run *run, const struct history_archive *archive, const char *at,
                                            store_revision revision);
 

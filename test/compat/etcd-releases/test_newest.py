@@ -5,7 +5,7 @@ them, which takes some minutes."""
 # needs: go openssl
 
 from support import cluster as e2e
-from support import etcd_archive_cases, etcd_beside_cases, etcd_migration_cases, mirrors, tour
+from support import etcd_archive_cases, etcd_beside_cases, etcd_migration_cases, etcd_snapshot_cases, mirrors, tour
 from support.real_etcd import Etcd, build_programs
 
 RELEASES = "3.5.37, 3.6.18, 3.7.5"
@@ -29,7 +29,8 @@ class MirrorIntoEtcd(mirrors.RaceTest):
 
 
 def load_tests(loader, *_):
-    cases = etcd_migration_cases.Migration, etcd_archive_cases.ArchiveTest, etcd_beside_cases.Beside, MirrorIntoEtcd, Etcdctl
+    cases = [etcd_migration_cases.Migration, etcd_archive_cases.ArchiveTest, etcd_snapshot_cases.SnapshotTest]
+    cases += [etcd_beside_cases.Beside, MirrorIntoEtcd, Etcdctl]
     return loader.suiteClass(
         loader.loadTestsFromTestCase(type(f"{case.__name__}_{release.replace('.', '_')}", (case,), {"release": release}))
         for release in RELEASES.split(", ")

@@ -347,7 +347,7 @@ export async function show(page, address, signal) {
     foot.append(
       button("New key", () => create(folder, open)),
       folder.length > 0 && items.length > 0 ? button("Delete folder", tell(() => removeFolder(folder, refresh))) : "",
-      folder.length > 0 ? button("Undo…", tell(() => undo(folder, refresh))) : "",
+      folder.length > 0 ? button("Undo…", tell(() => undo(folder))) : "",
       next ? h("a", { class: "next", href: `${folderAddress(folder)}?after=${/after=([^&]*)/.exec(next)[1]}` }, "Next page") : "",
     );
   } catch (error) {

@@ -1,31 +1,26 @@
-// Reverts a folder to an earlier time, as `coracle undo` does. Each write has the condition that its key is still as the plan shows
-// it, so no concurrent change is lost.
+// Previews what reverting a folder to an earlier time would change, and shows the `coracle undo` command that does it. This page
+// writes nothing.
 
-import { call, decode, fromBase64, get, prefixEnd, toAddress, toBase64 } from "./api.js";
+import { call, fromBase64, get, prefixEnd, toAddress, toBase64 } from "./api.js";
 import { ask, datesOfLocal, h, keyText, formatTime, number, plural } from "./dom.js";
 
-// The plan is in the page's memory. Larger folders are left to the command.
+// The plan is in the page's memory. Larger folders get no preview.
 const KEYS_MAX = 10000;
 const BYTES_MAX = 32e6;
-// Within the default limits of a node. A transaction that is rejected is split in half.
-const TXN_STEPS = 100;
-const TXN_CHARACTERS = 600000;
 const OFFERED_CHANGES = 5;
 const COUNTED_KEYS = 100;
 const SEARCHED_PAGES = 30;
 
-// For each action: the color, and the words before and after it was done.
+// For each action: its color and its name. Destructive ones come first.
 const ACTIONS = {
-  recreate: ["put", "recreate", "recreated"],
-  overwrite: ["", "overwrite", "overwritten"],
-  delete: ["del", "delete", "deleted"],
-  expired: ["left", "lease expired", "skipped (lease expired or revoked)"],
-  leased: ["left", "has a lease", "skipped (has a lease)"],
-  conflict: ["left", "modified concurrently", "skipped (modified concurrently)"],
+  leased: ["left", "has a lease"],
+  expired: ["left", "lease expired"],
+  delete: ["del", "delete"],
+  overwrite: ["", "overwrite"],
+  recreate: ["put", "recreate"],
 };
 
 const nameOf = (change) => formatTime(change.time) ?? `revision ${number(change.revision)}`;
-const isToDo = (step) => ACTIONS[step.action][0] !== "left";
 const countOf = (steps, action) => steps.filter((step) => step.action === action).length;
 const sizeOf = (kv) => (kv ? Math.floor(kv.key.replaceAll("=", "").length * 0.75) + Math.floor((kv.value ?? "").replaceAll("=", "").length * 0.75) : 0);
 
@@ -62,14 +57,6 @@ async function readAll(range, revision, limit) {
   return null;
 }
 
-/** Throws if the steps would take the folder over its quota. */
-function checkQuota({ quota, keys, bytes }, steps) {
-  const created = countOf(steps, "recreate");
-  const after = { keys: keys + created - countOf(steps, "delete"), bytes: steps.reduce((sum, step) => sum + step.growth, bytes) };
-  const full = created > 0 && ["keys", "bytes"].find((unit) => quota?.[unit] && after[unit] > quota[unit]);
-  if (full) throw new Error(`Nothing was changed: afterward, the folder would exceed its quota of ${number(quota[full])} ${full}.`);
-}
-
 /** Returns the steps and the number of keys that stay, or null if the folder is too large. */
 async function makePlan(folder, revision, onlyDeleted) {
   const range = { key: toBase64(folder), range_end: toBase64(prefixEnd(folder)) };
@@ -86,99 +73,53 @@ async function makePlan(folder, revision, onlyDeleted) {
   for (const key of keys) {
     const [old, present] = [then.get(key), now.get(key)];
     if (present && (onlyDeleted || (old && old.value === present.value && old.lease === present.lease))) continue;
-    const { value, lease } = old ?? {};
+    const lease = old?.lease;
     if (lease && !leases.has(lease)) leases.set(lease, (await call("lease/timetolive", { ID: lease })).TTL !== "-1");
     // A key with a lease may be a lock, which must be neither revived nor taken from its holder.
     const action = present?.lease || leases.get(lease) ? "leased" : lease ? "expired" : !present ? "recreate" : old ? "overwrite" : "delete";
-    steps.push({ action, key, value, revision: present?.mod_revision ?? 0, growth: sizeOf(old) - sizeOf(present) });
+    steps.push({ action, key });
   }
-  // Steps that free space go first, so that a quota that fits the result doesn't stop the undo halfway.
-  steps.sort((a, b) => (a.growth > 0) - (b.growth > 0));
-  checkQuota(usage, steps.filter(isToDo));
-  return { steps, unchanged: keys.size - steps.length, revision: counts[0].header.revision, target: revision, onlyDeleted };
+  return { steps, unchanged: keys.size - steps.length };
 }
 
-/** If the steps fail as one transaction, bisects them to find the conflicting key. */
-async function applySteps(steps) {
-  const compare = steps.map(({ key, revision }) => ({ key, target: "MOD", result: "EQUAL", mod_revision: revision }));
-  const success = steps.map(({ action, key, value }) => (action === "delete" ? { request_delete_range: { key } } : { request_put: { key, value } }));
-  try {
-    if ((await call("kv/txn", { compare, success })).succeeded) return steps.forEach((step) => (step.done = true));
-  } catch (error) {
-    if (!(steps.length > 1 && [400, 413].includes(error.status))) throw error;
-  }
-  if (steps.length > 1) {
-    await applySteps(steps.slice(0, steps.length >> 1));
-    return applySteps(steps.slice(steps.length >> 1));
-  }
-  // If the key already has the target state, an earlier attempt's response was lost, or another client made the same change.
-  const [step] = steps;
-  const present = (await call("kv/range", { key: step.key })).kvs?.[0];
-  step.done = step.action === "delete" ? !present : present != null && present.value === step.value && !present.lease;
-  if (!step.done) step.action = "conflict";
-}
-
-function nextSteps(steps) {
-  let size = 0;
-  const open = steps.filter((step) => isToDo(step) && !step.done).slice(0, TXN_STEPS);
-  // Kubernetes' controllers can miss objects that share a revision (cli/keys/undo_plan.h).
-  if (open.some((step) => atob(step.key).startsWith("/registry/"))) return open.slice(0, 1);
-  return open.filter((step, i) => (size += 2 * step.key.length + (step.value?.length ?? 0)) < TXN_CHARACTERS || i === 0);
-}
-
-/** Lists the steps. Destructive ones come first. */
 function listOf(steps) {
-  const groups = ["conflict", "leased", "expired", "delete", "overwrite", "recreate"].map((action) => {
-    const [kind, word] = ACTIONS[action];
+  const groups = Object.entries(ACTIONS).map(([action, [kind, word]]) => {
     const names = steps.filter((step) => step.action === action).map((step) => keyText(fromBase64(step.key)).slice(0, 300).replaceAll("\n", "␊"));
     return h("div", { class: kind }, names.map((name) => `${word.padEnd(13)}  ${name}`).join("\n"));
   });
   return steps.length > 0 ? h("pre", { tabindex: 0, "aria-label": "Keys" }, groups) : "";
 }
 
+/** Quotes bytes as one word of a shell command. Bytes other than printable ASCII are escaped, so that they survive being copied. */
+function shellWord(data) {
+  const text = String.fromCharCode(...data);
+  if (/^[\w.:/-]+$/.test(text)) return text;
+  if (/^[ -~]+$/.test(text)) return `'${text.replaceAll("'", "'\\''")}'`;
+  return `$'${toAddress(data).replaceAll("%", "\\x")}'`;
+}
+
 function commandFor(folder, revision, onlyDeleted) {
-  const plain = /^[\w.:/][\w.:/-]*$/.test(decode(folder) ?? "");
-  const prefix = plain ? decode(folder) : `-- $'${toAddress(folder).replaceAll("%", "\\x")}'`;
-  return h("pre", { tabindex: 0, class: "command" }, `coracle undo --rev=${revision}${onlyDeleted ? " --only-deleted" : ""} ${prefix}`);
+  // The shell would end the argument at that byte, and the command would revert a shorter prefix, with other keys.
+  if (folder.includes(0)) return h("p", {}, "This folder's name contains a zero byte, so it can't be passed to coracle undo.");
+  const word = shellWord(folder);
+  const endOfFlags = folder[0] === "-".charCodeAt(0) ? "-- " : "";
+  return [
+    h("p", {}, "To undo, run this command with this cluster's endpoints and your credentials. It prints its own plan, and asks for confirmation:"),
+    h("pre", { tabindex: 0, class: "command" }, `coracle undo --rev=${revision}${onlyDeleted ? " --only-deleted" : ""} ${endOfFlags}${word}`),
+  ];
 }
 
-function showOutcome(folder, plan, error, refresh) {
-  const done = plan.steps.filter((step) => step.done || !isToDo(step));
-  const parts = Object.keys(ACTIONS).filter((action) => countOf(done, action) > 0).map((action) => `${number(countOf(done, action))} ${ACTIONS[action][2]}`);
-  const left = plan.steps.length - done.length;
-  if (left > 0) parts.push(`${number(left)} not done`);
-  const fields = [h("p", {}, parts.join(", ") + "."), listOf(plan.steps.filter((step) => !isToDo(step))), h("p", { class: "small" }, "To revert this undo:"), commandFor(folder, plan.revision)];
-  if (error) fields.unshift(h("p", { class: "problem", role: "alert" }, error.message));
-  if (left > 0) fields.push(h("p", { class: "small" }, "To finish it:"), commandFor(folder, plan.target, plan.onlyDeleted));
-  ask(left > 0 ? "Stopped" : "Done", fields, [["Close", () => {}]]);
-  refresh();
-}
-
-function confirmPlan(folder, plan, when, chooser, refresh) {
-  const { steps } = plan;
-  const total = steps.filter(isToDo).length;
+function showPlan({ steps, unchanged }, when, command) {
   const stats = [["Recreate", "recreate"], ["Overwrite", "overwrite"], ["Delete", "delete"], ["Lease expired", "expired"]].map(([name, action]) => [name, countOf(steps, action)]);
-  const facts = h("dl", {}, [...stats, ["Unchanged", plan.unchanged]].map(([name, count]) => h("div", {}, h("dt", {}, name), h("dd", {}, number(count)))));
-  const note = countOf(steps, "expired") > 0 && h("p", { class: "small" }, "Keys whose lease has expired or was revoked are skipped. To recreate them, run coracle undo with --drop-leases.");
-  const leasedNote = countOf(steps, "leased") > 0 && h("p", { class: "small" }, "Keys with a lease may be locks, so they are skipped. To revert them, run coracle undo with --include-leased.");
-  const progress = h("progress", { max: total, value: 0, hidden: true, "aria-label": "Keys done" });
-  let running;
-  const run = async () => {
-    chooser.close();
-    progress.hidden = false;
-    dialog.querySelector(".buttons").lastChild.textContent = "Stop";
-    for (let next; dialog.open && (next = nextSteps(steps)).length > 0; ) {
-      await applySteps(next);
-      progress.value = total - steps.filter((step) => isToDo(step) && !step.done).length;
-    }
-  };
-  const actions = [...(total > 0 ? [[`Change ${plural(total, "key")}`, () => (running = run().catch((error) => error))]] : []), ["Back", () => {}]];
-  const dialog = ask(total > 0 ? `Revert to ${when}?` : "There is nothing to undo", [facts, listOf(steps), note, leasedNote, progress], actions);
-  dialog.addEventListener("close", () => running?.then((error) => showOutcome(folder, plan, error, refresh)));
+  const facts = h("dl", {}, [...stats, ["Unchanged", unchanged]].map(([name, count]) => h("div", {}, h("dt", {}, name), h("dd", {}, number(count)))));
+  const note = countOf(steps, "expired") > 0 && h("p", { class: "small" }, "Keys whose lease has expired or was revoked are skipped. To recreate them, add --drop-leases.");
+  const leasedNote = countOf(steps, "leased") > 0 && h("p", { class: "small" }, "Keys with a lease may be locks, so they are skipped. To revert them, add --include-leased.");
+  const fields = [facts, listOf(steps), steps.length > 0 && command, note, leasedNote];
+  ask(steps.length > 0 ? `Reverting to ${when}` : "There is nothing to undo", fields, [["Back", () => {}]]);
 }
 
-/** Asks for the time to revert the folder to, previews the changes, and applies them. */
-export async function undo(folder, refresh) {
+/** Asks for the time to revert the folder to, and previews the changes. */
+export async function undo(folder) {
   const address = `/v1/history?prefix=${toAddress(folder)}&limit=${COUNTED_KEYS}`;
   const { found, oldest } = await lastChanges(address);
   const radio = (value, checked) => h("input", { type: "radio", name: "to", value, checked });
@@ -212,8 +153,9 @@ export async function undo(folder, refresh) {
     const revision = change ? change.revision - 1 : (await get(`${address}&at=${at}`)).revision;
     const plan = await makePlan(folder, revision, onlyDeleted.checked);
     if (!chooser.open) return false;
-    if (plan) confirmPlan(folder, plan, change ? `before ${nameOf(change)}` : formatTime(at), chooser, refresh);
-    else ask("This folder is too large to undo in the console", [h("p", {}, "Run this command instead. It shows the changes, and asks for confirmation:"), commandFor(folder, revision, onlyDeleted.checked)], [["Close", () => {}]]);
+    const command = commandFor(folder, revision, onlyDeleted.checked);
+    if (plan) showPlan(plan, change ? `before ${nameOf(change)}` : formatTime(at), command);
+    else ask("This folder is too large for a preview", [command], [["Back", () => {}]]);
     return false;
   };
   const chooser = ask(`Undo changes in ${keyText(folder)}`, fields, [["Show what would change", review], ["Cancel", () => {}]]);

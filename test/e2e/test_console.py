@@ -387,26 +387,35 @@ class History(Console):
         self.call(self.node, "kv/put", {"key": encode(b"app/held"), "value": encode(b"new"), "lease": 2})
         self.browser.click("Show what would change")
         self.browser.wait_for(f"lease expired  app/{markup}", "dialog:last-of-type")
-        self.put(self.node, "app/00150", "newer")
-        self.browser.click("Change 300 keys")
-        self.browser.wait_for("299 recreated, 1 skipped (lease expired or revoked), 2 skipped (has a lease)", "dialog")
-        self.browser.wait_for("modified concurrently  app/00150", "dialog")
+        self.browser.wait_for("has a lease    app/held", "dialog:last-of-type")
+        self.run_command()
         del before[f"app/{markup}"], before["app/released"]
-        self.assertEqual(self.contents("app/"), {**before, "app/00150": "newer", "app/held": "new"})
-        self.browser.wait_for("301 keys · ")
+        self.assertEqual(self.contents("app/"), {**before, "app/held": "new"})
 
-    def test_an_undo_gives_each_object_of_kubernetes_its_own_revision(self):
-        for name in "abc":
-            self.call(self.node, "kv/put", {"key": encode(f"/registry/{name}".encode()), "value": encode(b"old")})
-        self.call(self.node, "kv/deleterange", {"key": encode(b"/registry/"), "range_end": encode(b"/registry0")})
-        deleted_at = self.node.cluster()["revision"]
-        self.open(self.node, "keys//registry/")
+    def test_the_command_of_an_undo_is_quoted_for_the_shell(self):
+        for folder in (b"it's $(echo a) \\ \"*\"!/", b"--all/", b"~/", "é\n'a/".encode(), b"\xffab/"):
+            with self.subTest(folder=folder):
+                deleted, newer = ({"key": encode(folder + name)} for name in (b"deleted", b"newer"))
+                self.call(self.node, "kv/put", deleted)
+                revision = int(self.call(self.node, "kv/deleterange", deleted)["header"]["revision"]) - 1
+                self.browser.open("about:blank")
+                self.open(self.node, "keys/" + "".join(f"%{byte:02x}" for byte in folder))
+                self.browser.click("Undo…")
+                self.browser.wait_for("deleted (revision", "dialog")
+                self.call(self.node, "kv/put", newer)
+                self.browser.run("document.querySelector('dialog [type=checkbox]').click()")
+                self.browser.click("Show what would change")
+                self.browser.wait_for(f"coracle undo --rev={revision} --only-deleted ", "dialog:last-of-type .command")
+                self.run_command()
+                self.assertEqual([self.call(self.node, "kv/range", key).get("count") for key in (deleted, newer)], ["1", "1"])
+
+    def test_an_undo_shows_no_command_that_would_revert_a_shorter_prefix(self):
+        self.call(self.node, "kv/put", {"key": encode(b"a\0b/new")})
+        self.open(self.node, "keys/a%00b/")
         self.browser.click("Undo…")
-        self.browser.wait_for("deleted", "dialog")
         self.browser.click("Show what would change")
-        self.browser.click("Change 3 keys")
-        self.browser.wait_for("3 recreated", "dialog")
-        self.assertEqual(self.node.cluster()["revision"], deleted_at + 3)
+        self.browser.wait_for("contains a zero byte", "dialog:last-of-type")
+        self.assertNotIn("--rev", self.browser.text("dialog:last-of-type"))
 
     def test_a_folder_goes_back_to_a_time(self):
         for key in ("app/changed", "app/deleted", "app/same"):
@@ -428,40 +437,15 @@ class History(Console):
         self.browser.wait_for("Unchanged", "dialog:last-of-type")
         plan = "Recreate 1 Overwrite 1 Delete 1 Lease expired 0 Unchanged 1 delete app/new overwrite app/changed recreate app/deleted"
         self.assertIn(plan, " ".join(self.browser.text("dialog:last-of-type").split()))
-        changed = self.contents("app")
-        self.browser.click("Change 3 keys")
-        self.browser.wait_for("1 recreated, 1 overwritten, 1 deleted.", "dialog")
-        self.assertEqual(self.contents("app"), {**before, "apple": "new"})
         self.run_command()
-        self.assertEqual(self.contents("app"), changed)
-
-    def test_an_undo_checks_the_quota_and_says_how_to_finish(self):
-        self.put_many(300)
-        before = self.contents("app/")
-        self.node.request("DELETE", "/v1/data?prefix=app/")
-        self.node.request("PUT", "/v1/quotas?prefix=app/&keys=299")
-        self.open(self.node, "keys/app/")
-        self.browser.click("Undo…")
-        self.browser.click("Show what would change")
-        self.browser.wait_for("would exceed its quota of 299 keys", "dialog .problem")
-
-        self.node.request("PUT", "/v1/quotas?prefix=app/&keys=300")
-        self.browser.click("Show what would change")
-        self.browser.wait_for("Unchanged", "dialog:last-of-type")
-        self.node.request("PUT", "/v1/quotas?prefix=app/&keys=250")
-        self.browser.click("Change 300 keys")
-        self.browser.wait_for("200 recreated, 100 not done.", "dialog")
-        self.browser.wait_for("prefix quota exceeded", "dialog .problem")
-
-        self.node.request("PUT", "/v1/quotas?prefix=app/&keys=300")
-        _, *arguments = self.browser.run("return [...document.querySelectorAll('dialog .command')].at(-1).innerText").split()
-        e2e.run(e2e.BINARY, *arguments, "--yes", f"--endpoints={self.node.endpoint()}")
-        self.assertEqual(self.contents("app/"), before)
+        self.assertEqual(self.contents("app"), {**before, "apple": "new"})
 
     def run_command(self):
-        """Runs the command that the dialog shows."""
-        program, *arguments = self.browser.text("dialog:last-of-type .command").split()
-        self.assertEqual((program, e2e.coracle(*arguments, "--yes", f"--endpoints={self.node.endpoint()}").returncode), ("coracle", 0))
+        """Checks that the dialog can only be left, and runs the command that it shows in a shell."""
+        self.assertEqual(self.browser.text("dialog:last-of-type .buttons"), "Back")
+        command = self.browser.text("dialog:last-of-type .command")
+        program = f'coracle() {{ "$0" "$1" --yes --endpoints={self.node.endpoint()} "${{@:2}}" >/dev/null; }}'
+        e2e.run("bash", "-c", f"{program}; {command}", e2e.BINARY)
 
     def test_a_large_folder_is_left_to_the_command(self):
         self.put_many(10_001)
@@ -473,7 +457,7 @@ class History(Console):
         self.browser.click("app/")
         self.browser.click("Undo…")
         self.browser.click("Show what would change")
-        self.browser.wait_for("too large to undo in the console", "dialog:last-of-type")
+        self.browser.wait_for("too large for a preview", "dialog:last-of-type")
         self.run_command()
         self.assertEqual(self.node.request("GET", "/v1/usage?prefix=app/").json()["keys"], 10_001)
 

@@ -28,7 +28,7 @@ peer_proto_dep = declare_dependency(sources: peer_generated[1], link_with: peer_
 
 proto_generated = []
 subdir('etcd')
-foreach name : ['coracle', 'etcd_files']
+foreach name : ['coracle', 'etcd_files', 'kubernetes']
     proto_generated += custom_target(
         'proto-' + name,
         input: name + '.proto',

@@ -136,6 +136,7 @@ if unit_tests
             'top_command',
             'trusted_proxies',
             'unavailable',
+            'undo_kubernetes',
             'upgrade',
             'usage',
             'witness',

@@ -393,6 +393,14 @@ json_t *json_parse_request(struct bytes text, size_t *used_bytes, struct arena *
     return parse_within_limits(text, JSON_ALLOW_NUL, JSON_REQUEST_VALUES_MAX, used_bytes, arena, problem);
 }
 
+json_t *json_parse_document(struct bytes text, struct arena *arena)
+{
+    if (text.size == 0) return NULL;
+    json_t *tree = json_loadb((const char *)text.data, text.size, JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, NULL);
+    if (tree != NULL) arena_adopt(arena, tree, release_json_tree);
+    return tree;
+}
+
 /* ---- reading the tree ---- */
 
 const char *json_number_text(const json_t *value)

@@ -38,6 +38,10 @@ json_t *json_parse(struct bytes text, struct arena *arena, struct buffer *proble
    `used_bytes` isn't NULL, parsing stops after the first object or array, and *used_bytes is set to its end offset. */
 json_t *json_parse_request(struct bytes text, size_t *used_bytes, struct arena *arena, struct buffer *problem);
 
+/* Like json_parse, for a document that another program has stored, and from which only strings are read. It has no limit
+   on members, allows U+0000, and rounds numbers. */
+json_t *json_parse_document(struct bytes text, struct arena *arena);
+
 /* Counts the values in a sequence of JSON texts without parsing them. An empty object or array counts twice. */
 size_t json_count_values(struct bytes text);
 

@@ -595,14 +595,12 @@ struct archive_state *archive_state_load_snapshot(const char *path, struct recov
 
 struct archive_point archive_state_point(const struct archive_state *state)
 {
-    bool is_snapshot = state->snapshot_revision != 0;
     return (struct archive_point){
         .cluster_id = state->cluster_id,
         .timeline = state->timeline,
         .newest_timeline = state->newest_timeline,
-        .revision = is_snapshot ? state->snapshot_revision : store_current_revision(state->store),
+        .revision = state->snapshot_revision != 0 ? state->snapshot_revision : store_current_revision(state->store),
         .time_ms = state->complete_until_ms,
-        .is_snapshot = is_snapshot,
     };
 }
 

@@ -38,13 +38,13 @@ uint64_t archive_state_input_bytes(const struct archive *archive);
 /* Accepts NULL. */
 void archive_state_free(struct archive_state *state);
 
-/* The point in the archive's history to which a state was restored. */
+/* The point in the archive's history to which a state was restored. For a snapshot, cluster_id and time_ms are 0, and
+   both timelines are 1. */
 struct archive_point {
     uint64_t cluster_id;                /* the id of the cluster that had this state */
     uint64_t timeline, newest_timeline; /* the timeline of this state, and the newest timeline in the archive */
     store_revision revision;
     uint64_t time_ms; /* the state includes every change from before this Unix time */
-    bool is_snapshot; /* if so, cluster_id and time_ms are 0, and both timelines are 1 */
 };
 struct archive_point archive_state_point(const struct archive_state *state);
 /* Warns if the state's users or leases might differ from those at the recovery target. */

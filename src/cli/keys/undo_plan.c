@@ -6,19 +6,20 @@
 
 #include "backup/key_pages.h"
 #include "base/mem.h"
+#include "cli/keys/kubernetes_keys.h"
 #include "cli/progress.h"
 
-/* Of the 128 comparisons that Coracle and etcd allow by default, one is kept for a namespace's key. */
+/* Of the 128 comparisons that Coracle and etcd allow by default, one is kept for the guard key. */
 #define TXN_STEPS_MAX 127u
 /* The maximum number of attempts for a transaction whose outcome is unknown. */
 #define TXN_TRIES 5
 
 /* ---- the plan ---- */
 
-static struct bytes undo_copy_bytes(struct undo_plan *plan, ProtobufCBinaryData bytes)
+struct bytes undo_plan_copy(struct undo_plan *plan, struct bytes bytes)
 {
-    if (bytes.len == 0) return bytes_of(NULL, 0);
-    return bytes_of(arena_copy(&plan->arena, bytes.data, bytes.len), bytes.len);
+    if (bytes.size == 0) return bytes_of(NULL, 0);
+    return bytes_of(arena_copy(&plan->arena, bytes.data, bytes.size), bytes.size);
 }
 
 static int64_t version_bytes(const Mvccpb__KeyValue *version)
@@ -33,37 +34,54 @@ void undo_plan_compare_histories(struct undo_plan *plan, const Mvccpb__KeyValue 
     plan->has_other_history |= is_older && (then == NULL || then->mod_revision != now->mod_revision);
 }
 
-void undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
+struct undo_step *undo_plan_list(struct undo_plan *plan, struct bytes key, enum undo_action action)
 {
-    undo_plan_compare_histories(plan, then, now);
-    bool is_same = then != NULL && now != NULL && then->lease == now->lease &&
-                   bytes_equal(proto_bytes(then->value), proto_bytes(now->value));
-    if (is_same || (now != NULL && plan->only_deleted)) {
-        plan->unchanged_count++;
-        return;
-    }
-    bool is_held = now != NULL && now->lease != 0 && !plan->includes_leased;
-    const Mvccpb__KeyValue *version = then != NULL && !is_held ? then : now;
-    MEM_GROW(plan->steps, plan->count, plan->capacity);
-    plan->steps[plan->count++] = (struct undo_step){
-        .action = is_held        ? UNDO_LEASE_HELD
-                  : now == NULL  ? UNDO_RECREATE
-                  : then == NULL ? UNDO_DELETE
-                                 : UNDO_OVERWRITE,
-        .key = undo_copy_bytes(plan, version->key),
-        .value = then != NULL ? undo_copy_bytes(plan, then->value) : bytes_of(NULL, 0),
-        .lease = version->lease,
-        .revision = now != NULL ? now->mod_revision : 0,
-        .created = then != NULL ? then->create_revision : 0,
-        .growth_bytes = version_bytes(then) - version_bytes(now),
-    };
-    plan->is_for_kubernetes |= bytes_has_prefix(proto_bytes(version->key), bytes_of_string(UNDO_KUBERNETES_PREFIX));
+    struct undo_step step = {.action = action, .key = undo_plan_copy(plan, key)};
+    MEM_APPEND(plan->steps, plan->count, plan->capacity, step);
+    return &plan->steps[plan->count - 1];
 }
 
-void undo_plan_leave_out(struct undo_plan *plan, const Mvccpb__KeyValue *version, const char *reason)
+struct undo_step *undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
 {
-    struct undo_step step = {.action = UNDO_LEFT_OUT, .key = undo_copy_bytes(plan, version->key), .reason = reason};
-    MEM_APPEND(plan->steps, plan->count, plan->capacity, step);
+    bool is_same = then != NULL && now != NULL && then->lease == now->lease &&
+                   bytes_equal(proto_bytes(then->value), proto_bytes(now->value));
+    if (is_same) {
+        plan->unchanged_count++;
+        return NULL;
+    }
+
+    bool is_held = now != NULL && now->lease != 0 && !plan->includes_leased;
+    const Mvccpb__KeyValue *version = then != NULL && !is_held ? then : now;
+    enum undo_action action = is_held        ? UNDO_LEASE_HELD
+                              : now == NULL  ? UNDO_RECREATE
+                              : then == NULL ? UNDO_DELETE
+                                             : UNDO_OVERWRITE;
+    struct undo_step *step = undo_plan_list(plan, proto_bytes(version->key), action);
+    if (then != NULL) step->value = undo_plan_copy(plan, proto_bytes(then->value));
+    step->lease = version->lease;
+    step->revision = now != NULL ? now->mod_revision : 0;
+    step->growth_bytes = version_bytes(then) - version_bytes(now);
+    return step;
+}
+
+/* If the key is that of Kubernetes' namespace kube-system, records the API server's prefix. */
+static void undo_notice_kubernetes(struct undo_plan *plan, struct bytes key)
+{
+    struct bytes ending = bytes_of_string("/" KUBERNETES_SYSTEM_NAMESPACE);
+    if (key.size < ending.size || key.data[0] != '/') return;
+    if (!bytes_equal(bytes_of(key.data + key.size - ending.size, ending.size), ending)) return;
+
+    struct bytes prefix = undo_plan_copy(plan, bytes_of(key.data, key.size - ending.size + 1));
+    *(plan->api_prefix.size == 0 ? &plan->api_prefix : &plan->second_api_prefix) = prefix;
+}
+
+void undo_plan_ordinary_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
+{
+    if (now != NULL && plan->only_deleted) {
+        plan->unchanged_count++;
+    } else {
+        undo_plan_key(plan, then, now);
+    }
 }
 
 static int compare_steps_by_lease(const void *a, const void *b)
@@ -85,13 +103,6 @@ static bool is_lock_key(const struct undo_step *step)
 bool undo_step_writes(const struct undo_step *step)
 {
     return step->action == UNDO_RECREATE || step->action == UNDO_OVERWRITE || step->action == UNDO_DELETE;
-}
-
-struct bytes undo_step_parent(const struct undo_step *step)
-{
-    struct bytes parent = step->key;
-    while (parent.size > 0 && parent.data[parent.size - 1] != '/') parent.size--;
-    return parent;
 }
 
 size_t undo_plan_change_count(const struct undo_plan *plan)
@@ -149,7 +160,9 @@ bool undo_plan_build(struct undo_plan *plan, struct session *session)
     const Mvccpb__KeyValue *old, *present;
     while (key_pages_next_pair(&then, &now, &old, &present)) {
         key_pages_report(&then, &now, cli_observer(), "planning");
-        undo_plan_key(plan, old, present);
+        undo_plan_compare_histories(plan, old, present);
+        undo_notice_kubernetes(plan, proto_bytes(old != NULL ? old->key : present->key));
+        if (plan->api_prefix.size == 0) undo_plan_ordinary_key(plan, old, present);
     }
     observer_progress_end(cli_observer());
     plan->cluster_id = now.cluster_id;
@@ -157,13 +170,14 @@ bool undo_plan_build(struct undo_plan *plan, struct session *session)
     bool good = !then.failed && !now.failed;
     key_pages_free(&then);
     key_pages_free(&now);
+
+    if (plan->api_prefix.size > 0) plan->count = plan->unchanged_count = 0;
     return good && undo_plan_check_leases(plan, session);
 }
 
 void undo_plan_free(struct undo_plan *plan)
 {
     mem_free(plan->steps);
-    mem_free(plan->workload_keys);
     arena_free(&plan->arena);
 }
 
@@ -217,8 +231,8 @@ static enum error undo_send_txn(const struct undo_plan *plan, struct session *se
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
     request.n_compare = request.n_success = rehearses ? 0 : count;
     request.n_failure = rehearses ? count : 0;
-    if (!rehearses && plan->namespace_key.size > 0) {
-        fill_messages(&(struct undo_step){.key = plan->namespace_key, .revision = 0}, &messages[count]);
+    if (!rehearses && plan->guard_key.size > 0) {
+        fill_messages(&(struct undo_step){.key = plan->guard_key, .revision = plan->guard_revision}, &messages[count]);
         compares[request.n_compare++] = &messages[count].compare;
     }
     request.compare = compares;
@@ -232,50 +246,42 @@ static enum error undo_send_txn(const struct undo_plan *plan, struct session *se
     }
 }
 
-bool undo_step_refresh(struct undo_step *step, struct session *session, bool *is_applied)
+/* Sets *out to the key's current version, or to NULL if it has none. Returns false if the read fails. */
+static bool undo_read_key(struct session *session, struct bytes key, const Mvccpb__KeyValue **out)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = proto_binary(step->key);
+    request.key = proto_binary(key);
     const Etcdserverpb__RangeResponse *response = session_call(session, ETCD_RANGE, &request.base, 0);
-    if (response == NULL) return false;
-
-    const Mvccpb__KeyValue *now = response->n_kvs > 0 ? response->kvs[0] : NULL;
-    bool has_version = now != NULL && now->lease == step->lease && bytes_equal(proto_bytes(now->value), step->value);
-    *is_applied = step->action == UNDO_DELETE ? now == NULL : has_version;
-    if (!*is_applied) step->revision = now != NULL ? now->mod_revision : 0;
-    return true;
-}
-
-static bool is_namespace_object(const struct undo_plan *plan, const struct undo_step *step)
-{
-    return plan->namespace_key.size > 0 && !bytes_equal(step->key, plan->namespace_key);
+    *out = response != NULL && response->n_kvs > 0 ? response->kvs[0] : NULL;
+    return response != NULL;
 }
 
 /* Called when a step's key has changed since planning. Marks the step as UNDO_CONFLICT unless the key already has the
    state that the step would give it. That happens if an earlier attempt of the transaction succeeded, or if another
-   client made the same change. A namespace's objects are never marked, since undo_namespace_apply writes them again.
-   Returns false if the read fails. */
-static bool check_conflict(const struct undo_plan *plan, struct session *session, struct undo_step *step)
+   client made the same change. Returns false if the read fails. */
+static bool check_conflict(struct undo_plan *plan, struct session *session, struct undo_step *step)
 {
-    bool is_applied;
-    if (!undo_step_refresh(step, session, &is_applied)) return false;
-    if (!is_applied && !is_namespace_object(plan, step)) step->action = UNDO_CONFLICT;
+    const Mvccpb__KeyValue *now;
+    if (!undo_read_key(session, step->key, &now)) return false;
+
+    bool has_version = now != NULL && now->lease == step->lease && bytes_equal(proto_bytes(now->value), step->value);
+    if (step->action == UNDO_DELETE ? now == NULL : has_version) return true;
+    step->action = UNDO_CONFLICT;
+    step->revision = now != NULL ? now->mod_revision : 0;
+    plan->has_conflict = true;
     return true;
 }
 
-/* Called when a transaction's condition has failed. Returns false if that was the one on the namespace's key, or if the
-   read fails. The last step's own transaction may have created the key, and have lost only its response. */
-static bool check_namespace_key(struct undo_plan *plan, struct session *session, const struct undo_step *step)
+/* Called when a transaction's condition has failed. Returns false if the guard key has changed, or the read fails. */
+static bool check_guard_key(struct undo_plan *plan, struct session *session)
 {
-    if (plan->namespace_key.size == 0) return true;
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = proto_binary(plan->namespace_key);
-    const Etcdserverpb__RangeResponse *response = session_call(session, ETCD_RANGE, &request.base, 0);
-    if (response == NULL || response->n_kvs == 0) return response != NULL;
+    const Mvccpb__KeyValue *now;
+    if (plan->guard_key.size == 0) return true;
+    if (!undo_read_key(session, plan->guard_key, &now)) return false;
+    if ((now != NULL ? now->mod_revision : 0) == plan->guard_revision) return true;
 
-    plan->namespace_appeared =
-        !bytes_equal(step->key, plan->namespace_key) || !bytes_equal(proto_bytes(response->kvs[0]->value), step->value);
-    return !plan->namespace_appeared;
+    plan->stop = UNDO_STOP_GUARD_CHANGED;
+    return false;
 }
 
 /* Applies the steps in one transaction. If the transaction is rejected, applies each half separately, and so on until
@@ -289,8 +295,8 @@ static bool undo_apply_steps(struct undo_plan *plan, struct session *session, st
         plan->done = (size_t)(steps[count - 1] - plan->steps) + 1;
         return true;
     }
-    plan->has_met_other_cluster = error == ERR_WRONG_CLUSTER;
-    if (error == ERR_PRECONDITION && !check_namespace_key(plan, session, steps[0])) return false;
+    if (error == ERR_WRONG_CLUSTER) plan->stop = UNDO_STOP_OTHER_CLUSTER;
+    if (error == ERR_PRECONDITION && !check_guard_key(plan, session)) return false;
 
     bool may_halve =
         error == ERR_PRECONDITION || error == ERR_LEASE_NOT_FOUND || error == ERR_TOO_LARGE || error == ERR_BAD_REQUEST;
@@ -308,16 +314,19 @@ static bool undo_apply_steps(struct undo_plan *plan, struct session *session, st
     return !undo_step_writes(steps[0]) || undo_apply_steps(plan, session, steps, 1);
 }
 
-/* Applies the next batch of the steps before the index `limit`, normally in one transaction, and advances plan->done. Returns false if a request
-   fails. */
-static bool undo_apply_batch(struct undo_plan *plan, struct session *session, size_t limit)
+/* Applies the next batch of steps, normally in one transaction, and advances plan->done. Returns false if the run must
+   stop. */
+static bool undo_apply_batch(struct undo_plan *plan, struct session *session)
 {
     struct undo_step *steps[TXN_STEPS_MAX];
     size_t count = 0, bytes = 0, end = plan->done;
-    size_t count_max = plan->is_for_kubernetes && !plan->rehearses ? 1 : TXN_STEPS_MAX;
-    for (; end < limit && count < count_max; end++) {
+    size_t count_max = plan->api_prefix.size > 0 && !plan->rehearses ? 1 : TXN_STEPS_MAX;
+    for (; end < plan->count && count < count_max; end++) {
         struct undo_step *step = &plan->steps[end];
+        /* The skipped key may be this volume's claim, which has gone since planning. */
+        if (plan->has_conflict && step->claim_key.size > 0 && undo_step_writes(step)) step->action = UNDO_MARKED_VOLUME;
         if (!undo_step_writes(step)) continue;
+
         bytes += 2 * step->key.size + step->value.size;
         if (count > 0 && bytes > UNDO_TXN_BYTES_MAX) break;
         steps[count++] = step;
@@ -327,14 +336,15 @@ static bool undo_apply_batch(struct undo_plan *plan, struct session *session, si
     return true;
 }
 
-bool undo_plan_run(struct undo_plan *plan, struct session *session, size_t end, bool rehearses)
+bool undo_plan_run(struct undo_plan *plan, struct session *session, bool rehearses)
 {
     bool good = true;
     plan->rehearses = rehearses;
-    while (good && plan->done < end) {
+    while (good && plan->done < plan->count) {
         observer_progress(cli_observer(), rehearses ? "checking" : "undoing", PROGRESS_KEYS, plan->done, plan->count);
-        good = undo_apply_batch(plan, session, end);
+        good = undo_apply_batch(plan, session);
     }
+    observer_progress_end(cli_observer());
     if (rehearses) plan->done = 0;
     return good;
 }
@@ -346,16 +356,12 @@ static int compare_steps_by_key(const void *a, const void *b)
     return bytes_compare(((const struct undo_step *)a)->key, ((const struct undo_step *)b)->key);
 }
 
-static int compare_steps_by_growth(const void *a, const void *b)
+static int compare_steps_for_writing(const void *a, const void *b)
 {
-    int order = (((const struct undo_step *)a)->growth_bytes > 0) - (((const struct undo_step *)b)->growth_bytes > 0);
+    const struct undo_step *left = a, *right = b;
+    if (left->phase != right->phase) return left->phase < right->phase ? -1 : 1;
+    int order = (left->growth_bytes > 0) - (right->growth_bytes > 0);
     return order != 0 ? order : compare_steps_by_key(a, b);
-}
-
-static int compare_steps_by_creation(const void *a, const void *b)
-{
-    store_revision left = ((const struct undo_step *)a)->created, right = ((const struct undo_step *)b)->created;
-    return left != right ? (left < right ? -1 : 1) : compare_steps_by_key(a, b);
 }
 
 void undo_plan_sort_by_key(struct undo_plan *plan)
@@ -365,16 +371,5 @@ void undo_plan_sort_by_key(struct undo_plan *plan)
 
 void undo_plan_sort_for_writing(struct undo_plan *plan)
 {
-    if (plan->count == 0) return;
-    bool is_namespace = plan->namespace_key.size > 0;
-    qsort(plan->steps, plan->count, sizeof *plan->steps,
-          is_namespace ? compare_steps_by_creation : compare_steps_by_growth);
-
-    /* The namespace's own key moves to the end, and the others keep their order. */
-    for (size_t i = 0; is_namespace && i + 1 < plan->count; i++) {
-        if (!bytes_equal(plan->steps[i].key, plan->namespace_key)) continue;
-        struct undo_step own = plan->steps[i];
-        plan->steps[i] = plan->steps[i + 1];
-        plan->steps[i + 1] = own;
-    }
+    if (plan->count > 0) qsort(plan->steps, plan->count, sizeof *plan->steps, compare_steps_for_writing);
 }

@@ -10,7 +10,7 @@
  * rehearsed for permissions and alarms. Then the steps that free space go first, so that no intermediate state needs
  * more than the final one. Only the history may have to give way, and with it the target revision; that gets a warning.
  *
- * Kubernetes gets one transaction for each key, since it assumes that no two objects share a revision. Its API server
+ * Kubernetes (undo_kubernetes.h) gets one transaction for each key, since it assumes that no two objects share a revision. Its API server
  * closes the watch of a slow controller after any event, and the controller then resumes after that event's revision.
  * It would never see the other objects of the same transaction.
  *
@@ -28,8 +28,6 @@
 /* The size of one transaction, which is within the defaults of Coracle and etcd. A transaction that is still rejected as
    too large is split in half. */
 #define UNDO_TXN_BYTES_MAX (512 * 1024)
-/* The default of kube-apiserver's --etcd-prefix. */
-#define UNDO_KUBERNETES_PREFIX "/registry/"
 
 enum undo_action {
     UNDO_RECREATE,       /* the key was deleted after the target revision */
@@ -40,8 +38,14 @@ enum undo_action {
     UNDO_LEASE_RELEASED, /* skipped: the old version might be a released lock */
     UNDO_CONFLICT,       /* skipped: the key was modified after planning */
     UNDO_TOO_LARGE,      /* skipped: the old value is too large for a conditional transaction */
-    UNDO_LEFT_OUT,       /* skipped: a key of a Kubernetes namespace that isn't brought back (undo_namespace.h) */
-    UNDO_DELETED_AGAIN,  /* skipped: Kubernetes has deleted the key each time that it was written */
+    /* The others are only for Kubernetes, and only list a key. */
+    UNDO_LEFT_OUT,          /* objects of its kind aren't brought back */
+    UNDO_OTHER_UID,         /* another object has its name now */
+    UNDO_UNREADABLE,        /* it has changed, and may be lost, but its value doesn't tell */
+    UNDO_VANISHED_VOLUME,   /* a volume that is missing */
+    UNDO_MARKED_VOLUME,     /* a volume that is being deleted, and that this undo can't safely keep */
+    UNDO_WAS_BEING_DELETED, /* its deletion had begun before the target revision */
+    UNDO_OUTSIDE,           /* it is lost, but isn't among the chosen keys */
     UNDO_ACTION_COUNT
 };
 
@@ -50,75 +54,93 @@ struct undo_step {
     struct bytes key, value;
     int64_t lease;           /* the old version's lease; for UNDO_DELETE and UNDO_LEASE_HELD, the current version's */
     store_revision revision; /* the key's current mod revision; 0 if the key doesn't exist */
-    store_revision created;  /* the old version's create revision */
     int64_t growth_bytes;    /* how much the step adds to the size of all keys and values; may be negative */
-    const char *reason;      /* for UNDO_LEFT_OUT; a static string */
-    bool keeps_changing; /* the key of a namespace's object exists, but Kubernetes has changed it after each attempt */
+
+    /* For Kubernetes. */
+    int phase;                       /* steps with a lower number are applied first */
+    bool cancels_deletion;           /* the current version is marked for deletion */
+    bool endangers_data;             /* the step only lists its key, and the undo must not report success */
+    bool has_unknown_encryption_key; /* no current value is encrypted with the same key as the old value */
+    struct bytes claim_key;          /* for a volume: its claim at the target revision, if that is known */
+    const char *reason;              /* for UNDO_LEFT_OUT; a static string */
+};
+
+/* Why a run of the plan has stopped early. */
+enum undo_stop {
+    UNDO_STOP_REQUEST_FAILED, /* session_error has the reason */
+    UNDO_STOP_OTHER_CLUSTER,  /* a transaction went to another cluster */
+    UNDO_STOP_GUARD_CHANGED,  /* see undo_plan.guard_key */
 };
 
 struct undo_plan {
     /* Set by the caller, who zeroes the other fields. */
     struct bytes prefix;
-    bool is_exact; /* `prefix` is one key */
+    bool is_exact;              /* `prefix` is one key */
+    const char *namespace_name; /* if not NULL, `prefix` is Kubernetes', and only this namespace is chosen */
     store_revision then;
     /* borrowed; the archived keys at the target revision `then`, or NULL to read them from the cluster */
     struct archive_state *archived;
-    bool only_deleted;    /* keys that exist now stay as they are */
+    bool only_deleted;    /* keys that exist now stay as they are, unless Kubernetes is deleting them */
     bool includes_leased; /* keys with a lease are changed like others */
     bool drops_leases;    /* re-create keys whose lease has expired, without a lease */
+
+    /* The prefix of the Kubernetes API server whose keys are chosen; empty if there is none. */
+    struct bytes api_prefix;
+    struct bytes second_api_prefix; /* not empty if the chosen keys include those of several API servers */
+    /* If this key isn't empty, each write is conditional on its having this mod revision. */
+    struct bytes guard_key;
+    store_revision guard_revision;
 
     uint64_t cluster_id;     /* of the cluster that the plan is for */
     store_revision now;      /* the revision at planning time */
     struct undo_step *steps; /* in the order of their keys, except while they are applied */
     size_t count, capacity;
     uint64_t unchanged_count;
-    bool is_for_kubernetes;     /* the plan is for a namespace, or has a key below UNDO_KUBERNETES_PREFIX */
-    bool has_other_history;     /* the cluster has a key that contradicts the archived keys */
-    bool has_met_other_cluster; /* the run has stopped, because a transaction went to another cluster */
-    size_t done;                /* the number of steps applied or skipped so far */
-    bool rehearses;             /* transactions are sent in a form that changes nothing */
-    size_t txn_count;           /* that have succeeded */
-    struct arena arena;         /* keys and values */
+    bool has_other_history; /* the cluster has a key that contradicts the archived keys */
+    struct arena arena;     /* keys and values */
 
-    /* Empty unless the plan is for a Kubernetes namespace. This key is written last, and all others only while it
-       doesn't exist. */
-    struct bytes namespace_key;
-    bool namespace_appeared; /* the run has stopped, because somebody else has created that key */
-    /* The namespace's objects that own pods, including those that an interrupted undo has already brought back. */
-    struct bytes *workload_keys;
-    size_t workload_count, workload_capacity;
-    int64_t workload_bytes; /* of their keys and values */
+    bool rehearses;      /* transactions are sent in a form that changes nothing */
+    size_t done;         /* the number of steps applied or skipped so far */
+    size_t txn_count;    /* that have succeeded */
+    bool has_conflict;   /* a step has become UNDO_CONFLICT */
+    enum undo_stop stop; /* valid after undo_plan_run has failed */
 };
 
 /* Returns false if the step skips its key. */
 bool undo_step_writes(const struct undo_step *step);
-/* Returns the step's key up to and including its last slash. */
-struct bytes undo_step_parent(const struct undo_step *step);
-/* Reads the step's key, and sets *is_applied to whether it is as the step would leave it. If it isn't, the step is
-   conditional on this newer version from now on. Returns false if the read fails. */
-bool undo_step_refresh(struct undo_step *step, struct session *session, bool *is_applied);
 /* Returns the number of steps that don't skip their key. */
 size_t undo_plan_change_count(const struct undo_plan *plan);
 
-/* Computes the steps. Returns false if a request fails; see session_error. */
+/* Computes the steps. Returns false if a request fails; see session_error. If the keys turn out to include Kubernetes',
+   it sets plan->api_prefix, and leaves no steps. */
 bool undo_plan_build(struct undo_plan *plan, struct session *session);
-/* The parts of undo_plan_build, for a caller that chooses the keys itself. undo_plan_key adds a step if the key's old
-   version (`then`) differs from its current one (`now`). A version is NULL if the key didn't exist at that revision,
-   and at least one isn't. undo_plan_check_leases comes last, and returns false if a request fails. */
-void undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now);
-void undo_plan_leave_out(struct undo_plan *plan, const Mvccpb__KeyValue *version, const char *reason);
-bool undo_plan_check_leases(struct undo_plan *plan, struct session *session);
-/* Sets has_other_history if the two versions of a key can't belong to one history. undo_plan_key calls it, too. */
+
+/*
+ * The parts of undo_plan_build, for a caller that chooses the keys itself. `then` and `now` are a key's old and current
+ * versions. A version is NULL if the key didn't exist at that revision, and at least one isn't. A returned step is valid
+ * until the next one is added.
+ */
+
+/* Adds a step that reverts the key, if the versions differ. Otherwise returns NULL. */
+struct undo_step *undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now);
+/* Like undo_plan_key, but obeys plan->only_deleted. */
+void undo_plan_ordinary_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now);
+/* Adds a step that only lists the key. */
+struct undo_step *undo_plan_list(struct undo_plan *plan, struct bytes key, enum undo_action action);
+/* Sets has_other_history if the two versions can't belong to one history. */
 void undo_plan_compare_histories(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now);
+/* This comes last. Returns false if a request fails. */
+bool undo_plan_check_leases(struct undo_plan *plan, struct session *session);
+/* Returns a copy that lives as long as the plan. */
+struct bytes undo_plan_copy(struct undo_plan *plan, struct bytes bytes);
 /* Frees the steps, but not the archived keys. */
 void undo_plan_free(struct undo_plan *plan);
 
 void undo_plan_sort_by_key(struct undo_plan *plan);
 /* Puts the steps into the order in which they must be applied. */
 void undo_plan_sort_for_writing(struct undo_plan *plan);
-/* Applies or rehearses the steps from plan->done up to the index `end`. A step that has to be skipped gets another
-   action. Returns false if a request fails, or if plan->namespace_appeared or plan->has_met_other_cluster. The
-   caller ends the progress report. */
-bool undo_plan_run(struct undo_plan *plan, struct session *session, size_t end, bool rehearses);
+/* Applies or rehearses all steps. A step that has to be skipped gets another action. Returns false if it has stopped
+   early; plan->stop says why. */
+bool undo_plan_run(struct undo_plan *plan, struct session *session, bool rehearses);
 
 #endif

@@ -1,0 +1,494 @@
+#include "cli/keys/undo_kubernetes.h"
+
+#include "backup/key_pages.h"
+#include "base/mem.h"
+#include "cli/keys/kubernetes_object.h"
+#include "cli/progress.h"
+
+#define OPENSHIFT_FIRST_PREFIX "/kubernetes.io/"
+#define OPENSHIFT_SECOND_PREFIX "/openshift.io/"
+/* An API server's prefix is looked for only among this many leading segments of PREFIX. */
+#define PREFIX_SEGMENTS_MAX 8u
+#define PAUSE_POLL_INTERVAL (250 * TIME_NS_PER_MS)
+
+/* ---- reading single keys ---- */
+
+/* One key at one revision. */
+struct object_version {
+    bool exists;
+    store_revision mod_revision;
+    struct kubernetes_metadata metadata;
+};
+
+static struct bytes join_key(struct undo_plan *plan, struct bytes prefix, const char *path, const char *name)
+{
+    struct buffer key = {0};
+    buffer_append(&key, prefix.data, prefix.size);
+    buffer_append_format(&key, "%s%s", path, name);
+    struct bytes joined = undo_plan_copy(plan, buffer_bytes(&key));
+    buffer_free(&key);
+    return joined;
+}
+
+/* Reads a key at a past revision, or the current version if `revision` is 0. */
+static bool read_version(const struct undo_plan *plan, struct session *session, struct bytes key,
+                         store_revision revision, struct object_version *out)
+{
+    struct key_pages pages = key_pages_of_key(session, key, revision);
+    if (revision != 0) pages.archived = plan->archived;
+    const Mvccpb__KeyValue *found = key_pages_peek(&pages);
+
+    *out = (struct object_version){.exists = found != NULL};
+    if (found != NULL) {
+        out->mod_revision = found->mod_revision;
+        out->metadata = kubernetes_read_metadata(proto_bytes(found->value));
+    }
+    bool good = !pages.failed;
+    key_pages_free(&pages);
+    return good;
+}
+
+/* Reads the namespace kube-system below `prefix`. For a user who may not read it, it doesn't exist. */
+static bool read_system_namespace(struct undo_plan *plan, struct session *session, struct bytes prefix,
+                                  struct object_version *then, struct object_version *now)
+{
+    struct bytes key = join_key(plan, prefix, KUBERNETES_SYSTEM_NAMESPACE, "");
+    *then = (struct object_version){.exists = false};
+    if (!read_version(plan, session, key, 0, now)) return session_error(session) == ERR_DENIED;
+    return read_version(plan, session, key, plan->then, then);
+}
+
+/* ---- recognizing Kubernetes ---- */
+
+bool undo_kubernetes_find(struct undo_plan *plan, struct session *session)
+{
+    struct bytes prefix = plan->prefix;
+    if (plan->namespace_name != NULL) plan->api_prefix = prefix;
+    if (plan->namespace_name != NULL || !bytes_has_prefix(prefix, bytes_of_string("/"))) return true;
+
+    for (size_t i = 0, segment_count = 0; i < prefix.size && segment_count < PREFIX_SEGMENTS_MAX; i++) {
+        if (prefix.data[i] != '/') continue;
+        segment_count++;
+
+        struct object_version then, now;
+        if (!read_system_namespace(plan, session, bytes_of(prefix.data, i + 1), &then, &now)) return false;
+        if (then.exists || now.exists) plan->api_prefix = bytes_of(prefix.data, i + 1);
+    }
+    return true;
+}
+
+/* `is_missing` says that kube-system doesn't exist below the prefix that --namespace was given. */
+static bool inspect_for_openshift(struct undo_plan *plan, struct session *session, bool is_missing, bool *out)
+{
+    struct bytes first = bytes_of_string(OPENSHIFT_FIRST_PREFIX), second = bytes_of_string(OPENSHIFT_SECOND_PREFIX);
+    if (!is_missing && !bytes_equal(plan->api_prefix, first) && !bytes_has_prefix(plan->prefix, second)) return true;
+
+    struct object_version then, now;
+    if (!read_system_namespace(plan, session, first, &then, &now)) return false;
+    if (!now.exists) return true;
+
+    bool good = true;
+    const store_revision revisions[] = {0, plan->then};
+    for (size_t i = 0; good && i < ARRAY_COUNT(revisions); i++) {
+        struct key_pages pages = key_pages_of(session, second, revisions[i]);
+        if (revisions[i] != 0) pages.archived = plan->archived;
+        *out = *out || key_pages_peek(&pages) != NULL;
+        good = !pages.failed || session_error(session) == ERR_DENIED;
+        key_pages_free(&pages);
+    }
+    return good;
+}
+
+static bool inspect_namespace(struct undo_plan *plan, struct session *session, struct undo_kubernetes_facts *out)
+{
+    struct bytes key = join_key(plan, plan->api_prefix, KUBERNETES_NAMESPACES, plan->namespace_name);
+    struct object_version version;
+    if (!read_version(plan, session, key, plan->then, &version)) return false;
+    if (!version.exists) out->namespace_state = NAMESPACE_DID_NOT_EXIST;
+    if (!version.metadata.is_marked) return true;
+
+    out->namespace_state = NAMESPACE_WAS_TERMINATING;
+    out->deletion_s = version.metadata.deletion_s;
+    /* Go back from version to version. The history may end before the mark does. */
+    for (store_revision before = plan->then + 1; version.metadata.is_marked;) {
+        if (version.mod_revision <= 1 || version.mod_revision > before) return true;
+        before = version.mod_revision - 1;
+        if (!read_version(plan, session, key, before, &version)) return true;
+        if (version.exists && !version.metadata.is_marked) out->last_good_revision = before;
+    }
+    return true;
+}
+
+bool undo_kubernetes_inspect(struct undo_plan *plan, struct session *session, struct undo_kubernetes_facts *out)
+{
+    *out = (struct undo_kubernetes_facts){.namespace_state = NAMESPACE_EXISTED};
+    if (plan->api_prefix.size == 0) return inspect_for_openshift(plan, session, false, &out->is_openshift);
+
+    struct object_version then, now;
+    if (!read_system_namespace(plan, session, plan->api_prefix, &then, &now)) return false;
+    bool has_uids = then.metadata.is_readable && now.metadata.is_readable;
+    out->is_other_cluster = then.exists != now.exists || (has_uids && strcmp(then.metadata.uid, now.metadata.uid) != 0);
+
+    if (!inspect_for_openshift(plan, session, !now.exists, &out->is_openshift)) return false;
+    return plan->namespace_name == NULL || inspect_namespace(plan, session, out);
+}
+
+/* ---- the pause ---- */
+
+bool undo_kubernetes_await_pause(struct undo_plan *plan, struct session *session, enum undo_pause *out)
+{
+    struct object_version lease;
+    plan->guard_key = join_key(plan, plan->api_prefix, KUBERNETES_CONTROLLERS_LEASE, "");
+    if (!read_version(plan, session, plan->guard_key, 0, &lease)) return false;
+    plan->guard_revision = lease.mod_revision;
+    *out = lease.exists ? UNDO_PAUSE_HOLDS : UNDO_PAUSE_UNKNOWN;
+    if (!lease.exists) return true;
+
+    observer_warn(cli_observer(), "checking for %d s that Kubernetes' controllers are paused", UNDO_PAUSE_S);
+    time_ns end = session_now(session) + UNDO_PAUSE_S * TIME_NS_PER_S;
+    while (*out == UNDO_PAUSE_HOLDS && session_now(session) < end) {
+        session_wait(session, session_now(session) + PAUSE_POLL_INTERVAL);
+        if (!read_version(plan, session, plan->guard_key, 0, &lease)) return false;
+        if (lease.mod_revision != plan->guard_revision) *out = UNDO_PAUSE_LACKING;
+    }
+    return true;
+}
+
+/* ---- the plan ---- */
+
+#define DESCRIBES_PRESENT "they only describe the present"
+
+/* The kinds that only --exact brings back, apart from Nodes and volumes. */
+static const struct {
+    const char *kind, *reason;
+} left_out_kinds[] = {
+    {"pods/", "their controllers create new pods, and other pods stay gone"},
+    {"events/", "events expire anyway"},
+    {"endpointslices/", "Services with a selector get new ones"},
+    {"services/endpoints/", "Services with a selector get new ones"},
+    {"csistoragecapacities/", DESCRIBES_PRESENT},
+    {"ipaddresses/", DESCRIBES_PRESENT},
+    {"leasecandidates/", DESCRIBES_PRESENT},
+    {"leases/", DESCRIBES_PRESENT},
+    {"masterleases/", DESCRIBES_PRESENT},
+    {"peerserverleases/", DESCRIBES_PRESENT},
+    {"podcertificaterequests/", DESCRIBES_PRESENT},
+    {"ranges/", DESCRIBES_PRESENT}, /* the addresses and ports that Services have */
+    {"resourceslices/", DESCRIBES_PRESENT},
+    {"volumeattachments/", DESCRIBES_PRESENT},
+    {"cilium.io/ciliumendpoints/", DESCRIBES_PRESENT},
+    {"cilium.io/ciliumendpointslices/", DESCRIBES_PRESENT},
+    {"cilium.io/ciliumidentities/", DESCRIBES_PRESENT},
+    {"cilium.io/ciliumnodes/", DESCRIBES_PRESENT},
+    {"crd.projectcalico.org/blockaffinities/", DESCRIBES_PRESENT},
+    {"crd.projectcalico.org/ipamblocks/", DESCRIBES_PRESENT},
+    {"crd.projectcalico.org/ipamhandles/", DESCRIBES_PRESENT},
+};
+
+/* The values of undo_step.phase. */
+enum { PHASE_MARKED_DEFINITIONS = -2, PHASE_MARKED_OBJECTS = -1, PHASE_OTHERS = 0, PHASE_VOLUMES, PHASE_NAMESPACES };
+
+/* What has happened to an object since the target revision. */
+enum object_fate {
+    FATE_NEW, /* it didn't exist then */
+    FATE_WAS_BEING_DELETED,
+    FATE_UNCHANGED,
+    FATE_CHANGED,    /* it is the same object, and isn't being deleted */
+    FATE_UNREADABLE, /* it has changed, and may have any of the fates below */
+    FATE_REPLACED,   /* another object has its name */
+    FATE_MARKED,
+    FATE_MISSING,
+};
+
+/* A key at the target revision and now. A version is NULL if the key doesn't exist there. */
+struct object_pair {
+    const Mvccpb__KeyValue *then, *now;
+    struct bytes key;
+    struct kubernetes_path path;
+    struct kubernetes_metadata old_metadata;
+    enum object_fate fate;
+};
+
+/* A PersistentVolumeClaim that existed at the target revision. */
+struct old_claim {
+    char uid[KUBERNETES_UID_BYTES];
+    struct bytes key;
+    bool is_chosen;
+    bool has_stayed; /* its key was never deleted, and has the same UID */
+};
+
+struct byte_strings {
+    struct bytes *items;
+    size_t count, capacity;
+};
+
+struct kubernetes_planner {
+    struct undo_plan *plan;
+    /* The names of the Namespaces and CustomResourceDefinitions that were marked at the target revision. */
+    struct byte_strings marked_namespaces, marked_definitions;
+    struct old_claim *claims; /* their keys sort before those of the volumes */
+    size_t claim_count, claim_capacity;
+    struct byte_strings current_encryption_headers;
+};
+
+struct kubernetes_path undo_kubernetes_path(const struct undo_plan *plan, struct bytes key)
+{
+    size_t size = plan->api_prefix.size;
+    if (!bytes_has_prefix(key, plan->api_prefix)) return (struct kubernetes_path){.name = key};
+    return kubernetes_split_path(bytes_of(key.data + size, key.size - size));
+}
+
+static bool byte_strings_contain(const struct byte_strings *strings, struct bytes wanted)
+{
+    for (size_t i = 0; i < strings->count; i++) {
+        if (bytes_equal(strings->items[i], wanted)) return true;
+    }
+    return false;
+}
+
+static void byte_strings_add(struct byte_strings *strings, struct undo_plan *plan, struct bytes added)
+{
+    if (byte_strings_contain(strings, added)) return;
+    struct bytes copy = undo_plan_copy(plan, added);
+    MEM_APPEND(strings->items, strings->count, strings->capacity, copy);
+}
+
+/* Collects the names of the objects of one kind that were marked at the target revision. */
+static bool collect_marked_names(struct undo_plan *plan, struct session *session, const char *kind,
+                                 struct byte_strings *out)
+{
+    struct key_pages pages = key_pages_of(session, join_key(plan, plan->api_prefix, kind, ""), plan->then);
+    pages.archived = plan->archived;
+    for (const Mvccpb__KeyValue *version; (version = key_pages_peek(&pages)) != NULL; key_pages_advance(&pages)) {
+        if (kubernetes_read_metadata(proto_bytes(version->value)).is_marked)
+            byte_strings_add(out, plan, undo_kubernetes_path(plan, proto_bytes(version->key)).name);
+    }
+    bool good = !pages.failed;
+    key_pages_free(&pages);
+    return good;
+}
+
+static bool was_being_deleted(const struct kubernetes_planner *planner, const struct object_pair *pair)
+{
+    if (pair->old_metadata.is_marked) return true;
+    if (planner->plan->is_exact) return false;
+
+    for (size_t i = 0; i < planner->marked_definitions.count; i++) {
+        if (kubernetes_is_defined_by(&pair->path, planner->marked_definitions.items[i])) return true;
+    }
+    return byte_strings_contain(&planner->marked_namespaces, pair->path.namespace);
+}
+
+static bool has_same_value(const struct object_pair *pair)
+{
+    return pair->then != NULL && pair->now != NULL &&
+           bytes_equal(proto_bytes(pair->then->value), proto_bytes(pair->now->value));
+}
+
+static enum object_fate fate_of(const struct kubernetes_planner *planner, const struct object_pair *pair)
+{
+    if (pair->then == NULL) return FATE_NEW;
+    if (was_being_deleted(planner, pair)) return FATE_WAS_BEING_DELETED;
+    if (pair->now == NULL) return FATE_MISSING;
+    if (has_same_value(pair)) return FATE_UNCHANGED;
+
+    struct kubernetes_metadata current = kubernetes_read_metadata(proto_bytes(pair->now->value));
+    if (!pair->old_metadata.is_readable || !current.is_readable) return FATE_UNREADABLE;
+    if (strcmp(pair->old_metadata.uid, current.uid) != 0) return FATE_REPLACED;
+    return current.is_marked ? FATE_MARKED : FATE_CHANGED;
+}
+
+static bool is_lost(const struct object_pair *pair)
+{
+    return pair->fate == FATE_MISSING || pair->fate == FATE_MARKED;
+}
+
+static bool is_chosen(const struct undo_plan *plan, const struct object_pair *pair)
+{
+    if (plan->namespace_name != NULL)
+        return kubernetes_is_in_namespace(&pair->path, bytes_of_string(plan->namespace_name));
+    return (plan->is_exact ? bytes_equal : bytes_has_prefix)(pair->key, plan->prefix);
+}
+
+/* Returns NULL unless the kind is in left_out_kinds. */
+static const char *reason_to_leave_out(const struct kubernetes_path *path)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(left_out_kinds); i++) {
+        if (kubernetes_has_kind(path, left_out_kinds[i].kind)) return left_out_kinds[i].reason;
+    }
+    return NULL;
+}
+
+/* ---- claims and volumes ---- */
+
+static void remember_claim(struct kubernetes_planner *planner, const struct object_pair *pair)
+{
+    bool is_same_object = pair->fate == FATE_UNCHANGED || pair->fate == FATE_CHANGED || pair->fate == FATE_MARKED;
+    struct old_claim claim = {
+        .key = undo_plan_copy(planner->plan, pair->key),
+        .is_chosen = is_chosen(planner->plan, pair),
+        .has_stayed = is_same_object && pair->now->create_revision == pair->then->create_revision,
+    };
+    memcpy(claim.uid, pair->old_metadata.uid, sizeof claim.uid);
+    MEM_APPEND(planner->claims, planner->claim_count, planner->claim_capacity, claim);
+}
+
+/* Returns the claim that the volume was bound to at the target revision, or NULL. A volume refers to its claim by UID.
+   No other text equals a UID, so searching for it needs no knowledge of the volume's fields. */
+static const struct old_claim *claim_of_volume(const struct kubernetes_planner *planner, const struct object_pair *pair)
+{
+    struct bytes value = proto_bytes(pair->then->value);
+    for (size_t i = 0; value.size > 0 && i < planner->claim_count; i++) {
+        const struct old_claim *claim = &planner->claims[i];
+        if (memmem(value.data, value.size, claim->uid, strlen(claim->uid)) != NULL) return claim;
+    }
+    return NULL;
+}
+
+static void plan_lost_volume(struct kubernetes_planner *planner, const struct object_pair *pair)
+{
+    struct undo_plan *plan = planner->plan;
+    const struct old_claim *claim = claim_of_volume(planner, pair);
+    bool is_volume_chosen = is_chosen(plan, pair);
+
+    struct undo_step *step;
+    if (pair->fate == FATE_MARKED && is_volume_chosen && claim != NULL && claim->has_stayed) {
+        step = undo_plan_key(plan, pair->then, pair->now);
+        step->phase = PHASE_VOLUMES;
+        step->cancels_deletion = true;
+    } else if (is_volume_chosen || (claim != NULL && claim->is_chosen)) {
+        step = undo_plan_list(plan, pair->key, pair->fate == FATE_MISSING ? UNDO_VANISHED_VOLUME : UNDO_MARKED_VOLUME);
+    } else {
+        step = undo_plan_list(plan, pair->key, UNDO_OUTSIDE);
+    }
+    if (claim != NULL) step->claim_key = claim->key;
+}
+
+/* ---- other objects ---- */
+
+static void plan_write(struct undo_plan *plan, const struct object_pair *pair)
+{
+    struct undo_step *step = undo_plan_key(plan, pair->then, pair->now);
+    if (step == NULL) return;
+
+    step->cancels_deletion = pair->fate == FATE_MARKED;
+    if (step->cancels_deletion) {
+        bool is_definition = kubernetes_has_kind(&pair->path, KUBERNETES_DEFINITIONS);
+        step->phase = is_definition ? PHASE_MARKED_DEFINITIONS : PHASE_MARKED_OBJECTS;
+    } else if (pair->fate == FATE_MISSING && kubernetes_has_kind(&pair->path, KUBERNETES_NAMESPACES)) {
+        step->phase = PHASE_NAMESPACES;
+    }
+}
+
+/* Plans an object that isn't lost, for the rule that brings back only lost ones. */
+static void plan_surviving_object(struct undo_plan *plan, const struct object_pair *pair)
+{
+    const struct kubernetes_path *path = &pair->path;
+    bool is_claim = kubernetes_has_kind(path, KUBERNETES_CLAIMS);
+    if (pair->fate == FATE_REPLACED) {
+        undo_plan_list(plan, pair->key, UNDO_OTHER_UID)->endangers_data = is_claim;
+    } else if (pair->fate == FATE_UNREADABLE && path->kind.size > 0) {
+        undo_plan_list(plan, pair->key, UNDO_UNREADABLE)->endangers_data =
+            is_claim || kubernetes_has_kind(path, KUBERNETES_VOLUMES) ||
+            kubernetes_has_kind(path, KUBERNETES_NAMESPACES);
+    } else {
+        plan->unchanged_count++;
+    }
+}
+
+static void plan_chosen_object(struct undo_plan *plan, const struct object_pair *pair)
+{
+    bool stands_for_hardware =
+        kubernetes_has_kind(&pair->path, KUBERNETES_NODES) || kubernetes_has_kind(&pair->path, KUBERNETES_VOLUMES);
+    bool needs_exact = stands_for_hardware && !plan->is_exact && pair->fate != FATE_MARKED;
+
+    if (pair->fate == FATE_WAS_BEING_DELETED) {
+        undo_plan_list(plan, pair->key, UNDO_WAS_BEING_DELETED)->endangers_data = plan->is_exact;
+    } else if (pair->fate == FATE_UNCHANGED || (plan->only_deleted && !is_lost(pair))) {
+        plan_surviving_object(plan, pair);
+    } else if (needs_exact) {
+        undo_plan_list(plan, pair->key, UNDO_LEFT_OUT)->reason = "only --exact changes a Node or a volume";
+    } else {
+        plan_write(plan, pair);
+    }
+}
+
+static void plan_object(struct kubernetes_planner *planner, struct object_pair *pair)
+{
+    struct undo_plan *plan = planner->plan;
+    bool chosen = is_chosen(plan, pair), is_claim = kubernetes_has_kind(&pair->path, KUBERNETES_CLAIMS);
+    const char *reason = plan->is_exact && chosen ? NULL : reason_to_leave_out(&pair->path);
+    bool may_be_lost = pair->then != NULL && !has_same_value(pair);
+    if (!chosen && (reason != NULL || !(may_be_lost || is_claim))) return; /* this saves parsing most values */
+
+    if (pair->then != NULL) pair->old_metadata = kubernetes_read_metadata(proto_bytes(pair->then->value));
+    pair->fate = fate_of(planner, pair);
+    if (is_claim && pair->old_metadata.is_readable) remember_claim(planner, pair);
+
+    if (reason != NULL) {
+        bool would_change = is_lost(pair) || (!plan->only_deleted && !has_same_value(pair));
+        if (would_change) undo_plan_list(plan, pair->key, UNDO_LEFT_OUT)->reason = reason;
+    } else if (is_lost(pair) && kubernetes_has_kind(&pair->path, KUBERNETES_VOLUMES) && !(plan->is_exact && chosen)) {
+        plan_lost_volume(planner, pair);
+    } else if (chosen) {
+        plan_chosen_object(plan, pair);
+    } else if (is_lost(pair)) {
+        undo_plan_list(plan, pair->key, UNDO_OUTSIDE);
+    }
+}
+
+static void plan_any_key(struct kubernetes_planner *planner, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
+{
+    struct undo_plan *plan = planner->plan;
+    struct object_pair pair = {.then = then, .now = now, .key = proto_bytes(then != NULL ? then->key : now->key)};
+    undo_plan_compare_histories(plan, then, now);
+    if (!bytes_has_prefix(pair.key, plan->api_prefix)) {
+        undo_plan_ordinary_key(plan, then, now);
+        return;
+    }
+
+    struct bytes header = now != NULL ? kubernetes_encryption_header(proto_bytes(now->value)) : bytes_of(NULL, 0);
+    if (header.size > 0) byte_strings_add(&planner->current_encryption_headers, plan, header);
+
+    pair.path = undo_kubernetes_path(plan, pair.key);
+    plan_object(planner, &pair);
+}
+
+static void flag_unknown_encryption_keys(const struct kubernetes_planner *planner)
+{
+    for (size_t i = 0; i < planner->plan->count; i++) {
+        struct undo_step *step = &planner->plan->steps[i];
+        struct bytes header = kubernetes_encryption_header(step->value);
+        step->has_unknown_encryption_key =
+            header.size > 0 && !byte_strings_contain(&planner->current_encryption_headers, header);
+    }
+}
+
+bool undo_kubernetes_build(struct undo_plan *plan, struct session *session)
+{
+    struct kubernetes_planner planner = {.plan = plan};
+    bool good = collect_marked_names(plan, session, KUBERNETES_NAMESPACES, &planner.marked_namespaces) &&
+                collect_marked_names(plan, session, KUBERNETES_DEFINITIONS, &planner.marked_definitions);
+
+    struct bytes wider = plan->prefix.size < plan->api_prefix.size ? plan->prefix : plan->api_prefix;
+    struct key_pages then = key_pages_of(session, wider, plan->then), now = key_pages_of(session, wider, 0);
+    then.archived = plan->archived;
+    const Mvccpb__KeyValue *old, *present;
+    while (good && key_pages_next_pair(&then, &now, &old, &present)) {
+        key_pages_report(&then, &now, cli_observer(), "planning");
+        plan_any_key(&planner, old, present);
+    }
+    observer_progress_end(cli_observer());
+    plan->cluster_id = now.cluster_id;
+    plan->now = now.revision;
+    good = good && !then.failed && !now.failed;
+    flag_unknown_encryption_keys(&planner);
+
+    key_pages_free(&then);
+    key_pages_free(&now);
+    mem_free(planner.marked_namespaces.items);
+    mem_free(planner.marked_definitions.items);
+    mem_free(planner.current_encryption_headers.items);
+    mem_free(planner.claims);
+    return good && undo_plan_check_leases(plan, session);
+}

@@ -1,0 +1,14 @@
+/*
+ * undo_quota.h - checks before an undo that its writes fit into the cluster's quotas, so that it doesn't stop halfway.
+ */
+#ifndef CORACLE_CLI_KEYS_UNDO_QUOTA_H
+#define CORACLE_CLI_KEYS_UNDO_QUOTA_H
+
+#include "cli/call.h"
+#include "cli/keys/undo_plan.h"
+
+/* Returns an exit code, and prints the error if the plan doesn't fit. If a quota can't be checked, warns and succeeds.
+   The steps must be in the order of their keys. */
+int undo_check_quotas(struct call_run *run, const struct undo_plan *plan);
+
+#endif

@@ -1,0 +1,318 @@
+#!/usr/bin/env python3
+"""Tests `coracle undo` on keys and values like those of Kubernetes. test/compat/kubernetes/test_undo.py has the real one."""
+
+import base64
+import calendar
+import json
+import subprocess
+import time
+
+from support import archiver
+from support import cluster as e2e
+from support.protobuf import field
+
+LEASE = "leases/kube-system/kube-controller-manager"
+CLAIM, VOLUME = "persistentvolumeclaims/shop/data", "persistentvolumes/pvc-1"
+DEFINITION = "apiextensions.k8s.io/customresourcedefinitions/widgets.example.org"
+MARKED_AT = "2026-12-24T13:02:17Z"
+
+
+def stored(uid, marked=False, rest=b""):
+    """Returns an object of a built-in kind."""
+    deletion = field(9, field(1, calendar.timegm(time.strptime(MARKED_AT, "%Y-%m-%dT%H:%M:%SZ")))) if marked else b""
+    return b"k8s\0" + field(1, field(1, b"v1")) + field(2, field(1, field(1, b"name") + field(5, uid.encode()) + deletion) + field(2, rest))
+
+
+def custom(uid, marked=False, **rest):
+    """Returns a custom resource."""
+    return json.dumps({**rest, "metadata": {"uid": uid, "deletionTimestamp": MARKED_AT if marked else None}}).encode()
+
+
+def encrypted(key_name, text):
+    return f"k8s:enc:aescbc:v1:{key_name}:{text}".encode()
+
+
+class KubernetesCase(archiver.TestCase):
+    def setUp(self):
+        self.node = self.cluster(1).start().wait_for_leader()
+        self.prefix = "/registry/"
+        self.put({"namespaces/kube-system": stored("system")})
+
+    def put(self, objects):
+        """Sets each path to its value, or deletes it if that is None. Returns the revision."""
+        for path, value in objects.items():
+            key = {"key": archiver.encoded(self.prefix + path)}
+            if value is None:
+                response = archiver.call(self.node, "kv/deleterange", key)
+            else:
+                response = archiver.call(self.node, "kv/put", {**key, "value": base64.b64encode(value).decode()})
+        return int(response["header"]["revision"])
+
+    def accident(self, before, after):
+        """`after` has the objects that change. The others of `before` are deleted."""
+        self.then = self.put(before)
+        self.harmed = self.put({**dict.fromkeys(before), **after})
+
+    def versions(self):
+        everything = {"key": archiver.encoded("\0"), "range_end": archiver.encoded("\0")}
+        return {base64.b64decode(kv["key"]).decode().removeprefix(self.prefix): kv for kv in archiver.call(self.node, "kv/range", everything)["kvs"]}
+
+    def written(self):
+        """Returns the objects that were written after the accident, in that order. Each must have a revision of its own."""
+        newer = sorted((int(kv["mod_revision"]), path, kv["value"]) for path, kv in self.versions().items() if int(kv["mod_revision"]) > self.harmed)
+        self.assertEqual(len({revision for revision, _, _ in newer}), len(newer))
+        return {path: base64.b64decode(value) for _, path, value in newer}
+
+    def undo(self, *words, code=0, endpoint=None, target=None):
+        done = e2e.coracle("undo", *words, *(target if target is not None else [f"--rev={self.then}"]), "--yes", f"--endpoints={endpoint or self.node.endpoint()}")
+        self.assertEqual(done.returncode, code, done)
+        self.assertNotIn("To revert this undo", done.stdout)
+        return done
+
+    def actions(self, *words, code=0):
+        plan = json.loads(self.undo(*words, "--dry-run", "--json", code=code).stdout)
+        return {key["k"].removeprefix(self.prefix): key["action"] for key in plan["keys"]}
+
+
+class RuleTest(KubernetesCase):
+    def test_only_lost_objects_return(self):
+        wide = {f"field{i}": "\0" for i in range(300)}  # more than a request to Coracle may have
+        lost = {"configmaps/a/missing": stored("1"), "configmaps/a/marked": stored("2"), "example.org/widgets/a/marked": custom("3", spec=wide)}
+        lost |= {"secrets/a/missing": encrypted("first", "old"), "clusterroles/missing": b"another format"}
+        others = {"configmaps/a/changed": stored("4"), "configmaps/a/replaced": stored("5"), "configmaps/a/doomed": stored("6", True)}
+        others |= {"secrets/a/changed": encrypted("first", "old"), "example.org/widgets/a/changed": custom("7"), "configmaps/a/same": stored("8")}
+        self.accident(
+            lost | others,
+            {
+                "configmaps/a/marked": stored("2", True),
+                "example.org/widgets/a/marked": custom("3", True, spec=wide),
+                "configmaps/a/changed": stored("4", rest=b"newer"),
+                "configmaps/a/replaced": stored("other", True),
+                "configmaps/a/same": stored("8"),
+                "configmaps/a/new": stored("9", True),
+                "secrets/a/changed": encrypted("first", "new"),
+                "example.org/widgets/a/changed": custom("7", spec={"metadata": {"deletionTimestamp": MARKED_AT}}),
+            },
+        )
+        listed = {path: action for path, action in self.actions("/registry/", "--only-deleted").items() if path not in lost}
+        self.assertEqual(listed, {"configmaps/a/replaced": "other_uid", "configmaps/a/doomed": "was_being_deleted", "secrets/a/changed": "unreadable"})
+
+        output = self.undo("/registry/", "--only-deleted").stdout
+        self.assertEqual(self.written(), lost)
+        self.assertIn("recreate  /registry/configmaps/  (1 in a)\noverwrite /registry/configmaps/  (1 in a; cancels the deletion)\n", output)
+        self.assertIn("Done: 3 recreated, 2 overwritten, 0 deleted, 3 not brought back", output)
+        self.assertEqual(self.actions("/registry/", "--only-deleted"), listed)
+
+    def test_marked_definitions_go_first_and_a_missing_namespace_last(self):
+        before = {DEFINITION: custom("1"), "acme.io/orders/gone/a": custom("2"), "namespaces/gone": stored("3"), "namespaces/shop": stored("4")}
+        self.accident(before | {"secrets/gone/a": stored("5")}, {DEFINITION: custom("1", True), "namespaces/shop": stored("4", True)})
+        self.undo("/registry/", "--only-deleted")
+        self.assertEqual(list(self.written()), [DEFINITION, "namespaces/shop", "acme.io/orders/gone/a", "secrets/gone/a", "namespaces/gone"])
+
+    def test_a_namespace_may_be_gone_terminating_or_alive(self):
+        inside = {f"{kind}/shop/web": stored(kind) for kind in ("services/specs", "example.org/widgets", "secrets")}
+        outside = {path: stored(path) for path in ("namespaces/shop2", "secrets/shop2/a", "secrets/default/shop", "clusterroles/shop", "example.org/shop/a")}
+        outside |= {path: b"foreign" for path in ("other/shop/default/a", "health", "example.org/", "services/shop", "/shop")}
+        for state in None, stored("shop", True), stored("shop"):
+            with self.subTest(state):
+                self.accident({"namespaces/shop": stored("shop"), **inside, **outside}, {"namespaces/shop": state})
+                self.assertEqual({path for path, action in self.actions("--namespace=shop").items() if action == "outside"}, set(outside))
+                self.assertIn("leave     /registry/secrets/  (1 in default, 1 in shop2)", self.undo("--namespace=shop").stdout)
+                self.assertEqual(self.written(), inside if state == stored("shop") else inside | {"namespaces/shop": stored("shop")})
+
+    def test_some_kinds_return_only_with_exact(self):
+        paths = ["pods/shop/a", "events/shop/a", "leases/shop/a", "ipaddresses/10.0.0.1", "volumeattachments/a", "endpointslices/shop/a", "minions/a", VOLUME]
+        before = {path: stored(path) for path in paths} | {"namespaces/shop": stored("shop")}
+        for form in ["/registry/", "--only-deleted"], ["/registry/"], ["--namespace=shop"], ["--all"], ["/reg", "--only-deleted"], ["/registry"]:
+            with self.subTest(form):
+                self.accident(before, {"pods/shop/new": stored("new")})
+                self.undo(*form)
+                self.assertEqual(list(self.written()), ["namespaces/shop"])
+                self.assertIn("pods/shop/new", self.versions())
+                self.put({"pods/shop/new": None})
+
+        self.assertEqual(set(self.actions("/registry/pods/shop/").values()), {"left_out", "outside"})
+        for path in paths:
+            done = self.undo(self.prefix + path, "--exact")
+            self.assertIn("doesn't check whether Kubernetes' controllers are paused", done.stderr)
+            self.assertEqual("old reclaim policy" in done.stdout, path == VOLUME)
+        self.assertEqual(self.written(), before)
+
+    def test_objects_stay_out_if_their_namespace_or_definition_was_being_deleted(self):
+        before = {"namespaces/old": stored("1", True), "secrets/old/a": stored("2"), DEFINITION: custom("3", True), "example.org/widgets/shop/a": custom("4")}
+        self.accident(before | {"example.org/widgets2/shop/a": custom("5"), "secrets/older/a": stored("6")}, {})
+        self.undo("/registry/", "--only-deleted")
+        self.assertEqual(list(self.written()), ["example.org/widgets2/shop/a", "secrets/older/a"])
+        self.assertIn("already being deleted", self.undo("/registry/namespaces/old", "--exact", code=1).stderr)
+
+    def test_a_time_within_the_deletion_is_corrected(self):
+        good = self.put({"namespaces/shop": stored("shop"), "secrets/shop/a": stored("a")})
+        self.put({"namespaces/shop": stored("shop", True)})
+        self.accident({"namespaces/shop": stored("shop", True, b"a condition")}, {})
+        self.assertIn(f"already being deleted. Use --rev={good} instead", self.undo("--namespace=shop", code=1).stderr)
+
+        self.put({"namespaces/shop": stored("shop", True)})
+        now = archiver.next_second()
+        self.harmed = self.put({"namespaces/shop": None})
+        done = e2e.coracle("undo", "--namespace=shop", f"--to={now}", f"--endpoints={self.node.endpoint()}", environment={"TZ": "UTC"})
+        self.assertRegex(done.stderr, r"Use --to=2026-12-24T13:02:17(Z|\+00:00) instead")
+        self.assertIn("no key /registry/namespaces/shoq", self.undo("--namespace=shoq", code=3).stderr)
+        self.assertEqual(self.written(), {})
+
+    def test_wrong_arguments(self):
+        self.then = 1
+        for flags in ["--namespace="], ["--namespace=shop/"], ["--namespace=shop", "--all"], ["--namespace=shop", "--exact"], ["--namespace=shop", "web"]:
+            self.undo(*flags, code=2)
+
+    def test_it_warns_of_an_encryption_key_that_is_no_longer_used(self):
+        self.accident({"secrets/a/lost": encrypted("first", "a"), "secrets/b/kept": encrypted("first", "b")}, {"secrets/b/kept": encrypted("first", "b")})
+        self.assertNotIn("encrypted with", self.undo("/registry/secrets/a/", "--only-deleted", "--dry-run").stdout)
+        self.put({"secrets/b/kept": encrypted("second", "b")})
+        for form in ["/registry/secrets/a/", "--only-deleted"], ["/registry/secrets/a/lost", "--exact"]:
+            self.assertIn("no current value uses: k8s:enc:aescbc:v1:first:", self.undo(*form, "--dry-run").stdout)
+
+
+class VolumeTest(KubernetesCase):
+    BOUND = {CLAIM: stored("claim-uid"), VOLUME: stored("volume", rest=b"claim-uid"), "namespaces/shop": stored("shop")}
+    MARKED_VOLUME = stored("volume", True, b"claim-uid")
+
+    def harm(self, changes):
+        self.then = self.put(self.BOUND)
+        self.harmed = self.put(changes)
+
+    def test_a_marked_volume_returns_after_its_claim(self):
+        self.harm({CLAIM: stored("claim-uid", True), VOLUME: self.MARKED_VOLUME})
+        self.assertEqual(self.actions("--namespace=shop"), {CLAIM: "overwrite", VOLUME: "marked_volume"})
+        self.undo("/registry/", "--only-deleted")
+        self.assertEqual(list(self.written().items()), [(CLAIM, self.BOUND[CLAIM]), (VOLUME, self.BOUND[VOLUME])])
+
+    def test_a_marked_volume_may_have_been_erased_once_its_claim_was_gone(self):
+        self.harm({CLAIM: None, VOLUME: self.MARKED_VOLUME})
+        for _ in range(2):
+            self.assertIn(f"(the volume of /registry/{CLAIM})", self.undo("/registry/", "--only-deleted").stdout)
+            self.assertEqual(list(self.written()), [CLAIM])
+
+    def test_a_marked_volume_stays_out_if_its_claim_goes_after_the_plan(self):
+        self.harm({CLAIM: stored("claim-uid", True), VOLUME: self.MARKED_VOLUME})
+        proxy = e2e.Interceptor(self.node, "KV/Txn", lambda *_: self.put({CLAIM: None}))
+        self.assertIn("Keep the controllers paused", self.undo("/registry/", "--only-deleted", code=1, endpoint=proxy.endpoint).stdout)
+        self.assertEqual(self.written(), {})
+
+    def test_a_vanished_volume_is_listed_with_its_claim(self):
+        self.harm({CLAIM: None, VOLUME: None})
+        self.assertRegex(self.undo("--namespace=shop").stdout, rf"have vanished.*\nleave +/registry/{VOLUME}  \(the volume of /registry/{CLAIM}\)")
+        self.assertEqual(list(self.written()), [CLAIM])
+
+    def test_a_new_claim_is_a_failure(self):
+        self.harm({CLAIM: stored("new"), VOLUME: self.MARKED_VOLUME, "namespaces/shop": None})
+        self.undo("/registry/", "--only-deleted", "--dry-run", code=1)
+        self.assertIn("is a new claim", self.undo("/registry/", "--only-deleted", code=1).stderr)
+        self.assertEqual(list(self.written()), ["namespaces/shop"])
+
+    def test_an_unreadable_change_is_a_failure(self):
+        for path in self.BOUND:
+            with self.subTest(path):
+                self.harm({path: encrypted("first", "may be marked")})
+                self.assertIn("can't be read", self.undo("/registry/", "--only-deleted", code=1).stderr)
+                self.assertEqual(self.written(), {})
+
+    def test_a_full_revert_keeps_the_policy_of_a_volume(self):
+        self.harm({VOLUME: stored("volume", rest=b"claim-uid Retain"), "persistentvolumes/new": stored("new")})
+        self.assertEqual(self.actions("/registry/"), {VOLUME: "left_out", "persistentvolumes/new": "left_out"})
+
+
+class PauseTest(KubernetesCase):
+    def setUp(self):
+        super().setUp()
+        self.objects = {f"configmaps/a/{i}": stored(str(i)) for i in range(4)}
+        self.accident(self.objects, {LEASE: stored("lease")})
+
+    def test_nothing_is_written_while_the_lease_changes(self):
+        self.undo("/registry/", "--only-deleted", "--dry-run")
+        for form in ["/registry/configmaps/", "--only-deleted"], ["--all"]:
+            command = [e2e.BINARY, "undo", *form, f"--rev={self.then}", "--yes", f"--endpoints={self.node.endpoint()}"]
+            with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as undo:
+                while undo.poll() is None:
+                    self.put({LEASE: stored("lease")})
+                    time.sleep(0.1)
+                self.assertRegex(undo.stderr.read(), r"(?s)controllers are running.*kubectl -n kube-system patch lease.*on every machine")
+            self.assertEqual((undo.returncode, list(self.written())), (1, [LEASE]))
+
+        self.assertIn("never writes the Lease", self.undo(self.prefix + LEASE, "--exact", code=1).stderr)
+        self.undo("/registry/configmaps/a/0", "--exact")
+        self.assertEqual(list(self.written()), [LEASE, "configmaps/a/0"])
+
+    def test_it_stops_when_the_controllers_resume(self):
+        def resume_after_two_writes(*_):
+            if len(self.written()) == 2:
+                self.put({LEASE: stored("lease")})
+            return True
+
+        proxy = e2e.Interceptor(self.node, "KV/Txn", resume_after_two_writes)
+        done = self.undo("/registry/", "--only-deleted", code=1, endpoint=proxy.endpoint)
+        self.assertRegex(done.stderr, f"isn't finished: .* Pause them again at once.* --rev={self.then}")
+        self.assertIn("So far: 2 recreated", done.stdout)
+        self.assertEqual(list(self.written()), ["configmaps/a/0", "configmaps/a/1", LEASE])
+
+    def test_without_a_lease_it_only_warns(self):
+        self.put({LEASE: None})
+        self.assertIn("has no Lease", self.undo("/registry/", "--only-deleted").stderr)
+        self.assertEqual(self.written(), self.objects)
+
+
+class RecognitionTest(KubernetesCase):
+    def use_prefix(self, prefix):
+        self.put({"namespaces/kube-system": None})
+        self.prefix = prefix
+        self.put({"namespaces/kube-system": stored("system")})
+
+    def test_the_api_server_may_have_any_prefix(self):
+        self.use_prefix("/tenants/a/")
+        objects = {"secrets/shop/a": stored("a"), "secrets/shop/b": stored("b")}
+        for form in ["/tenants/a/", "--namespace=shop"], ["/tenants/a/se", "--only-deleted"], ["/tenants/"], ["--all"]:
+            with self.subTest(form):
+                self.accident({"namespaces/shop": stored("shop"), "pods/shop/a": stored("pod"), **objects}, {"namespaces/shop": stored("shop")})
+                self.undo(*form)
+                self.assertEqual(self.written(), objects)
+
+    def test_keys_beside_kubernetes_are_reverted_too(self):
+        self.prefix = ""
+        self.accident({"app/pods/a": b"old", "/registry/pods/shop/a": stored("pod")}, {})
+        self.undo("--all")
+        self.assertEqual(self.written(), {"app/pods/a": b"old"})
+
+    def test_another_program_may_use_the_usual_prefix(self):
+        self.put({"namespaces/kube-system": None})
+        self.accident({"events/a/b": b"old"}, {})
+        self.assertIn("To revert this undo", self.succeeds("undo", "/registry/", f"--rev={self.then}", "--yes", f"--endpoints={self.node.endpoint()}"))
+        self.assertEqual(self.written(), {"events/a/b": b"old"})
+
+    def test_several_clusters_are_undone_one_by_one(self):
+        self.prefix = "/second/"
+        self.accident({"namespaces/kube-system": stored("second"), "secrets/a/b": stored("b")}, {"namespaces/kube-system": stored("second")})
+        self.assertIn("/registry/ and /second/", self.undo("--all", "--only-deleted", code=1).stderr)
+        self.assertEqual(self.written(), {})
+
+    def test_openshift_is_rejected(self):
+        self.use_prefix("/kubernetes.io/")
+        self.prefix = "/"
+        self.accident({"kubernetes.io/namespaces/shop": stored("shop"), "openshift.io/routes/shop/web": stored("route")}, {})
+        for form in ["--namespace=shop"], ["--namespace=shop", "/kubernetes.io/"], ["--namespace=shop", "/openshift.io/"], ["/openshift.io/routes/"], ["--all"]:
+            self.assertIn("OpenShift, which isn't supported", self.undo(*form, code=1).stderr)
+        self.assertEqual(self.written(), {})
+
+    def test_a_snapshot_must_be_from_the_same_cluster(self):
+        snapshot = self.directory() / "snapshot"
+        self.then = self.put({"secrets/a/b": stored("b")})
+        self.succeeds("backup", snapshot, "--format=etcd", f"--endpoints={self.node.endpoint()}")
+        self.harmed = self.put({"secrets/a/b": None, "namespaces/kube-system": stored("another")})
+        for form in ["/registry/secrets/"], ["/registry/secrets/a/b", "--exact"], ["--all", "--timeline=1"]:
+            self.assertIn("kube-system has another UID", self.undo(*form, code=1, target=[f"--archive={snapshot}"]).stderr)
+
+        self.harmed = self.put({"namespaces/kube-system": stored("system")})
+        self.undo("/registry/", "--only-deleted", target=[f"--archive={snapshot}"])
+        self.assertEqual(self.written(), {"secrets/a/b": stored("b")})
+
+
+if __name__ == "__main__":
+    e2e.main()

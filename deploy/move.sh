@@ -23,8 +23,10 @@ fail() {
 # on PEER_URL COMMAND: runs the command on that member's machine. Connections stay open, which shortens the pause.
 on() {
     local host=${1#*://}
+    host=${host%:*}
+    host=${host//[][]/} # ssh takes an IPv6 address without brackets
     ssh -o BatchMode=yes -o ConnectTimeout=10 -o ControlMaster=auto -o ControlPath='~/.ssh/move-%C' -o ControlPersist=60 \
-        "root@${host%:*}" "set -e; umask 077; $2" || fail "failed on ${host%:*}"
+        "root@$host" "set -e; umask 077; $2" || fail "failed on $host"
 }
 
 # on_all COMMAND [INPUT]: runs the command on all machines at once. There, $name and $url describe the member.

@@ -43,7 +43,7 @@ enum error etcd_db_read_unvalidated(struct bytes file, snapshot_chunk_consumer *
 
 /* What the imported snapshot doesn't show, but the replay of etcd's WAL depends on. */
 struct etcd_db_facts {
-    bool has_consistent_index; /* if not, the snapshot's index is 1 */
+    uint64_t consistent_index; /* the last entry that the database includes; 0 if it doesn't record one */
     uint64_t auth_revision;    /* etcd's own, which may be lower than the snapshot's */
     /* A role has a permission that the import merges with another one for the same range, or leaves out as invalid. */
     bool has_redundant_permission;

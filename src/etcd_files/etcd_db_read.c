@@ -335,10 +335,8 @@ static enum error import_meta(struct etcd_db_importer *importer, const struct bo
         if (revision > header->floor) header->floor = revision;
     }
     if (item->value.size != 8) return ERR_OK;
-    if (bolt_key_equals(item->key, "consistent_index")) {
-        header->index = get_big_endian(item->value.data);
-        importer->facts.has_consistent_index = true;
-    }
+    if (bolt_key_equals(item->key, "consistent_index"))
+        header->index = importer->facts.consistent_index = get_big_endian(item->value.data);
     if (bolt_key_equals(item->key, "term")) header->term = get_big_endian(item->value.data);
     return ERR_OK;
 }

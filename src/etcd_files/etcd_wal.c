@@ -93,7 +93,7 @@ static bool etcd_wal_is_zeroed(struct bytes file, size_t begin, size_t end)
 
 /* Returns true if a record with data begins at `begin`, and its header has the right size. The message states its size
    a second time, as that of its last field, so this also works if the rest of the record is missing. */
-static bool etcd_wal_has_sound_frame(struct bytes file, size_t begin)
+static bool etcd_wal_has_intact_frame(struct bytes file, size_t begin)
 {
     const uint8_t *message = file.data + begin + RECORD_HEADER_BYTES;
     struct protobuf_reader reader = protobuf_reader_of(bytes_of(message, file.size - begin - RECORD_HEADER_BYTES));
@@ -109,7 +109,7 @@ static bool etcd_wal_has_sound_frame(struct bytes file, size_t begin)
 static bool etcd_wal_has_record_after(struct bytes file, size_t begin)
 {
     for (size_t at = begin + RECORD_HEADER_BYTES; file.size - at >= RECORD_HEADER_BYTES; at += RECORD_HEADER_BYTES) {
-        if (etcd_wal_has_sound_frame(file, at)) return true;
+        if (etcd_wal_has_intact_frame(file, at)) return true;
     }
     return false;
 }
@@ -136,7 +136,7 @@ static bool etcd_wal_is_torn(struct bytes file, size_t begin)
     /* A corrupt header can make a record in the middle seem to reach into the zeros at the end, or beyond the file. All
        later records would then be dropped as a part of it. So `end` counts only if the message confirms it. */
     if (unwritten < begin + RECORD_BEGINNING_BYTES) return !etcd_wal_has_record_after(file, begin);
-    return etcd_wal_has_sound_frame(file, begin) && etcd_wal_is_zeroed(file, MIN(end, file.size), file.size);
+    return etcd_wal_has_intact_frame(file, begin) && etcd_wal_is_zeroed(file, MIN(end, file.size), file.size);
 }
 
 /* Returns true if there is another record. The preallocated space after the last record is zero. */
@@ -150,6 +150,7 @@ static enum error etcd_wal_end_at_invalid(struct etcd_wal *wal, struct bytes fil
                                           char *text)
 {
     wal->torn = etcd_wal_is_torn(file, begin);
+    wal->ends_inside_record = wal->torn && etcd_wal_frame_at(file, begin).end > file.size;
     return wal->torn ? ERR_OK : etcd_wal_set_corrupt(begin, what, text);
 }
 

@@ -46,7 +46,8 @@ struct etcd_wal {
     uint64_t snapshot_index, snapshot_term; /* of the newest snapshot */
     uint64_t cluster_id;
     uint32_t checksum;
-    bool torn; /* a torn record was found, which is allowed only in the last file */
+    bool ends_inside_record; /* the torn record extends beyond the end of its file */
+    bool torn;               /* a torn record was found, which is allowed only in the last file */
 };
 
 /* Unpacks a message from etcd's WAL or database into `arena`. Returns NULL if it is malformed. */

@@ -80,12 +80,17 @@ class Gateway:
                 allowed |= {(access, key, end) for access in ("READ", "WRITE") if access in str(permission.get("permType", "READ"))}
         return allowed
 
-    def contents(self):
-        """Returns all that a move must keep. Disarms the alarms, since they can prevent reads and the expiry of a lease."""
-        has_auth = self.log_in("root") is not None
+    def disarm_alarms(self):
+        """Returns the alarms that were raised."""
         alarms = self.call("maintenance/alarm").get("alarms", [])
         for alarm in alarms:
             self.call("maintenance/alarm", action="DEACTIVATE", **alarm)
+        return alarms
+
+    def contents(self):
+        """Returns all that a move must keep. Disarms the alarms, since they can prevent reads and the expiry of a lease."""
+        has_auth = self.log_in("root") is not None
+        alarms = self.disarm_alarms()
 
         def leases():
             return sorted(lease["ID"] for lease in self.call("lease/leases").get("leases", []))
@@ -356,10 +361,12 @@ class Conversion(etcd_interface.TestCase):
         done = self.convert(etcd)
         has_failed = done.returncode != 0
         if has_failed:
-            self.assertRegex(done.stderr, r"entry \d+ of its WAL .* Start this etcd again, .* stop it and retry")
+            self.assertRegex(done.stderr, r"entry \d+ of its WAL .* Start all members of etcd again, .* with etcd 3.4, also write any key")
             self.assertFalse(etcd.directory.with_name("last.db").exists())
             gateway = self.start(etcd)
-            gateway.attempt("auth/role/add", name="later")  # etcd 3.4 records its progress only with a change
+            if self.is_3_4():
+                gateway.disarm_alarms()
+                gateway.call("kv/put", key=encoded("any"))
             self.stop(etcd)
             done = self.convert(etcd)
         self.assert_converted(etcd, done)
@@ -381,7 +388,7 @@ class Replay(Conversion):
             with self.subTest(seed=seed):
                 etcd = self.random_history(seed)
                 done = self.convert(etcd)
-                self.assertRegex(done.stderr, r"skipped \d+ of the last requests")
+                self.assertRegex(done.stderr, r"skips \d+ of the last requests")
                 self.assert_converted(etcd, done)
 
     def test_odd_requests_are_converted_or_fail_the_move(self):
@@ -414,6 +421,34 @@ class Replay(Conversion):
         with self.only_in_wal(etcd):
             gateway.call("kv/put", key=encoded("k" * 70000))
         self.assertIn("exceeds a limit of Coracle", self.convert(etcd).stderr)
+
+    def test_a_leftover_wal_fails_the_move(self):
+        etcd = self.new_etcd()
+        self.start(etcd)
+        self.stop(etcd)
+        etcd.command.append(f"--wal-dir={shutil.copytree(etcd.directory / 'member/wal', etcd.directory.with_name('wal'))}")
+        self.start(etcd).call("kv/put", key=encoded("new"))
+        self.stop(etcd)
+        for done in self.convert(etcd), e2e.coracle("debug", "log", etcd.directory):
+            self.assertEqual(done.returncode, 1)
+            self.assertIn("If etcd ran with --wal-dir", done.stderr)
+
+    def test_a_truncated_copy_of_the_wal_fails_the_move(self):
+        etcd = self.new_etcd()
+        gateway = self.start(etcd)
+        with self.only_in_wal(etcd):
+            gateway.call("kv/put", key=encoded("long"), value=encoded("v" * 20000))
+        os.truncate(next(etcd.directory.glob("member/wal/*.wal")), 16384)
+        self.assertIn("the file is truncated", self.convert(etcd).stderr)
+
+    def test_the_database_may_be_on_another_disk(self):
+        etcd = self.new_etcd()
+        gateway = self.start(etcd)
+        with self.only_in_wal(etcd):
+            gateway.call("kv/put", key=encoded("new"))
+        snap = etcd.directory / "member/snap"
+        snap.symlink_to(snap.rename(etcd.directory.with_name("elsewhere")))
+        self.assertEqual(len(self.assert_moves(etcd)["history"][2]), 1)
 
     def test_a_full_etcd_moves_at_the_first_try(self):
         etcd = self.new_etcd()

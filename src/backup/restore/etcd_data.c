@@ -16,6 +16,9 @@
 #include "etcd_files/bolt.h"
 #include "replog/files/disk_tools.h"
 
+/* etcd preallocates each file of its WAL with this size. */
+#define ETCD_WAL_FILE_BYTES 64000000u
+
 struct mapped_file {
     struct bytes bytes;
     int descriptor;
@@ -81,18 +84,26 @@ bool etcd_data_is_directory(const char *path)
     return is_etcd;
 }
 
-/* Returns the WAL directory that belongs to a member's database; the caller frees it. Returns NULL if the database
-   isn't inside a data directory. Resolves symbolic links first. */
-static char *find_wal_directory(const char *database)
+/* Returns MEMBER/wal for the path MEMBER/snap/db, and NULL for any other path. The caller frees the result. */
+static char *wal_directory_beside(const char *database)
 {
     static const char own[] = "/snap/db";
-    char *member = realpath(database, NULL), *directory = NULL;
-    size_t size = member == NULL ? 0 : strlen(member), end = sizeof own - 1;
-    if (size >= end && strcmp(member + size - end, own) == 0) {
-        member[size - end] = '\0';
-        directory = path_join(member, "wal");
-    }
-    free(member);
+    size_t size = strlen(database), end = sizeof own - 1;
+    if (size < end || strcmp(database + size - end, own) != 0) return NULL;
+    return mem_format("%.*s/wal", (int)(size - end), database);
+}
+
+/* Returns the WAL directory that belongs to a member's database; the caller frees it. Returns NULL if the database
+   isn't inside a data directory, neither as its path is written nor after resolving symbolic links. */
+static char *find_wal_directory(const char *database)
+{
+    char *as_written = wal_directory_beside(database);
+    if (as_written != NULL && access(as_written, F_OK) == 0) return as_written;
+    mem_free(as_written);
+
+    char *resolved = realpath(database, NULL);
+    char *directory = resolved != NULL ? wal_directory_beside(resolved) : NULL;
+    free(resolved);
     return directory;
 }
 
@@ -120,13 +131,34 @@ static enum error read_etcd_wal_file(const char *path, struct etcd_wal *wal, cha
     char what[ERROR_TEXT_BYTES] = "";
     enum error error = map_file(path, &file, text);
     if (error == ERR_OK) error = etcd_wal_read(wal, file.bytes, what);
+    if (error == ERR_OK && wal->ends_inside_record && file.bytes.size < ETCD_WAL_FILE_BYTES) {
+        error =
+            error_format(what, ERR_CORRUPT_FILE,
+                         "the file is truncated. If it is a copy, copy it again. Otherwise start etcd once, and retry");
+    }
     if (what[0] != '\0') snprintf(text, ERROR_TEXT_BYTES, "%.300s: %.400s", path, what);
     unmap_file(&file);
     return error;
 }
 
+/* A WAL that ends before its database is usually a leftover, and the newest writes are in another one. */
+static enum error check_wal_is_current(const char *directory, const struct etcd_wal *wal, struct bytes database,
+                                       char text[static ERROR_TEXT_BYTES])
+{
+    struct etcd_db_facts facts;
+    char ignored[ERROR_TEXT_BYTES]; /* whoever reads the database reports its errors */
+    uint64_t last_index = etcd_wal_last(wal).index;
+    if (etcd_db_read_facts(database, &facts, ignored) != ERR_OK || facts.consistent_index <= last_index) return ERR_OK;
+    return error_format(text, ERR_NO_FILE,
+                        "%.300s ends at entry %" PRIu64 ", but etcd's database has entry %" PRIu64
+                        ". If etcd ran with --wal-dir, replace this directory with a symlink to that one. Otherwise "
+                        "start etcd again, and retry",
+                        directory, last_index, facts.consistent_index);
+}
+
 /* The caller has locked the database, so no etcd changes these files. */
-static enum error read_etcd_wal(const char *directory, struct etcd_wal *wal, char text[static ERROR_TEXT_BYTES])
+static enum error read_etcd_wal(const char *directory, struct bytes database, struct etcd_wal *wal,
+                                char text[static ERROR_TEXT_BYTES])
 {
     struct dirent **names = NULL;
     int count = scandir(directory, &names, is_wal_file, alphasort);
@@ -146,7 +178,7 @@ static enum error read_etcd_wal(const char *directory, struct etcd_wal *wal, cha
         free(names[i]);
     }
     free(names);
-    return error;
+    return error == ERR_OK ? check_wal_is_current(directory, wal, database, text) : error;
 }
 
 /* Maps the database that the leader has sent, if the member was stopped before it had renamed that file to `db`. etcd
@@ -173,7 +205,7 @@ enum error etcd_data_read(const char *database, snapshot_chunk_consumer *consume
     enum error error = map_file(database, &file, text);
     *size_bytes = file.bytes.size;
     char *directory = find_wal_directory(database);
-    if (error == ERR_OK && directory != NULL) error = read_etcd_wal(directory, &wal, text);
+    if (error == ERR_OK && directory != NULL) error = read_etcd_wal(directory, file.bytes, &wal, text);
     if (error == ERR_OK && directory != NULL) error = map_received_database(database, &wal, &received, text);
     if (error == ERR_OK) {
         struct bytes newest = received.bytes.size > 0 ? received.bytes : file.bytes;
@@ -212,7 +244,7 @@ enum error etcd_data_log_end(const char *data_dir, struct log_end *out, char tex
     struct mapped_file locked;
     struct etcd_wal wal = {.entries = NULL};
     enum error error = map_file(database, &locked, text);
-    if (error == ERR_OK) error = read_etcd_wal(directory, &wal, text);
+    if (error == ERR_OK) error = read_etcd_wal(directory, locked.bytes, &wal, text);
     struct etcd_wal_entry last = etcd_wal_last(&wal);
     *out = (struct log_end){.cluster_id = wal.cluster_id, .term = last.term, .index = last.index};
     etcd_wal_free(&wal);

@@ -27,6 +27,7 @@
 static const char UNDECODABLE[] = "can't be decoded";
 static const char UNKNOWN_KIND[] = "has a kind of request that Coracle doesn't know";
 static const char RELEASES_DIFFER[] = "has a request that some releases of etcd apply, and others reject";
+static const char UNUSUAL_ARGUMENTS[] = "has a password without a hash, or an unusual permission or alarm";
 static const char BEYOND_LIMITS[] = "has a request that exceeds a limit of Coracle";
 
 struct etcd_replay {
@@ -52,10 +53,10 @@ static enum etcd_verdict read_password_hash(struct etcd_replay *replay, Protobuf
                                             ProtobufCBinaryData hash, struct users_change *change)
 {
     size_t size = base64_decoded_bytes(proto_bytes(hash));
-    if (password.len > 0 || size == 0 || size == SIZE_MAX) return ETCD_RELEASES_DIFFER;
+    if (password.len > 0 || size == 0 || size == SIZE_MAX) return ETCD_UNCERTAIN;
 
     uint8_t *decoded = arena_alloc(&replay->arena, size);
-    if (!base64_decode(proto_bytes(hash), decoded)) return ETCD_RELEASES_DIFFER;
+    if (!base64_decode(proto_bytes(hash), decoded)) return ETCD_UNCERTAIN;
     change->secret = bytes_of(decoded, size);
     return ETCD_ACCEPTS;
 }
@@ -95,7 +96,7 @@ static enum etcd_verdict read_permission_grant(const struct etcd_replay *replay,
                                           .range_end = proto_bytes(permission->range_end)};
     bool is_certain = permission_is_valid(&out->permission) && !role_may_get_duplicate(role, &out->permission) &&
                       !replay->facts.has_redundant_permission;
-    return is_certain ? ETCD_ACCEPTS : ETCD_RELEASES_DIFFER;
+    return is_certain ? ETCD_ACCEPTS : ETCD_UNCERTAIN;
 }
 
 static enum etcd_verdict read_role_change(const struct etcd_replay *replay,
@@ -115,7 +116,7 @@ static enum etcd_verdict read_role_change(const struct etcd_replay *replay,
         out->permission.key = proto_bytes(request->auth_role_revoke_permission->key);
         out->permission.range_end = proto_bytes(request->auth_role_revoke_permission->range_end);
         /* The import may have left this very permission out. */
-        return replay->facts.has_redundant_permission ? ETCD_RELEASES_DIFFER : ETCD_ACCEPTS;
+        return replay->facts.has_redundant_permission ? ETCD_UNCERTAIN : ETCD_ACCEPTS;
     default:
         CHECK(false);
     }
@@ -166,7 +167,7 @@ static enum etcd_verdict read_alarm_change(const Etcdserverpb__AlarmRequest *req
     out->alarm_change.raised = request->action == ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
     out->alarm_change.alarm = (struct alarm){.member = request->memberid, .type = (uint64_t)request->alarm};
     bool is_known = alarm_type_is_known(out->alarm_change.alarm.type);
-    return out->alarm_change.raised && !is_known ? ETCD_RELEASES_DIFFER : ETCD_ACCEPTS;
+    return out->alarm_change.raised && !is_known ? ETCD_UNCERTAIN : ETCD_ACCEPTS;
 }
 
 /* etcd validates a put, delete or transaction before it logs the request. So one that Coracle finds invalid was valid for
@@ -402,16 +403,39 @@ static void replay_request(struct etcd_replay *replay, const EtcdFiles__Internal
     case ETCD_ACCEPTS:
         apply_accepted_command(replay, &command);
         break;
-    case ETCD_RELEASES_DIFFER:
+    case ETCD_UNCERTAIN:
         if (!may_change_state(replay, &command)) break;
-        replay->problem = on_sender == ETCD_ACCEPTS ? "changes a password, a permission or an alarm in a way that "
-                                                      "only etcd can repeat"
-                                                    : RELEASES_DIFFER;
+        replay->problem = on_sender == ETCD_ACCEPTS ? UNUSUAL_ARGUMENTS : RELEASES_DIFFER;
         break;
     case ETCD_REJECTS:
         replay->rejected_count++;
         break;
     }
+}
+
+/* `request` is NULL if the entry has no command. */
+static enum error fail_at_entry(const struct etcd_replay *replay, const struct etcd_wal_entry *entry,
+                                const EtcdFiles__InternalRaftRequest *request)
+{
+    struct buffer details = {0};
+    if (request != NULL) {
+        const ProtobufCFieldDescriptor *kind =
+            protobuf_c_message_descriptor_get_field(request->base.descriptor, (unsigned)request->request_case);
+        struct bytes user = request->header != NULL ? proto_bytes(request->header->username) : bytes_of(NULL, 0);
+        buffer_append_format(&details, " (%s%s", kind->name, user.size > 0 ? ", from the user " : "");
+        if (user.size > 0) buffer_append_quoted(&details, bytes_of(user.data, MIN(user.size, 32)));
+        buffer_append_byte(&details, ')');
+    }
+
+    /* etcd 3.4 records how far it has applied its log only together with a change. */
+    error_format(replay->error_text, ERR_BAD_VERSION,
+                 "entry %" PRIu64
+                 " of its WAL %s%s. No file was changed. Start all members of etcd again, so that etcd "
+                 "applies the entry itself; with etcd 3.4, also write any key. Then retry, or use a backup from "
+                 "`etcdctl snapshot save`",
+                 entry->index, replay->problem, buffer_string(&details));
+    buffer_free(&details);
+    return ERR_BAD_VERSION;
 }
 
 /* Each of etcd's entries becomes exactly one entry, so that the result has etcd's last term and index. */
@@ -420,13 +444,7 @@ static enum error replay_entry(struct etcd_replay *replay, const struct etcd_wal
     replay->log.term = MAX(replay->log.term, entry->term);
     const EtcdFiles__InternalRaftRequest *request = unpack_request(replay, entry);
     if (request != NULL) replay_request(replay, request);
-    if (replay->problem != NULL) {
-        return error_format(replay->error_text, ERR_BAD_VERSION,
-                            "entry %" PRIu64
-                            " of its WAL %s. No file was changed. Start this etcd again, so that it applies the entry "
-                            "itself. Then stop it and retry, or use a backup from `etcdctl snapshot save`",
-                            entry->index, replay->problem);
-    }
+    if (replay->problem != NULL) return fail_at_entry(replay, entry, request);
 
     if (replay->log.next_index == entry->index) offline_log_apply(&replay->log, entry_new(ENTRY_EMPTY, 0), entry->term);
     return ERR_OK;
@@ -460,7 +478,7 @@ static enum error check_wal_continues_database(const struct etcd_replay *replay,
 {
     /* The consistent index is the last entry that the database includes. Without it, the entire WAL would be applied to
        the database again. */
-    if (!replay->facts.has_consistent_index && replay->header->position > 1)
+    if (replay->facts.consistent_index == 0 && replay->header->position > 1)
         return error_format(replay->error_text, ERR_CORRUPT_FILE,
                             "the database is corrupt: it has no consistent index");
 

@@ -13,7 +13,10 @@
  * - Anything else fails the replay: an entry on which the releases differ, one that exceeds a limit of Coracle, or one of
  *   an unknown kind. The way out is to start etcd again, which applies the entry by its own rules.
  *
- * The exception is a lease with a TTL below etcd's minimum. That minimum depends on etcd's flags, so the lease gets the
+ * A restarted etcd has faults of its own, which the replay shares. etcd 3.4 may apply a put that it had rejected for an
+ * alarm, if nothing was written after the alarm was disarmed.
+ *
+ * The one difference is a lease with a TTL below etcd's minimum. That minimum depends on etcd's flags, so the lease gets the
  * default minimum.
  */
 #ifndef CORACLE_BACKUP_RESTORE_ETCD_REPLAY_H

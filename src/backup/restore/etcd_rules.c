@@ -10,7 +10,7 @@
 /* Returns the verdict of a check that only some releases make. */
 static enum etcd_verdict in_some_releases(enum etcd_verdict verdict)
 {
-    return MIN(verdict, ETCD_RELEASES_DIFFER);
+    return MIN(verdict, ETCD_UNCERTAIN);
 }
 
 static enum etcd_verdict stricter_of(enum etcd_verdict a, enum etcd_verdict b)
@@ -32,7 +32,7 @@ static enum etcd_verdict judge_range_access(const struct etcd_rules_input *input
     if (sender_is_admin(input)) return ETCD_ACCEPTS;
 
     struct range_span span = range_span_of(key, range_end);
-    if (range_span_is_empty(&span)) return ETCD_RELEASES_DIFFER;
+    if (range_span_is_empty(&span)) return ETCD_UNCERTAIN;
 
     struct users *users = kv_users(input->kv);
     struct caller caller = {.user = input->sender->id, .quiet = true};
@@ -41,7 +41,7 @@ static enum etcd_verdict judge_range_access(const struct etcd_rules_input *input
     if (error != ERR_OK) return ETCD_REJECTS;
 
     /* When etcd looks up a range, an inverted permission can hide other permissions. */
-    return !span.one && input->has_inverted_permission ? ETCD_RELEASES_DIFFER : ETCD_ACCEPTS;
+    return !span.one && input->has_inverted_permission ? ETCD_UNCERTAIN : ETCD_ACCEPTS;
 }
 
 static enum etcd_verdict judge_key_access(const struct etcd_rules_input *input, enum permission_type needed,
@@ -56,7 +56,7 @@ static enum etcd_verdict judge_lease_access(const struct etcd_rules_input *input
     const struct lease *lease = id == 0 ? NULL : store_lease_find(kv_store(input->kv), id);
     if (lease == NULL || lease->key_count == 0) return ETCD_ACCEPTS;
     if (input->sender == NULL) return ETCD_REJECTS;
-    if (input->has_old_auth_revision) return sender_is_admin(input) ? ETCD_RELEASES_DIFFER : ETCD_REJECTS;
+    if (input->has_old_auth_revision) return sender_is_admin(input) ? ETCD_UNCERTAIN : ETCD_REJECTS;
 
     struct caller caller = {.user = input->sender->id, .quiet = true};
     return permissions_check_lease_write(kv_users(input->kv), &caller, lease) == ERR_OK ? ETCD_ACCEPTS : ETCD_REJECTS;
@@ -143,18 +143,19 @@ static enum etcd_verdict judge_alarms(const struct etcd_rules_input *input, cons
 {
     const struct alarms *alarms = kv_alarms(input->kv);
     if (alarms_check(alarms, command) == ERR_OK) return ETCD_ACCEPTS;
-    if (input->had_both_alarms) return ETCD_RELEASES_DIFFER;
+    if (input->had_both_alarms) return ETCD_UNCERTAIN;
     if (command->kind != COMMAND_TXN || alarms_any(alarms, ALARM_CORRUPT)) return ETCD_REJECTS;
 
     const struct txn *txn = &command->txn;
     bool has_own_put =
         ops_have_own_put(txn->success, txn->success_count) || ops_have_own_put(txn->failure, txn->failure_count);
-    return has_own_put ? ETCD_REJECTS : ETCD_RELEASES_DIFFER;
+    return has_own_put ? ETCD_REJECTS : ETCD_UNCERTAIN;
 }
 
 enum etcd_verdict etcd_rules_judge(const struct etcd_rules_input *input, const struct command *command)
 {
     enum etcd_verdict access = judge_command_access(input, command);
+    /* Older releases check no permission while an alarm is raised. */
     if (kv_alarms(input->kv)->count > 0) access = in_some_releases(access);
     return stricter_of(access, judge_alarms(input, command));
 }

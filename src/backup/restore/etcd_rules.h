@@ -27,7 +27,7 @@
 /* In this order, the verdict on a request is the highest verdict on any of its parts. */
 enum etcd_verdict {
     ETCD_ACCEPTS,
-    ETCD_RELEASES_DIFFER,
+    ETCD_UNCERTAIN, /* the releases differ, or the outcome depends on something that Coracle hasn't imported */
     ETCD_REJECTS,
 };
 

@@ -191,8 +191,9 @@ void snapshot_file_report_rejected(const struct snapshot_summary *summary, const
 {
     if (summary->rejected_count == 0) return;
     observer_warn(observer,
-                  "skipped %" PRIu64 " of the last requests in etcd's WAL. etcd rejects them too, for example for a "
-                  "missing lease or permission, so no acknowledged write is affected",
+                  "as a restarted etcd would, the conversion skips %" PRIu64
+                  " of the last requests in its WAL, for reasons "
+                  "such as a missing lease or permission. That is normal",
                   summary->rejected_count);
 }
 

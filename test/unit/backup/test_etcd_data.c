@@ -207,7 +207,7 @@ TEST(a_password_without_a_hash_is_rejected)
                  bytes_of_string("\x0a\x03"
                                  "ann\x12\x06secret"));
     assert_int_equal(read_data("v34.etcd", &summary, text), ERR_BAD_VERSION);
-    assert_non_null(strstr(text, "changes a password"));
+    assert_non_null(strstr(text, "a password without a hash"));
     assert_null(strstr(text, "secret"));
     /* A hash in base64 is accepted, as in the database. */
     write_log_of("v34.etcd/member/wal/0.wal", 1100,

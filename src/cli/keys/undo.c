@@ -169,14 +169,13 @@ static int undo_report_endangered_data(const struct undo_plan *plan)
         const struct undo_step *step = &plan->steps[i];
         if (!step->endangers_data) continue;
 
-        const char *problem =
-            step->action == UNDO_OTHER_UID
-                ? "is a new claim, so its pod doesn't get the old volume. If the new claim has nothing that you need, "
-                  "delete it, and repeat the undo"
-            : step->action == UNDO_UNREADABLE ? "has changed, but can't be read, so it may still be marked for "
-                                                "deletion. Check it with kubectl before "
-                                                "you resume the controllers. --exact brings its old version back"
-                                              : "was already being deleted then. Go back further";
+        const char *problem = step->action == UNDO_OTHER_UID ? "is a new claim, so its pod doesn't get the old volume. "
+                                                               "See 'What doesn't return' in " UNDO_KUBERNETES_GUIDE
+                              : step->action == UNDO_UNREADABLE
+                                  ? "has changed, but can't be read, so it may still be marked for "
+                                    "deletion. Check it with kubectl before "
+                                    "you resume the controllers. --exact brings its old version back"
+                                  : "was already being deleted then. Go back further";
         cli_flush();
         return cli_fail(CLI_FAILED, "not everything is back: %.*s %s", (int)step->key.size,
                         (const char *)step->key.data, problem);

@@ -1,5 +1,7 @@
 #include "cli/keys/undo_kubernetes.h"
 
+#include <stdio.h>
+
 #include "backup/key_pages.h"
 #include "base/mem.h"
 #include "cli/keys/kubernetes_object.h"
@@ -144,7 +146,7 @@ bool undo_kubernetes_await_pause(struct undo_plan *plan, struct session *session
     *out = lease.exists ? UNDO_PAUSE_HOLDS : UNDO_PAUSE_UNKNOWN;
     if (!lease.exists) return true;
 
-    observer_warn(cli_observer(), "checking for %d s that Kubernetes' controllers are paused", UNDO_PAUSE_S);
+    fprintf(stderr, "Checking for %d s that Kubernetes' controllers are paused.\n", UNDO_PAUSE_S);
     time_ns end = session_now(session) + UNDO_PAUSE_S * TIME_NS_PER_S;
     while (*out == UNDO_PAUSE_HOLDS && session_now(session) < end) {
         session_wait(session, session_now(session) + PAUSE_POLL_INTERVAL);

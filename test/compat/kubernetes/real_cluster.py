@@ -9,6 +9,10 @@ It has containerd, CoreDNS, a default storage class, encrypted Secrets, and kube
 it, and it can't write the kernel's global settings. Nothing in it enforces network policies. DIR/pod-logs keeps the logs of all
 containers, also of deleted ones.
 
+A test can ask for a control plane like kubeadm's. Then etcd requires client certificates, and the administrator depends on a ClusterRoleBinding. DIR/cp-1 and
+DIR/cp-2 stand for /etc/kubernetes on two machines. Each has a kube-controller-manager with leader election, which is restarted when it exits, and stopped
+while its manifest is missing. Nothing provisions volumes, so the test must install a storage driver.
+
 The programs come from conda-forge, because compiling them takes very long. They are kept in build/kubernetes."""
 
 import base64
@@ -35,6 +39,8 @@ TOOLS = e2e.REPOSITORY / "build/kubernetes"
 NODE_IP, POD_NETWORK, SERVICE_NETWORK = "10.88.0.1", "10.88.0.0/16", "10.89.0.0/24"
 TOOLS_IMAGE = "localhost/tools:1"  # busybox, coredns, etcd and etcdctl
 ETCD_URL = "http://127.0.0.1:4001"
+KUBEADM_ETCD_URL = "https://127.0.0.1:2379"
+MACHINES = "cp-1", "cp-2"
 TOKEN = "a-token-for-the-test"
 WAIT_S = 600
 CLONE_NEWNET = 0x40000000
@@ -107,7 +113,7 @@ class RealCluster:
         self.cgroup = "coracle-test" + str(self.directory).replace("/", "-")
         self.process = self.cleaner = None
 
-    def up(self, outlive=False, etcd=e2e.BINARY):
+    def up(self, outlive=False, etcd=e2e.BINARY, like_kubeadm=False):
         """Starts the cluster, with this program as its etcd. Unless it is to outlive this process, it is removed when this process exits, even by SIGKILL."""
         assert os.geteuid() == 0, "only root can run a kubelet"
         programs = fetch_programs()
@@ -115,6 +121,8 @@ class RealCluster:
         shutil.copytree(programs, self.directory / "bin", copy_function=os.symlink)
         (self.directory / "store").mkdir()
         (self.directory / "store/etcd").symlink_to(os.path.abspath(etcd))
+        for machine in MACHINES if like_kubeadm else ():
+            (self.directory / machine / "manifests").mkdir(parents=True)
         log = self.directory / "init.log"
         log.touch()
         if not outlive:  # `read` returns when this process has exited, and thereby closed the pipe
@@ -132,6 +140,7 @@ class RealCluster:
         command = ["sh", "-c", join, "sh", *namespaces, sys.executable, "-B", Path(__file__).resolve(), "init", self.directory]
         environment = {
             "PATH": f"{self.directory}/bin:/usr/sbin:/sbin:{os.environ['PATH']}",
+            "CORACLE_BINARY": os.path.abspath(e2e.BINARY),
             "HOME": str(self.directory),
             "PYTHONPATH": str(e2e.REPOSITORY / "test"),
         }
@@ -191,6 +200,8 @@ class Init:
         self.directory = directory
         self.daemons = {}  # names by pid
         self.processes = []
+        self.like_kubeadm = (directory / MACHINES[0]).exists()
+        self.managers = {}  # processes by machine
 
     def run(self):
         os.chdir(self.directory)
@@ -209,9 +220,11 @@ class Init:
         Path("ready").touch()
         while True:
             self.reap()
+            self.supervise_managers()
             self.keep_logs()
-            with contextlib.suppress(OSError, AssertionError):  # the API server may be overloaded
-                self.provision_volumes()
+            if not self.like_kubeadm:
+                with contextlib.suppress(OSError, AssertionError):  # the API server may be overloaded
+                    self.provision_volumes()
             time.sleep(0.5)
 
     def isolate(self):
@@ -233,9 +246,25 @@ class Init:
             if name := self.daemons.get(pid):
                 sys.exit(f"{name} has exited:\n{Path(f'{name}.log').read_text()[-3000:]}")
 
+    def supervise_managers(self):
+        """Does what a kubelet does for a static pod, but restarts it without a delay. The manifest holds only the command."""
+        for machine in MACHINES:
+            manager = self.managers.get(machine)
+            is_running = manager and manager.poll() is None
+            try:
+                command = json.loads(Path(machine, "manifests/kube-controller-manager.yaml").read_text())
+            except FileNotFoundError:
+                if is_running:
+                    manager.terminate()
+                continue
+            if not is_running:
+                with open(f"kube-controller-manager-{machine}.log", "ab") as log:
+                    self.managers[machine] = subprocess.Popen(command, stdout=log, stderr=log)
+
     def wait_until(self, condition, what):
         def holds():
             self.reap()
+            self.supervise_managers()
             with contextlib.suppress(OSError, AssertionError):
                 return condition()
 
@@ -260,28 +289,21 @@ class Init:
 
     def start_control_plane(self):
         e2e.run("openssl", "genrsa", "-out", "accounts.key", "2048")
-        Path("tokens.csv").write_text(f"{TOKEN},admin,1,system:masters\n")
-        kubeconfig = {
-            "apiVersion": "v1",
-            "kind": "Config",
-            "clusters": [{"name": "test", "cluster": {"server": f"https://{NODE_IP}:6443", "insecure-skip-tls-verify": True}}],
-            "users": [{"name": "test", "user": {"token": TOKEN}}],
-            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
-            "current-context": "test",
-        }
-        Path("kubeconfig").touch(0o600)
-        Path("kubeconfig").write_text(json.dumps(kubeconfig))
+        self.add_user("kubeconfig", TOKEN, "admin", "system:masters")
+        if self.like_kubeadm:
+            self.add_user("cp-1/admin.conf", f"{TOKEN}-admin", "kubernetes-admin", "kubeadm:cluster-admins")
+            self.add_user("manager.conf", f"{TOKEN}-manager", "system:kube-controller-manager", "managers")
 
         key = {"name": "first", "secret": base64.b64encode(os.urandom(32)).decode()}
         encrypted = {"resources": ["secrets"], "providers": [{"aescbc": {"keys": [key]}}]}
         encryption = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": [encrypted]}
         Path("encryption.json").write_text(json.dumps(encryption))
 
-        self.start("etcd", "store/etcd", "--data-dir=etcd", f"--listen-client-urls={ETCD_URL}", f"--advertise-client-urls={ETCD_URL}")
+        etcd_flags = self.start_etcd()
         self.start(
             "kube-apiserver",
             "kube-apiserver",
-            f"--etcd-servers={ETCD_URL}",
+            *etcd_flags,
             "--encryption-provider-config=encryption.json",
             "--cert-dir=certs",
             f"--advertise-address={NODE_IP}",
@@ -296,12 +318,49 @@ class Init:
         self.wait_until(lambda: api("GET", "/api/v1/namespaces/default/services/kubernetes")[0] == 200, "the API server")
         common = "--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0"
         own = "--service-account-private-key-file=accounts.key", "--root-ca-file=certs/apiserver.crt", "--flex-volume-plugin-dir=plugins"
-        self.start("kube-controller-manager", "kube-controller-manager", *common, *own)
+        if self.like_kubeadm:
+            binding = "clusterrolebinding", "kubeadm:cluster-admins", "--clusterrole=cluster-admin", "--group=kubeadm:cluster-admins"
+            e2e.run("kubectl", "--kubeconfig=kubeconfig", "create", *binding)
+            command = "kube-controller-manager", "--kubeconfig=manager.conf", "--use-service-account-credentials", "--secure-port=0", *own
+            for machine in MACHINES:
+                Path(machine, "manifests/kube-controller-manager.yaml").write_text(json.dumps(command))
+        else:
+            self.start("kube-controller-manager", "kube-controller-manager", *common, *own)
         self.start("kube-scheduler", "kube-scheduler", *common)
 
         # Records, and their absence, are cached for five seconds, which is CoreDNS's default.
         Path("Corefile").write_text(f".:53 {{\n bind {NODE_IP}\n kubernetes cluster.local {{\n kubeconfig kubeconfig test\n }}\n cache 30\n}}\n")
         self.start("coredns", "coredns", "-conf", "Corefile")
+
+    @staticmethod
+    def add_user(path, token, name, group):
+        """Writes the user's kubeconfig to this path."""
+        with open("tokens.csv", "a") as tokens:
+            print(token, name, name, group, sep=",", file=tokens)
+        kubeconfig = {
+            "apiVersion": "v1",
+            "kind": "Config",
+            "clusters": [{"name": "test", "cluster": {"server": f"https://{NODE_IP}:6443", "insecure-skip-tls-verify": True}}],
+            "users": [{"name": "test", "user": {"token": token}}],
+            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+            "current-context": "test",
+        }
+        Path(path).touch(0o600)
+        Path(path).write_text(json.dumps(kubeconfig))
+
+    def start_etcd(self):
+        """Returns the flags with which the API server connects to it."""
+        url, server_flags, client_flags = ETCD_URL, (), ()
+        if self.like_kubeadm:
+            url, pki = KUBEADM_ETCD_URL, self.directory / "cp-1/pki/etcd"
+            configuration = {"apiVersion": "kubeadm.k8s.io/v1beta4", "kind": "ClusterConfiguration", "kubernetesVersion": "1.34.3"}
+            Path("kubeadm.json").write_text(json.dumps({**configuration, "certificatesDir": str(pki.parent)}))
+            for name in "etcd-ca", "etcd-server", "etcd-healthcheck-client":
+                e2e.run("kubeadm", "init", "phase", "certs", name, "--config=kubeadm.json")
+            server_flags = "--client-cert-auth", f"--trusted-ca-file={pki}/ca.crt", f"--cert-file={pki}/server.crt", f"--key-file={pki}/server.key"
+            client_flags = f"--etcd-cafile={pki}/ca.crt", f"--etcd-certfile={pki}/server.crt", f"--etcd-keyfile={pki}/server.key"
+        self.start("etcd", "store/etcd", "--data-dir=etcd", f"--listen-client-urls={url}", f"--advertise-client-urls={url}", *server_flags)
+        return f"--etcd-servers={url}", *client_flags
 
     def import_tools(self):
         Path("tools/bin").mkdir(parents=True)
@@ -368,7 +427,7 @@ class Init:
         return any(not node["spec"].get("taints") for node in items("/api/v1/nodes"))
 
     def provision_volumes(self):
-        """Gives each claim a new directory that belongs to root, like a new disk, and deletes it with the claim, unless it has the label `retained`."""
+        """Gives each claim a new directory that belongs to root, like a new disk, and deletes it with the claim."""
         for claim in items("/api/v1/persistentvolumeclaims"):
             path = self.directory / "volumes" / claim["metadata"]["uid"]
             if claim["status"]["phase"] == "Pending":
@@ -383,7 +442,7 @@ class Init:
                 }
                 api("POST", "/api/v1/persistentvolumes", {"metadata": {"name": path.name}, "spec": spec})
         for volume in items("/api/v1/persistentvolumes"):
-            if volume["status"]["phase"] == "Released" and "retained" not in volume["metadata"].get("labels", {}):
+            if volume["status"]["phase"] == "Released":
                 api("DELETE", f"/api/v1/persistentvolumes/{volume['metadata']['name']}")
                 shutil.rmtree(volume["spec"]["local"]["path"], ignore_errors=True)
 

@@ -125,6 +125,7 @@ nav:
           - guides/from-bitnami.md
           - guides/kubeadm.md
           - guides/kubeadm-archive.md
+          - guides/kubernetes-undo.md
           - guides/kubeadm-restore.md
   - Reference:
       - Commands:

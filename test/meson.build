@@ -240,7 +240,7 @@ if unit_tests
     alone += ['chaos/slow_members', 'compat/apps/patroni/faults', 'compat/clients-built/slow_members', 'compat/kubernetes/slow_members', 'compat/kubernetes/undo']
     # The first run of the directory kubernetes builds Kubernetes, `compat/etcd/suite` has a limit for each of its many functions, and
     # `e2e/endurance` and `e2e/archive_s3` run for a given time. The long `explore/bounds` ends by itself.
-    without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/load', 'compat/kubernetes/quota', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']
+    without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/load', 'compat/kubernetes/quota', 'compat/kubernetes/undo', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']
     # These suites have deadlines of their own, which they would miss beside other tests.
     foreach name : ['compat/etcd/robustness', 'compat/kubernetes/integration', 'compat/kubernetes/storage']
         alone += [name]

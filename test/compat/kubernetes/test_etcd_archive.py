@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Follows docs/guides/kubeadm-archive.md and kubeadm-restore.md on the machines of kubeadm_machines.py: archives a real etcd, deletes a namespace, and
-gets it back, first with an undo, and then with a restore. test_undo.py tries the undo with real pods.
+gets it back, first with the undo of kubernetes-undo.md, and then with a restore. test_undo.py tries the undo with real pods.
 
 The commands are those of the pages, except for the time. A second restore with --keep-revisions shows what the jump of the revisions prevents.
 """
@@ -104,16 +104,16 @@ class GuideTest(e2e.TestCase):
         before = self.first.paste(secret)
         self.delete_shop()
         self.find_the_second()
-        self.assertIn("/registry/secrets/shop/  (1 key)", self.first.paste(self.page.block("--dry-run")))
-        print(self.first.paste(self.page.block('--namespace=shop --to="$at" $archive\n').strip() + " --yes"))
-        self.first.paste_until(self.page.block("kubectl get"), r"(?s)shop +Active.*deployment.apps/web .*pod/web.*pod/web.*secret/password")
+
+        page = Page(None, "guides/kubernetes-undo")
+        self.first.paste(page.block('"holderIdentity":"undo"'))
+        variables = f"pki={PKI}; before=--to=$at\n" + "".join(map(page.block, ("CORACLE_ENDPOINTS", "coracle-archive", "lost=--namespace")))
+        undo = page.block("coracle undo $lost $before $archive\n").strip()
+        print(self.first.paste(f"{variables}{undo} --yes"))
+        self.first.paste(page.block('"holderIdentity":""'))
+        self.first.paste_until(SHOP, r"(?s)Deployment .*Pod .*Pod .*Secret ")
         self.assertEqual(self.first.paste(secret), before)
         self.first.paste(f"{KUBECTL} delete namespace lost")
-
-        self.first.paste(f"sleep 1; at=$(date -Iseconds); {KUBECTL} delete secret password --namespace=shop")
-        self.wait_until_archived()
-        self.first.paste(self.page.block("--exact").strip() + " --yes")
-        self.assertEqual(self.first.paste(secret), before)
 
     def get_shop_back(self):
         self.first.paste(f"{KUBECTL} create secret generic last-second --namespace=shop --from-literal=password=swordfish")
@@ -170,12 +170,12 @@ class GuideTest(e2e.TestCase):
         self.wait_until_archived()
 
     def find_the_second(self):
-        history = self.first.paste(self.page.block("coracle history"))
+        history = self.first.paste(self.restore_page.block("coracle history"))
         print(history)
         history = history.partition(" create ")[0]  # the namespace may have been deleted before
         (deleted,), changed = re.findall(r"(\S+) +delete ", history), re.findall(r"(\S+) +change  ", history)
         for time, phase in (deleted, "Terminating\n"), (changed[-1], "Active\n"):
-            self.assertEqual(self.first.paste(re.sub(r"export at=\S+", f"export at={time}", self.page.block("export at="))), phase)
+            self.assertEqual(self.first.paste(re.sub(r"export at=\S+", f"export at={time}", self.restore_page.block("export at="))), phase)
 
     def restore(self, flags=""):
         """The guide gives up what is written until the API servers stop. A client that isn't stopped must lose nothing else."""

@@ -1,340 +1,484 @@
 #!/usr/bin/env python3
-"""Deletes namespaces in the Kubernetes of real_cluster.py, and brings them back with the commands of docs/guides/kubeadm-archive.md, while its
-controllers and its kubelet run. Its store is first a real etcd, and then Coracle."""
+"""Has accidents in the Kubernetes of real_cluster.py, and follows docs/guides/kubernetes-undo.md after each. The cluster has two managers, a kubelet, and the
+storage driver and the operator of addons.py. Its store is first a real etcd, and then Coracle.
 
-# needs: go containerd:containerd runc:runc containernetworking-plugins busybox-static umoci iptables openssl python3-venv ca-certificates
+Each accident must leave the cluster as it was, so the next one happens in the same cluster. The commands are those of the page, except for the directories,
+the namespace and the revision. etcd runs in no container, so a shell function stands for crictl."""
 
-import base64
-import collections
+# needs: go helm containerd:containerd runc:runc containernetworking-plugins busybox-static umoci iptables
+# needs: less openssl python3-venv python3-yaml ca-certificates
+
+import concurrent.futures
 import json
 import os
 import pathlib
 import re
+import shutil
 import signal
 import subprocess
 import tempfile
 import time
 
-from real_cluster import ETCD_URL, TOOLS_IMAGE, RealCluster, api, fetch_programs, items
+import addons
+from real_cluster import KUBEADM_ETCD_URL, MACHINES, RealCluster, api, fetch_programs, items
 from releases import eventually, is_ready, run
 from support import archiver, real_etcd
 from support import cluster as e2e
 from support.guide import Page
 
-HERE = pathlib.Path(__file__).resolve().parent
-INFORMER = e2e.REPOSITORY / "build/kubernetes/informer"
-API_VERSIONS = {
-    "ConfigMap": "v1",
-    "ControllerRevision": "apps/v1",
-    "Deployment": "apps/v1",
-    "Job": "batch/v1",
-    "PersistentVolumeClaim": "v1",
-    "ReplicaSet": "apps/v1",
-    "Secret": "v1",
-    "Service": "v1",
-    "ServiceAccount": "v1",
-    "StatefulSet": "apps/v1",
-    "Widget": "example.org/v1",
-}
-CONFIG_MAP_COUNT = 300
-CHAIN_COUNT = 20
-WIDGETS = {
-    "group": "example.org",
-    "names": {"kind": "Widget", "plural": "widgets"},
-    "scope": "Namespaced",
-    "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}],
-}
+CHART = pathlib.Path(__file__).resolve().parent / "testdata/shop"
+# These only describe the present, so they differ after each undo.
+TRANSIENT = {"componentstatuses", "endpoints", "endpointslices", "events", "ipaddresses", "leases", "pods"}
+PODS = {"shop": ["db", "web", "web"], "blog": ["db", "web", "web"], "cert-manager": ["cert-manager"], "local-path-storage": ["local-path-provisioner"]}
+CRICTL = 'crictl() { [ "$1" = ps ] || "${@:3}"; }'
 
 
 def setUpModule():
     """Go and conda need the network, which the clusters don't have."""
+    global sources
     fetch_programs()
     real_etcd.build_programs()
-    e2e.run("env", "CGO_ENABLED=0", "go", "-C", HERE, "build", "-trimpath", "-o", INFORMER, "./informer")
+    sources = addons.build()
 
 
-def path_of(kind, namespace):
-    version = API_VERSIONS.get(kind, "v1")
-    return f"{'/apis' if '/' in version else '/api'}/{version}/namespaces/{namespace}/{kind.lower()}s"
+def kubectl(command):
+    """Runs as a member of system:masters, whom nothing can lock out."""
+    return run("kubectl", *command.split())
 
 
-def owner_reference(owner):
-    return {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": owner["metadata"]["name"], "uid": owner["metadata"]["uid"]}
+def all_objects():
+    """Returns each object, with its UID but without its status, by kind, namespace and name."""
+    resources = [name for name in kubectl("api-resources --verbs=list --output=name").split() if name.partition(".")[0] not in TRANSIENT]
+    objects = {}
+    for one in json.loads(kubectl(f"get {','.join(resources)} --all-namespaces --output=json"))["items"]:
+        metadata = one["metadata"]
+        one.pop("status", None)
+        del metadata["resourceVersion"]
+        # The API server itself creates this namespace again.
+        if "kube-node-lease" not in (metadata["name"], metadata.get("namespace")):
+            objects[one["kind"], metadata.get("namespace", ""), metadata["name"]] = one
+    return objects
 
 
-def pod_spec(script, **more):
-    container = {"name": "main", "image": TOOLS_IMAGE, "command": ["sh", "-c", script], **more}
-    return {"containers": [container], "terminationGracePeriodSeconds": 0}
+def pods(namespace):
+    return items(f"/api/v1/namespaces/{namespace}/pods")
 
 
-def workload(name, spec, **more):
-    return {"selector": {"matchLabels": {"app": name}}, "template": {"metadata": {"labels": {"app": name}}, "spec": spec}, **more}
+def exists(path):
+    return api("GET", path)[0] == 200
 
 
-class UndoCases:
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = RealCluster(f"{tempfile.gettempdir()}/coracle-undo-{os.urandom(4).hex()}")
-        cls.addClassCleanup(cls.cluster.down)
-        cls.cluster.up(etcd=cls.etcd_program())
-        cls.cluster.enter()
-        definition = {"metadata": {"name": "widgets.example.org"}, "spec": WIDGETS}
-        assert api("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)[0] == 201
-        eventually(lambda: run("kubectl", "get", "widgets"))
+class UndoCase(e2e.TestCase):
+    maxDiff = None
 
-    def setUp(self):
-        self.page = Page(None, "guides/kubeadm-archive")
-        self.target = self.directory() / "archive"
-        self.archiver = archiver.Archiver(self, self.target, ETCD_URL).wait_for_base_backups(1)
-        self.name = f"shop-{os.urandom(2).hex()}"
-        self.create_namespace(self.name)
+    # ---- The cluster ----
 
-    # ---- The cases ----
+    def start_cluster(self, etcd, etcdctl):
+        self.cluster = RealCluster(f"{tempfile.gettempdir()}/coracle-undo-{os.urandom(4).hex()}")
+        self.addCleanup(self.cluster.down)
+        self.cluster.up(etcd=etcd, like_kubeadm=True)
+        self.cluster.enter()
+        self.root = self.cluster.directory
+        (self.root / "bin/etcdctl").unlink()
+        (self.root / "bin/etcdctl").symlink_to(os.path.abspath(etcdctl))
+        (self.root / "bin/coracle").symlink_to(os.path.abspath(e2e.BINARY))
 
-    def test_a_namespace_returns_with_everything_that_was_in_it(self):
-        informer = self.start_informer()
-        neighbor = f"{self.name}2"
-        self.create_namespace(neighbor)
-        self.create("ConfigMap", "deleted-later", namespace=neighbor)
-        self.fill_namespace()
-        before, address, data = self.uids(), self.get("Service", "web")["spec"]["clusterIP"], self.read_volume()
-        self.assertIn("k8s:enc:aescbc:", self.coracle("get", f"/registry/secrets/{self.name}/password").stdout)
-        self.mark_the_time()
+        addons.install_driver(sources, self.root / "volumes")
+        addons.install_operator(sources)
+        run("helm", "install", "shop", CHART, "--namespace=shop", "--create-namespace")
+        run("helm", "install", "blog", CHART, "--namespace=blog", "--create-namespace", "--set=storageClass=kept")
+        self.start_archiver()
+        self.wait_for_applications()
+        self.wait_for_controllers()
 
-        # Owners that go before their dependents enter the garbage collector's cache of absent owners.
-        self.kubectl("delete", "widgets", "--all")
-        self.delete_namespace()
-        eventually(lambda: self.assertEqual(self.cached_names(informer), {}))
-        self.create("ConfigMap", "created-later", namespace=neighbor)
-        run("kubectl", "delete", "configmap", "deleted-later", f"--namespace={neighbor}")
-        self.compact()
+    def start_archiver(self):
+        pki = self.root / "cp-1/pki/etcd"
+        self.tls = f"--cacert={pki}/ca.crt", f"--cert={pki}/healthcheck-client.crt", f"--key={pki}/healthcheck-client.key"
+        (self.root / "archive.key").touch(0o600)
+        (self.root / "archive.key").write_text(os.urandom(32).hex())
+        self.archiver = archiver.Archiver(self, self.root / "archive", KUBEADM_ETCD_URL, f"--key-file={self.root}/archive.key", *self.tls)
+        self.archiver.wait_for_base_backups(1)
 
-        plan = self.paste("--namespace=shop --to=\"$at\" $archive --dry-run").stdout
-        self.assertRegex(plan, rf"recreate +/registry/configmaps/{self.name}/ +\({CONFIG_MAP_COUNT + 2} keys\)")
-        self.assertRegex(plan, rf"leave +/registry/pods/{self.name}/ ")
-        self.assertEqual(self.uids(), {})
+    def create_claim(self, namespace, name):
+        """Creates a claim that no pod uses, with some data and the policy Delete. Returns the name of its volume."""
+        path = f"/api/v1/namespaces/{namespace}/persistentvolumeclaims"
+        spec = {"storageClassName": "local-path", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}
+        status, claim = api("POST", path, {"metadata": {"name": name, "annotations": {"volume.kubernetes.io/selected-node": "node"}}, "spec": spec})
+        self.assertEqual(status, 201, claim)
+        self.wait_for_phase(f"{path}/{name}", "Bound")
+        volume = f"pvc-{claim['metadata']['uid']}"
+        (self.root / f"volumes/{volume}_{namespace}_{name}/id").write_text(name)
+        return volume
 
-        began = time.monotonic()
-        done = self.undo_namespace()
-        print(f"\n{done.stdout}{done.stderr}the undo took {time.monotonic() - began:.1f} s", flush=True)
-        self.wait_for_pods("web", "web", "db")
-        print(f"the pods were ready after {time.monotonic() - began:.1f} s", flush=True)
+    def create_config_maps(self, namespace, count):
+        def create(number):
+            return api("POST", f"/api/v1/namespaces/{namespace}/configmaps", {"metadata": {"name": f"setting-{number}"}, "data": {"number": str(number)}})[0]
 
-        # A controller whose watch was closed after the first of these objects must still get all others.
-        version = self.get("ConfigMap", "setting-0")["metadata"]["resourceVersion"]
-        resumed = run("kubectl", "get", f"--raw={path_of('ConfigMap', self.name)}?watch=true&resourceVersion={version}&timeoutSeconds=5")
-        self.assertEqual(len(set(re.findall(r'"name":"setting-\d+"', resumed))), CONFIG_MAP_COUNT - 1)
-
-        self.assertEqual(self.uids(), before)
-        self.assertEqual(self.read_volume(), data)
-        self.assertEqual(self.get("Service", "web")["spec"]["clusterIP"], address)
-        self.assertEqual(self.kubectl("exec", "deployment/web", "--", "sh", "-c", "echo $password"), "swordfish\n")
-        eventually(self.assert_service_leads_to_the_new_pods)
-        self.assertEqual(len(list((self.cluster.directory / "pod-logs").glob(f"{self.name}_migration-*"))), 1, "the Job has run again")
-        eventually(lambda: self.assertEqual(self.cached_names(informer), collections.Counter(name for _, name in before)))
-        self.assertEqual({item["metadata"]["name"] for item in items(path_of("ConfigMap", neighbor))}, {"created-later", "kube-root-ca.crt"})
-        self.assertIn("an earlier undo", self.undo_namespace(code=1).stderr)
-
-        # A pod without a controller stays gone, until it is asked for.
-        self.paste("--exact", key=f"/registry/pods/{self.name}/bare")
-        eventually(lambda: self.kubectl("exec", "bare", "--", "true"))
-        self.assertEqual(self.uids(), before)
-
-    def test_controllers_wait_while_an_undo_is_interrupted(self):
-        self.fill_namespace()
-        before, data = self.uids(), self.read_volume()
-        self.mark_the_time()
-        self.delete_namespace()
-
-        command = [e2e.BINARY, "undo", f"--namespace={self.name}", f"--to={self.at}", f"--archive={self.target}", f"--endpoints={ETCD_URL}", "--yes"]
-        with subprocess.Popen(command, stdout=subprocess.DEVNULL) as undo:
-            e2e.wait_until(lambda: items(path_of("StatefulSet", self.name)), "the StatefulSet is back", interval=0.01)
-            undo.send_signal(signal.SIGKILL)
-        self.assertEqual(api("GET", f"/api/v1/namespaces/{self.name}")[0], 404)
-        log = self.cluster.directory / "kube-controller-manager.log"
-        rejection = rf'(?m)^(?=.*{self.name}/db).*namespaces \\"{self.name}\\" not found'
-        eventually(lambda: self.assertRegex(log.read_text(), rejection))
-        self.assertEqual(items(path_of("Pod", self.name)), [])
-
-        self.undo_namespace()
-        self.wait_for_pods("web", "web", "db")
-        self.assertEqual((self.uids(), self.read_volume()), (before, data))
-
-    def test_a_namespace_that_exists_is_left_alone(self):
-        self.create("Secret", "password", stringData={"password": "swordfish"})
-        self.create("ConfigMap", "held", finalizers=["example.org/hold"])
-        before = self.uids()
-        self.mark_the_time()
-        self.kubectl("delete", "namespace", self.name, "--wait=false")
-        eventually(lambda: self.assertEqual(set(self.uids()), {("ConfigMap", "held")}))
-        self.assertRegex(self.undo_namespace(code=1).stderr, "nothing was changed: .*still terminating")
-        self.assertEqual(set(self.uids()), {("ConfigMap", "held")})
-
-        self.kubectl("patch", "configmap", "held", '--patch={"metadata":{"finalizers":null}}')
-        self.wait_until_gone()
-        self.create_namespace(self.name)
-        new = self.uids()
-        self.assertRegex(self.undo_namespace(code=1).stderr, "nothing was changed: .*created again")
-        self.assertEqual(self.uids(), new)
-
-        self.paste("--exact", key=f"/registry/secrets/{self.name}/password")
-        self.assertEqual(self.uids(), {**new, ("Secret", "password"): before["Secret", "password"]})
-
-        self.delete_namespace()
-        self.undo_namespace()
-        self.assertEqual(self.uids(), before)
-
-    def test_a_time_within_the_deletion_can_be_corrected(self):
-        self.create("Secret", "password", stringData={"password": "swordfish"})
-        before = self.uids()
-        self.mark_the_time()
-        good_time = self.at
-        self.kubectl("delete", "namespace", self.name, "--wait=false")
-        self.mark_the_time()  # Kubernetes waits five seconds before it empties a namespace
-        self.wait_until_gone()
-
-        self.undo_namespace()
-        self.wait_until_gone()
-        self.at = good_time
-        self.undo_namespace()
-        self.assertEqual(self.uids(), before)
-
-    def test_an_overwritten_object_returns_alone(self):
-        for name in "password", "password2":
-            self.create("Secret", name, stringData={"password": "swordfish"})
-        self.mark_the_time()
-        for name in "password", "password2":
-            self.kubectl("patch", "secret", name, '--patch={"stringData":{"password":"wrong"}}')
-
-        self.paste("--exact", key=f"/registry/secrets/{self.name}/password")
-        self.assertEqual([base64.b64decode(self.get("Secret", name)["data"]["password"]) for name in ("password", "password2")], [b"swordfish", b"wrong"])
-
-    # ---- The namespace ----
-
-    def create_namespace(self, name):
-        self.assertEqual(api("POST", "/api/v1/namespaces", {"metadata": {"name": name}})[0], 201)
-        eventually(lambda: self.assertEqual([len(items(path_of(kind, name))) for kind in ("ServiceAccount", "ConfigMap")], [1, 1]))
-
-    def create(self, kind, name, namespace=None, owner=None, finalizers=(), **fields):
-        metadata = {"name": name, "ownerReferences": [owner_reference(owner)] if owner else [], "finalizers": finalizers}
-        body = {"apiVersion": API_VERSIONS.get(kind, "v1"), "kind": kind, "metadata": metadata, **fields}
-        status, created = api("POST", path_of(kind, namespace or self.name), body)
-        self.assertEqual(status, 201, created)
-        return created
-
-    def fill_namespace(self):
-        self.create("Secret", "password", stringData={"password": "swordfish"})
-        self.create("ConfigMap", "adopted")
-        self.create("Deployment", "web", spec=workload("web", pod_spec("sleep 9999", envFrom=[{"secretRef": {"name": "password"}}]), replicas=2))
-        self.create("Service", "web", spec={"selector": {"app": "web"}, "ports": [{"port": 80}]})
-        self.create("Job", "migration", spec={"template": {"spec": {**pod_spec("echo migrated"), "restartPolicy": "Never"}}})
-        self.create("Pod", "bare", spec=pod_spec("sleep 9999"))
-
-        # As an operator would build it: a custom resource owns another, which owns the StatefulSet.
-        parent = self.create("Widget", "parent")
-        database = self.create("Widget", "database", owner=parent)
-        spec = pod_spec("[ -s /data/id ] || cat /proc/sys/kernel/random/uuid >/data/id; sleep 9999", volumeMounts=[{"name": "data", "mountPath": "/data"}])
-        claim = {"metadata": {"name": "data"}, "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}}
-        self.create("StatefulSet", "db", owner=database, spec=workload("db", spec, volumeClaimTemplates=[claim]))
-        for number in range(CHAIN_COUNT):
-            name = f"idle-{number}"
-            self.create("Deployment", name, owner=self.create("Widget", name, owner=parent), spec=workload(name, pod_spec("true"), replicas=0))
-        for number in range(CONFIG_MAP_COUNT):
-            self.create("ConfigMap", f"setting-{number}", data={"number": str(number)})
-
-        adoption = {"metadata": {"ownerReferences": [owner_reference(self.create("Widget", "young"))]}}
-        self.kubectl("patch", "configmap", "adopted", f"--patch={json.dumps(adoption)}")
-        self.kubectl("wait", "job/migration", "--for=condition=Complete", f"--timeout={e2e.WAIT_S}s")
-        self.wait_for_pods("web", "web", "db")
-        self.kubectl("label", "persistentvolume", self.get("PersistentVolumeClaim", "data-db-0")["spec"]["volumeName"], "retained=")
-        eventually(lambda: self.assertEqual(len(items(path_of("ReplicaSet", self.name))), CHAIN_COUNT + 1))
-
-    def delete_namespace(self):
-        self.kubectl("delete", "namespace", self.name, "--wait=false")
-        self.wait_until_gone()
-
-    def wait_until_gone(self):
-        eventually(lambda: self.assertEqual(api("GET", f"/api/v1/namespaces/{self.name}")[0], 404))
-
-    # ---- Commands ----
-
-    def kubectl(self, *arguments):
-        return run("kubectl", f"--namespace={self.name}", *arguments)
-
-    def coracle(self, *arguments):
-        return subprocess.run([e2e.BINARY, *arguments, f"--endpoints={ETCD_URL}"], capture_output=True, text=True, errors="replace", check=True)
-
-    def mark_the_time(self):
-        self.at = archiver.next_second()
-        self.archiver.wait_until_safe()
-
-    def compact(self):
-        self.archiver.wait_until_safe()
-        self.coracle("compact", str(int(self.archiver.metric("safe_revision"))))
-
-    def paste(self, containing, key=None, code=0):
-        """Runs the guide's `coracle undo` that has this text, and confirms its plan."""
-        (command,) = [line for line in self.page.text.splitlines() if line.startswith("coracle undo") and containing in f"{line}\n"]
-        command = re.sub(r"/registry/\S+", key or "", command).replace("=shop", f"={self.name}").replace("coracle", str(e2e.BINARY), 1)
-        variables = {"at": self.at, "archive": f"--archive={self.target}", "CORACLE_ENDPOINTS": ETCD_URL}
-        done = subprocess.run(["bash", "-c", f"{command} --yes"], env={**os.environ, **variables}, capture_output=True, text=True)
-        self.assertEqual(done.returncode, code, done)
-        return done
-
-    def undo_namespace(self, code=0):
-        return self.paste('--namespace=shop --to="$at" $archive\n', code=code)
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            self.assertEqual(set(pool.map(create, range(count))), {201})
 
     # ---- Observations ----
 
-    def get(self, kind, name):
-        status, found = api("GET", f"{path_of(kind, self.name)}/{name}")
-        self.assertEqual(status, 200, found)
-        return found
+    def data(self):
+        """Returns what is on the disk, by the name of the volume."""
+        return {file.parent.name.partition("_")[0]: file.read_text() for file in self.root.glob("volumes/*/id")}
 
-    def uids(self):
-        """Returns the UIDs of the namespace's objects, by kind and name. Pods aren't included."""
-        return {(kind, item["metadata"]["name"]): item["metadata"]["uid"] for kind in API_VERSIONS for item in items(path_of(kind, self.name))}
+    def key_count(self, prefix):
+        return len(run(e2e.BINARY, "get", prefix, "--prefix", "--keys-only", f"--endpoints={KUBEADM_ETCD_URL}", *self.tls).split())
 
-    def ready_pods(self):
-        return [pod for pod in items(path_of("Pod", self.name)) if is_ready(pod) and "app" in pod["metadata"].get("labels", {})]
+    def wait_for_phase(self, path, phase):
+        eventually(lambda: self.assertEqual(api("GET", path)[1]["status"]["phase"], phase))
 
-    def wait_for_pods(self, *apps):
-        eventually(lambda: self.assertCountEqual([pod["metadata"]["labels"]["app"] for pod in self.ready_pods()], apps))
+    def wait_until_gone(self, *paths):
+        eventually(lambda: self.assertEqual(list(filter(exists, paths)), []))
 
-    def read_volume(self):
-        return eventually(lambda: self.kubectl("exec", "db-0", "--", "grep", ".", "/data/id"))
+    def wait_for_applications(self):
+        def check():
+            for namespace, apps in PODS.items():
+                found = pods(namespace)
+                self.assertCountEqual([pod["metadata"].get("labels", {}).get("app") for pod in found], apps, namespace)
+                self.assertTrue(all(is_ready(pod) and "deletionTimestamp" not in pod["metadata"] for pod in found), found)
+            for namespace in "shop", "blog":
+                certificates = items(f"/apis/cert-manager.io/v1/namespaces/{namespace}/certificates")
+                self.assertEqual(["status" in one and is_ready(one) for one in certificates], [True, True])
+                slices = items(f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices")
+                self.assertCountEqual(
+                    [endpoint["targetRef"]["uid"] for one in slices for endpoint in one["endpoints"] or []],
+                    [pod["metadata"]["uid"] for pod in pods(namespace) if pod["metadata"]["labels"]["app"] == "web"],
+                )
 
-    def assert_service_leads_to_the_new_pods(self):
-        slices = items(f"/apis/discovery.k8s.io/v1/namespaces/{self.name}/endpointslices")
-        self.assertCountEqual(
-            [endpoint["targetRef"]["uid"] for one in slices for endpoint in one["endpoints"] or []],
-            [pod["metadata"]["uid"] for pod in self.ready_pods() if pod["metadata"]["labels"]["app"] == "web"],
-        )
+        eventually(check)
 
-    def start_informer(self):
-        """Returns the file to which it prints."""
-        output = self.directory() / "informer"
-        resources = [f"{'' if '/' in version else '/'}{version}/{kind.lower()}s" for kind, version in API_VERSIONS.items()]
-        with open(output, "w") as file:
-            process = self.enterContext(subprocess.Popen([INFORMER, os.environ["KUBECONFIG"], *resources], stdout=file))
-        self.addCleanup(process.kill)
+    def wait_for_controllers(self):
+        """Waits until the operator, the garbage collector and the namespace controller have each done new work. By then they could have done harm, too."""
+        issuer = {"kind": "Issuer", "spec": {"selfSigned": {}}}
+        certificate = {"kind": "Certificate", "spec": {"commonName": "probe", "secretName": "probe", "issuerRef": {"name": "probe"}}}
+        secret = "/api/v1/namespaces/probe/secrets/probe"
+        kubectl("create namespace probe")
+        addons.create(*({"apiVersion": "cert-manager.io/v1", "metadata": {"namespace": "probe", "name": "probe"}, **one} for one in (issuer, certificate)))
+        kubectl(f"wait certificate probe --namespace=probe --for=condition=Ready --timeout={e2e.WAIT_S}s")
+        self.assertTrue(exists(secret))
+        kubectl("delete certificate probe --namespace=probe")
+        self.wait_until_gone(secret)
+        kubectl(f"delete namespace probe --timeout={e2e.WAIT_S}s")
+
+    def remember_the_cluster(self):
+        self.objects, self.old_data = all_objects(), self.data()
+        self.pod_uids = {namespace: {pod["metadata"]["uid"] for pod in pods(namespace)} for namespace in ("shop", "blog")}
+        self.time = archiver.next_second()
+        self.revision = int(api("GET", "/api/v1/namespaces")[1]["metadata"]["resourceVersion"])
+
+    def assert_cluster_is_as_before(self, same_pods):
+        """`same_pods` names the namespaces in which no pod may have been replaced."""
+        now = all_objects()
+        changed = [key for key in {*now, *self.objects} if now.get(key) != self.objects.get(key)]
+        self.assertEqual({key: now.get(key) for key in changed}, {key: self.objects.get(key) for key in changed})
+        self.assertEqual(self.data(), self.old_data)
+        for namespace in "shop", "blog":
+            volume = now["PersistentVolumeClaim", namespace, "data-db-0"]["spec"]["volumeName"]
+            self.assertEqual(kubectl(f"exec db-0 --namespace={namespace} -- cat /data/id"), self.old_data[volume])
+        for namespace in same_pods:
+            self.assertEqual({pod["metadata"]["uid"] for pod in pods(namespace)}, self.pod_uids[namespace])
+
+    # ---- The user's shell ----
+
+    def start_shell(self, block, machine="cp-1"):
+        """Each block gets a new shell, with the variables and the directory that the last one has left."""
+        for path, ours in ("/etc/kubernetes", machine), ("/var/lib/etcd", "etcd"), ("/var/lib/coracle-archive", "archive"), ("/etc/coracle", "."):
+            block = block.replace(path, str(self.root / ours))
+        state = self.root / "shell-state"
+        script = f"{CRICTL}\n. {state}\ntrap '{{ export -p; echo cd $PWD; }} >{state}' EXIT\nset -ae\n{block}"
+        pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        return subprocess.Popen(["bash", "-c", script], text=True, cwd=self.root, start_new_session=True, **pipes)
+
+    def shell(self, block, machine="cp-1", code=0):
+        with self.start_shell(block, machine) as process:
+            output = process.communicate()[0]
+        self.assertEqual(process.returncode, code, f"{block}{output}")
+        self.command_count += 1
         return output
 
-    def cached_names(self, informer):
-        keys = e2e.run("tail", "-n", "1", informer).split()
-        return collections.Counter(key.split("/")[1] for key in keys if key.startswith(f"{self.name}/"))
+    def paste(self, containing, **more):
+        return self.shell(self.page.block(containing), **more)
+
+    # ---- The guide's steps ----
+
+    def have_accidents(self, *accidents):
+        for accident in accidents:
+            print(f"\n{accident.__name__}", flush=True)
+            (self.root / "shell-state").write_text("")
+            shutil.rmtree(self.root / "undo", ignore_errors=True)
+            self.command_count = 0
+            accident()
+
+    def stop_the_deletion(self):
+        """Steps 1 to 4."""
+        self.began = time.monotonic()
+        self.paste('"holderIdentity":"undo"')
+        self.paste("tee -a")
+        self.paste("snapshot save")
+        self.paste("kubectl delete pods")
+        self.assertEqual(pods("cert-manager") + pods("local-path-storage"), [])
+
+    def find_the_accident(self, first_change, source="coracle-archive"):
+        """Steps 5 and 6. `first_change` matches the line that the guide tells the user to look for."""
+        self.archiver.wait_until_safe()
+        self.paste("CORACLE_ENDPOINTS")
+        self.paste(source)
+        revisions = map(int, re.findall(rf"(?m)^ *(\d+) .* {first_change}", self.paste("coracle history")))
+        first = min(revision for revision in revisions if revision > self.revision)
+        self.shell(self.page.block("before=--rev").replace("90209", str(first - 1)))
+
+    def choose(self, namespace=None, prefix="/registry/"):
+        if namespace:
+            self.shell(self.page.block("lost=--namespace").replace("shop", namespace))
+        else:
+            self.shell(self.page.block("--only-deleted").replace("/registry/", prefix))
+
+    def undo_command(self):
+        return self.page.block("coracle undo $lost $before $archive\n").strip() + " --yes"
+
+    def undo(self, code=0):
+        began = time.monotonic()
+        output = self.shell(self.undo_command(), code=code)
+        print(f"{output}the undo took {time.monotonic() - began:.1f} s", flush=True)
+        return output
+
+    def resume(self):
+        self.paste('"holderIdentity":""')
+        self.check_the_result()
+
+    def check_the_result(self):
+        """Steps 9 and 10."""
+        self.wait_for_applications()
+        print(f"all pods were ready {time.monotonic() - self.began:.0f} s after step 1", flush=True)
+        self.wait_for_controllers()
+        self.assertNotRegex(self.paste("--dry-run"), r"(?m)^(recreate|overwrite) ")
+        self.paste("grep -Fxf")
+        print(f"{self.command_count} blocks were pasted", flush=True)
+
+    # ---- The accidents ----
+
+    def namespace_is_gone(self):
+        """One volume has the policy Retain. The driver erases the other before anybody notices."""
+        erased = self.create_claim("blog", "cache")
+        self.remember_the_cluster()
+        kubectl("delete namespace blog --wait=false")
+        self.wait_until_gone("/api/v1/namespaces/blog", f"/api/v1/persistentvolumes/{erased}")
+
+        self.stop_the_deletion()
+        self.find_the_accident(r"change .*/namespaces/blog$")
+        self.choose("blog")
+        self.assertIn(erased, self.undo().partition("doesn't bring back")[2])
+        self.resume()
+
+        del self.objects["PersistentVolume", "", erased], self.old_data[erased]
+        self.wait_for_phase("/api/v1/namespaces/blog/persistentvolumeclaims/cache", "Lost")
+        self.assert_cluster_is_as_before(same_pods=["shop"])
+        kubectl("delete pvc cache --namespace=blog")
+
+    def namespace_is_terminating(self):
+        """A neighbor deletes a claim on purpose meanwhile. It stays deleted, but the last step must not have its volume erased."""
+        released = self.create_claim("blog", "old")
+        self.remember_the_cluster()
+        kubectl("delete namespace shop --wait=false")
+        eventually(lambda: self.assertEqual([pod["metadata"]["name"] for pod in pods("shop")], ["db-0"]))
+
+        self.stop_the_deletion()
+        kubectl("delete pvc old --namespace=blog --wait=false")
+        self.paste("tee -a")  # repeating a step must not lose what it saved the first time
+        self.paste("snapshot save")
+        self.assertEqual(len(list(self.root.glob("undo/snapshot-*.db"))), 2)
+        self.find_the_accident(r"change .*/namespaces/shop$")
+        self.shell(f"before=--to={self.time}")
+        self.choose("shop")
+        self.assertIn("cancels the deletion", self.undo())
+        self.resume()
+
+        del self.objects["PersistentVolumeClaim", "blog", "old"]
+        self.objects["PersistentVolume", "", released]["spec"]["persistentVolumeReclaimPolicy"] = "Retain"
+        self.wait_for_phase(f"/api/v1/persistentvolumes/{released}", "Released")
+        self.assert_cluster_is_as_before(same_pods=["blog"])
+
+    def all_namespaces_are_gone(self):
+        """The driver goes first, so the shop's volume is left with its data and the policy Delete."""
+        self.remember_the_cluster()
+        self.assertIn("may not be deleted", self.start_shell("kubectl delete namespaces --all --wait=false").communicate()[0])
+        self.wait_until_gone(*(f"/api/v1/namespaces/{name}" for name in PODS))
+        volume = self.objects["PersistentVolumeClaim", "shop", "data-db-0"]["spec"]["volumeName"]
+        self.wait_for_phase(f"/api/v1/persistentvolumes/{volume}", "Released")
+
+        self.stop_the_deletion()
+        self.find_the_accident(r"change .*/registry/namespaces/")
+        self.choose()
+        self.undo()
+        self.resume()
+        self.assert_cluster_is_as_before(same_pods=[])
+
+    def helm_release_is_uninstalled(self):
+        """Nobody has heard of Coracle, so there is only the snapshot of step 3."""
+        self.remember_the_cluster()
+        run("helm", "uninstall", "shop", "--namespace=shop")
+        claim = "/api/v1/namespaces/shop/persistentvolumeclaims/data-db-0"
+        eventually(lambda: self.assertIn("deletionTimestamp", api("GET", claim)[1]["metadata"]))
+
+        self.stop_the_deletion()
+        self.find_the_accident(r"change .*/sh\.helm\.release", source="ls snapshot-")
+        self.choose()
+        self.undo()
+        self.resume()
+        self.assert_cluster_is_as_before(same_pods=["blog"])
+        self.assertEqual(json.loads(run("helm", "status", "shop", "--namespace=shop", "--output=json"))["info"]["status"], "deployed")
+
+    def claim_goes_while_the_driver_runs(self):
+        """The controllers work for some seconds after step 1. If a claim goes then, only step 2 saves its volume.
+        The test takes it first, to avoid a race."""
+        self.remember_the_cluster()
+        volume = self.objects["PersistentVolumeClaim", "shop", "data-db-0"]["spec"]["volumeName"]
+        kubectl("delete statefulset db --namespace=shop")
+        self.paste("tee -a")
+        self.wait_for_phase(f"/api/v1/persistentvolumes/{volume}", "Released")
+
+        self.stop_the_deletion()
+        self.find_the_accident(r"delete .*/statefulsets/shop/db$")
+        self.choose("shop")
+        self.undo()
+        self.resume()
+        self.assert_cluster_is_as_before(same_pods=["blog"])
+
+    def definition_is_deleted(self):
+        """The Certificates go with it, and then the Secrets that they own, with the keys of the CAs."""
+        self.remember_the_cluster()
+        kubectl("delete customresourcedefinition certificates.cert-manager.io")
+        self.wait_until_gone(*(f"/api/v1/namespaces/{namespace}/secrets/{name}" for namespace in ("shop", "blog") for name in ("ca", "web")))
+
+        self.stop_the_deletion()
+        self.find_the_accident(r"change .*/customresourcedefinitions/")
+        self.choose()
+        self.undo()
+        self.resume()
+        self.assert_cluster_is_as_before(same_pods=["shop", "blog"])
+
+    def administrator_is_locked_out(self):
+        self.remember_the_cluster()
+        kubectl("delete --raw=/apis/rbac.authorization.k8s.io/v1/clusterrolebindings")
+
+        self.began = time.monotonic()
+        self.assertIn("Forbidden", self.paste('"holderIdentity":"undo"', code=1))
+        for machine in MACHINES:
+            self.paste("mv /etc/kubernetes/manifests/", machine=machine)
+        self.paste("snapshot save")
+        self.find_the_accident(r"delete .*/clusterrolebindings/")
+        self.choose(prefix="/registry/clusterrolebindings/")
+        self.undo()
+        self.paste("tee -a")
+        self.paste("kubectl delete pods")
+        for machine in MACHINES:
+            self.paste("mv /etc/kubernetes/kube-controller-manager.yaml", machine=machine)
+        self.check_the_result()
+        self.assert_cluster_is_as_before(same_pods=["shop", "blog"])
+
+    def claim_was_created_again(self):
+        """The StatefulSet has started its database on a new, empty volume. The old volume has the policy Retain."""
+        self.remember_the_cluster()
+        old = self.objects["PersistentVolumeClaim", "blog", "data-db-0"]["spec"]["volumeName"]
+        kubectl("delete pvc data-db-0 --namespace=blog --wait=false")
+        kubectl("delete pod db-0 --namespace=blog --now")
+        eventually(lambda: self.assertEqual(len(self.data()), len(self.old_data) + 1))
+        (new,) = set(self.data()) - set(self.old_data)
+
+        self.stop_the_deletion()
+        self.find_the_accident(r"change .*/persistentvolumeclaims/blog/")
+        self.choose("blog")
+        self.assertIn("another UID", self.undo(code=1))
+        kubectl("delete pod db-0 --namespace=blog --now")
+        kubectl("delete pvc data-db-0 --namespace=blog --wait=false")
+        kubectl('patch pvc data-db-0 --namespace=blog --patch={"metadata":{"finalizers":null}}')
+        self.undo()
+        self.resume()
+
+        kubectl(f'patch pv {new} --patch={{"spec":{{"persistentVolumeReclaimPolicy":"Delete"}}}}')
+        self.wait_until_gone(f"/api/v1/persistentvolumes/{new}")
+        self.wait_for_phase(f"/api/v1/persistentvolumes/{old}", "Bound")
+        self.assert_cluster_is_as_before(same_pods=["shop"])
+
+    def secret_is_overwritten(self):
+        self.remember_the_cluster()
+        kubectl('patch secret password --namespace=shop --patch={"stringData":{"password":"wrong"}}')
+
+        self.paste("snapshot save")
+        self.find_the_accident(r"change .*/secrets/shop/password$")
+        self.shell(self.page.block("--exact").strip() + " --yes")
+        self.assert_cluster_is_as_before(same_pods=["shop", "blog"])
+
+    def delete_config_maps(self, count):
+        """Follows the guide up to the undo itself."""
+        self.create_config_maps("shop", count)
+        self.remember_the_cluster()
+        kubectl("delete --raw=/api/v1/namespaces/shop/configmaps?fieldSelector=metadata.name!=kube-root-ca.crt")
+
+        self.stop_the_deletion()
+        self.find_the_accident(r"delete .*/configmaps/shop/")
+        self.choose("shop")
+
+    def many_objects_are_deleted(self):
+        self.delete_config_maps(5000)
+        self.undo()
+        # A watch resumes after a revision, so a controller could miss an object that shared its revision with another.
+        versions = [one["metadata"]["resourceVersion"] for one in items("/api/v1/namespaces/shop/configmaps")]
+        self.assertEqual(len(set(versions)), 5000 + 1)  # with kube-root-ca.crt
+        self.resume()
+        self.assert_cluster_is_as_before(same_pods=["shop", "blog"])
+
+    def undo_is_interrupted(self):
+        """First the user extends the pause in the middle of it, and then it is killed."""
+        count, prefix = 2000, "/registry/configmaps/shop/"
+        self.delete_config_maps(count)
+
+        def start_and_suspend():
+            before = self.key_count(prefix)
+            undo = self.enterContext(self.start_shell(f"exec {self.undo_command()}"))
+            e2e.wait_until(lambda: self.key_count(prefix) > before, "the first objects are back", interval=0.01)
+            undo.send_signal(signal.SIGSTOP)
+            self.addCleanup(undo.kill)
+            return undo
+
+        undo = start_and_suspend()
+        self.paste('"holderIdentity":"undo"')
+        undo.send_signal(signal.SIGCONT)
+        print(undo.communicate()[0], flush=True)
+        self.assertEqual(undo.returncode, 1)
+
+        start_and_suspend().kill()
+        self.assertLess(self.key_count(prefix), count)
+
+        self.undo()
+        self.resume()
+        self.assert_cluster_is_as_before(same_pods=["shop", "blog"])
 
 
-class OnEtcd(UndoCases, e2e.TestCase):
-    @staticmethod
-    def etcd_program():
-        return real_etcd.build_programs() / "etcd"
+class OnEtcd(UndoCase):
+    def test_the_guide_undoes_each_accident(self):
+        self.page = Page(self, "guides/kubernetes-undo")
+        programs = real_etcd.build_programs()
+        self.start_cluster(programs / "etcd", programs / "etcdctl")
+        self.have_accidents(
+            self.namespace_is_terminating,
+            self.definition_is_deleted,
+            self.administrator_is_locked_out,
+            self.all_namespaces_are_gone,
+            self.namespace_is_gone,
+            self.secret_is_overwritten,
+            self.helm_release_is_uninstalled,
+            self.many_objects_are_deleted,
+        )
 
 
-class OnCoracle(UndoCases, e2e.TestCase):
-    @staticmethod
-    def etcd_program():
-        return e2e.BINARY
+class OnCoracle(UndoCase):
+    def test_the_guide_undoes_accidents(self):
+        self.page = Page(None, "guides/kubernetes-undo")
+        self.start_cluster(e2e.BINARY, e2e.BINARY)
+        self.have_accidents(self.claim_goes_while_the_driver_runs, self.claim_was_created_again, self.undo_is_interrupted)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,1 @@
+storageClass: local-path

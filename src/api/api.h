@@ -9,6 +9,8 @@
 #ifndef CORACLE_API_API_H
 #define CORACLE_API_API_H
 
+#include <sys/queue.h>
+
 #include "api/client_memory.h"
 #include "api/status/backup_status.h"
 #include "api/status/load.h"
@@ -139,6 +141,13 @@ struct api_snapshots {
 
 struct audit;
 
+/* The Watch streams whose clients have just requested progress (etcd/watch_service.h). */
+struct eager_watch_streams {
+    LIST_HEAD(, watch_stream) list; /* the latest request is first */
+    store_revision round_revision;  /* the revision of the last round of notifications */
+    time_ns next_round_at;          /* the earliest time for another one */
+};
+
 struct api {
     /* The replicated log, read-only. NULL while a new or wiped node waits for the other members. Only the health
        checks, /version and the process metrics are available then. */
@@ -170,6 +179,7 @@ struct api {
     struct largest_prefixes *largest_prefixes;
     struct client_memory memory;
     struct etcd_watch_message *watch_message; /* the watch response that is being encoded; may be NULL */
+    struct eager_watch_streams eager_streams;
 };
 
 /* The state that the node must have reached before it serves a route or a method. The default (0) is the strictest. */

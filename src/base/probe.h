@@ -131,6 +131,7 @@
     X(SNAPSHOT_FOR_WITNESS, "a leader created a snapshot for a witness")                                               \
     X(PREFIX_QUOTA_REJECTED, "a write was rejected because of a prefix quota")                                         \
     X(PREFIX_QUOTAS_LOADED, "a member loaded prefix quotas from a snapshot")                                           \
+    X(EAGER_PROGRESS, "a watcher was notified of a new revision, because its stream had requested progress")           \
     X(WATCHER_CAUGHT_UP, "a watcher caught up from history and switched to live events")                               \
     X(WATCHER_COMPACTED, "a watcher was canceled because its next revision was compacted")                             \
     X(WATCHER_MISSED_SOME, "a watcher fell behind because of a slow client, and caught up")                            \

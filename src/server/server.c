@@ -487,6 +487,7 @@ static void server_set_timer(struct server *server, bool at_once)
 {
     time_ns deadline = member_deadline(server->member), clients = connections_deadline(server->clients);
     if (clients < deadline) deadline = clients;
+    deadline = time_earlier(deadline, MAX(etcd_watch_eager_deadline(&server->api), now_of(server)));
     deadline = time_earlier(deadline, MAX(peer_questions_deadline(&server->questions), now_of(server)));
     if (server->phase == SERVER_STOPPING && server->stop_deadline < deadline) deadline = server->stop_deadline;
     if (timer_is_running(server->root_retry, now_of(server))) deadline = MIN(deadline, server->root_retry.at);
@@ -641,6 +642,7 @@ static void server_on_iteration_end(void *user)
     if (is_due && server->api.replog != NULL) api_compare_audit_levels(&server->api);
     /* Lagging watchers come last, because catching them up might take milliseconds. */
     catch_up_watchers(server);
+    if (etcd_watch_notify_eager(&server->api, now_of(server))) connections_flush(server->clients);
     if (continue_shutdown(server)) return;
     if (server->api.replog != NULL)
         replog_report_load(member_replog(server->member),

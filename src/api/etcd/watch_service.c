@@ -24,6 +24,11 @@
 #define MESSAGE_EVENTS_BYTES_MAX (1000u * 1024 * 1024)
 /* If a stream has more watches, `coracle top` counts them under the prefix that they share. */
 #define ITEMIZED_WATCHES_MAX 8u
+/* How long a stream is eager: until Kubernetes may send its next progress request, and a little longer. */
+#define EAGER_TIME (110 * TIME_NS_PER_MS)
+/* After a round of notifications to eager streams, the next round waits this long for each notification that was sent,
+   but at most EAGER_TIME. So one stream is notified of up to 66 revisions a second, and four streams every 60 ms. */
+#define EAGER_PAUSE_PER_NOTIFICATION (15 * TIME_NS_PER_MS)
 
 /* A client's watcher. */
 struct stream_watch {
@@ -65,6 +70,11 @@ struct watch_stream {
     struct buffer late;
     bool late_is_due; /* it waits for no barrier, and is retried at the next tick or `drained` event */
     struct large_response large;
+
+    bool is_eager;
+    LIST_ENTRY(watch_stream) in_eager;
+    time_ns eager_until;           /* 0 until the end of the loop iteration in which the request arrived */
+    store_revision eager_revision; /* the live revision at its last request or round */
 };
 
 static struct watch_registry *watch_stream_hub_of(const struct watch_stream *stream)
@@ -436,9 +446,25 @@ static void respond_progress(struct watch_stream *stream, int64_t id)
                          &(struct watch_reply){.id = id, .revision = watch_live_revision(watch_stream_hub_of(stream))});
 }
 
+static void stop_being_eager(struct watch_stream *stream)
+{
+    if (stream->is_eager) LIST_REMOVE(stream, in_eager);
+    stream->is_eager = false;
+}
+
+static void become_eager(struct watch_stream *stream)
+{
+    stop_being_eager(stream);
+    LIST_INSERT_HEAD(&stream->stream.api->eager_streams.list, stream, in_eager);
+    stream->is_eager = true;
+    stream->eager_until = 0;
+    stream->eager_revision = watch_live_revision(watch_stream_hub_of(stream));
+}
+
 /* As in etcd, a progress request is ignored while any watcher of the stream lags, so the client must retry. */
 static void watch_on_progress(struct watch_stream *stream)
 {
+    if (stream->notifies_count > 0) become_eager(stream);
     if (stream->watches.count > 0 && all_are_up_to_date(stream)) respond_progress(stream, ID_NONE);
 }
 
@@ -699,9 +725,12 @@ static void watch_on_tick(struct etcd_stream *base, time_ns now)
     if (stream->late_is_due) watch_stream_retry_late(stream);
     if (now < stream->notify_at || host->watch_progress_interval == 0) return;
     if (stream->notify_at != 0 && stream->notifies_count > 0) notify_all(stream);
-    /* Adds up to 10% of jitter, so that streams opened together don't all notify in the same iteration. */
-    uint64_t spread = (uint64_t)host->watch_progress_interval / 10 + 1;
-    stream->notify_at = now + host->watch_progress_interval + (time_ns)(random_mix(host->watch_ticks++) % spread);
+
+    /* Add up to 10% of jitter, so that streams opened together don't all notify in the same iteration. Ticks are about a
+       second apart, so any fraction of a second would delay the notification by a whole tick. */
+    uint64_t jitter_s =
+        random_mix(host->watch_ticks++) % (uint64_t)(host->watch_progress_interval / 10 / TIME_NS_PER_S + 1);
+    stream->notify_at = now + host->watch_progress_interval + (time_ns)jitter_s * TIME_NS_PER_S;
 }
 
 static void watch_on_close(struct etcd_stream *base)
@@ -710,6 +739,7 @@ static void watch_on_close(struct etcd_stream *base)
     struct hash_cursor cursor = {0};
     for (struct stream_watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) watch_stream_remove(stream, watch);
     hash_table_free(&stream->watches);
+    stop_being_eager(stream);
     buffer_free(&stream->late);
     large_response_free(&stream->large);
     base->api->host->watch_streams--;
@@ -885,6 +915,61 @@ bool etcd_watch_pump(struct api *api)
     }
     if (!more) etcd_watch_pump_free(api);
     return more;
+}
+
+/* ---- eager streams ---- */
+
+/* Returns the number of notifications that were sent. A slow reader gets none, so that none are queued for it. */
+static uint32_t notify_eager_stream(struct watch_stream *stream, store_revision revision)
+{
+    if (stream->eager_revision == revision) return 0;
+    stream->eager_revision = revision;
+
+    uint32_t sent_count = 0;
+    struct hash_cursor cursor = {0};
+    work_add_key_visits(stream->watches.count);
+    for (struct stream_watch *watch; !stream->full && (watch = next_watch(stream, &cursor)) != NULL;) {
+        if (!watch->notifies || !is_up_to_date(stream, watch)) continue;
+        PROBE(EAGER_PROGRESS);
+        respond_progress(stream, watch->id);
+        sent_count++;
+    }
+    return sent_count;
+}
+
+time_ns etcd_watch_eager_deadline(const struct api *api)
+{
+    const struct eager_watch_streams *eager = &api->eager_streams;
+    if (LIST_EMPTY(&eager->list) || !api_has_store(api)) return TIME_NS_NEVER;
+    bool has_risen = watch_live_revision(kv_watch_registry(api->kv)) != eager->round_revision;
+    return has_risen ? eager->next_round_at : TIME_NS_NEVER;
+}
+
+bool etcd_watch_notify_eager(struct api *api, time_ns now)
+{
+    struct eager_watch_streams *eager = &api->eager_streams;
+    struct watch_stream *stream = LIST_FIRST(&eager->list), *next;
+    for (; stream != NULL && stream->eager_until == 0; stream = LIST_NEXT(stream, in_eager))
+        stream->eager_until = now + EAGER_TIME;
+    if (now < etcd_watch_eager_deadline(api)) return false;
+
+    /* In a crowd, the round ends early. The other clients still get a response to their next request. */
+    uint64_t sent_count = 0, work_end = work_done() + WORK_STEP_MAX;
+    eager->round_revision = watch_live_revision(kv_watch_registry(api->kv));
+    for (stream = LIST_FIRST(&eager->list); stream != NULL && work_done() < work_end; stream = next) {
+        next = LIST_NEXT(stream, in_eager);
+        if (now < stream->eager_until) {
+            sent_count += notify_eager_stream(stream, eager->round_revision);
+        } else {
+            stop_being_eager(stream);
+        }
+    }
+
+    bool has_ended_early = stream != NULL;
+    eager->next_round_at =
+        now +
+        (has_ended_early ? EAGER_TIME : time_earlier((time_ns)sent_count * EAGER_PAUSE_PER_NOTIFICATION, EAGER_TIME));
+    return sent_count > 0;
 }
 
 /* ---- the service ---- */

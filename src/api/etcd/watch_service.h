@@ -19,6 +19,13 @@
  * sent on request, for the whole stream; to a watcher with progress_notify, after an interval without events; and to
  * each watcher before its client is sent to another member.
  *
+ * A progress request also makes its stream *eager* for a short time: its watchers with progress_notify are then notified
+ * when the revision rises. That is for Kubernetes. To serve a consistent read from its cache, the API server reads the
+ * store's revision, and waits until its watch has reached it. For a quiet kind of object, only a notification gets the
+ * watch there, and the API server requests one at most every 100 ms. So a read that closely follows another would wait
+ * for the rest of those 100 ms. Each notification costs the API server CPU time, so all eager streams of a member share
+ * one rate limit.
+ *
  * A watcher of a short key uses less than 300 bytes, including its memory in the registry, however far it lags.
  * While clients use too much memory (api/client_memory.h), a request for a new watcher waits, and so do the requests
  * behind it. The server then closes connections, and the request is retried at the next tick.
@@ -47,6 +54,11 @@ struct etcd_watch_owner {
  * stopped at ETCD_WATCH_PUMP_BYTES_MAX or WORK_STEP_MAX; then flush and call it again, now or in the next iteration.
  */
 bool etcd_watch_pump(struct api *api);
+/* Sends a round of progress notifications to the eager streams, if one is due. Call it at the end of each loop iteration,
+   after etcd_watch_pump. Returns true if the connections must be flushed. */
+bool etcd_watch_notify_eager(struct api *api, time_ns now);
+/* Returns when the next such round is due, or TIME_NS_NEVER if the revision must rise first. */
+time_ns etcd_watch_eager_deadline(const struct api *api);
 /* Frees api->watch_message. */
 void etcd_watch_pump_free(struct api *api);
 #define ETCD_WATCH_PUMP_BYTES_MAX (4u * 1024 * 1024)

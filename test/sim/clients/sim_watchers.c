@@ -360,6 +360,8 @@ static void take_random_action(struct sim_watcher *watcher)
         break;
     case 4:
     case 5:
+    case 6:
+    case 7:
         if (watcher->created && watcher->stream != NULL) request_progress(watcher);
         break;
     default:

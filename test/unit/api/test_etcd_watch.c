@@ -295,6 +295,110 @@ TEST_WITH(test_progress_notifications, open_calls, close_calls)
     assert_int_equal(first.message_count - first.first_message, 2);
 }
 
+/* ---- eager streams ---- */
+
+#define MS TIME_NS_PER_MS
+
+static void end_iteration(time_ns now)
+{
+    pump();
+    etcd_watch_notify_eager(&fixture.api, now);
+}
+
+static void put_unwatched(time_ns now)
+{
+    put("0", "nobody watches this");
+    end_iteration(now);
+}
+
+static void skip_responses(struct fake_transport *transport)
+{
+    while (take(transport) != NULL) continue;
+}
+
+TEST_WITH(test_a_progress_request_makes_its_stream_eager_for_a_while, open_calls, close_calls)
+{
+    create(&first, (struct create_options){.key = "a", .id = 1, .notifies = true});
+    create(&first, (struct create_options){.key = "a", .id = 2});
+    create(&first, (struct create_options){.key = "a", .id = 3, .notifies = true, .start_revision = 99});
+    create(&second, (struct create_options){.key = "a", .notifies = true}); /* it never requests progress */
+    skip_responses(&first), skip_responses(&second);
+    request_progress(&first);
+    end_iteration(1000 * MS);
+    end_iteration(1010 * MS);
+    assert_string_equal(next(&first), "nothing");
+    assert_true(etcd_watch_eager_deadline(&fixture.api) == TIME_NS_NEVER);
+
+    put_unwatched(1020 * MS);
+    assert_string_equal(next(&first), "1: progress to 2");
+    put_unwatched(1100 * MS);
+    assert_string_equal(next(&first), "1: progress to 3");
+    put_unwatched(1200 * MS);
+    assert_string_equal(next(&first), "nothing");
+    assert_string_equal(next(&second), "nothing");
+}
+
+TEST_WITH(test_eager_streams_share_a_rate_limit, open_calls, close_calls)
+{
+    create(&first, (struct create_options){.key = "a", .notifies = true});
+    create(&second, (struct create_options){.key = "a", .notifies = true});
+    request_progress(&first), request_progress(&second);
+    put_unwatched(1000 * MS);
+    skip_responses(&first), skip_responses(&second);
+    for (int i = 1; i <= 10; i++) put_unwatched((1000 + i) * MS);
+    assert_string_equal(next(&first), "nothing");
+
+    /* The last revision is announced without another write. */
+    time_ns deadline = etcd_watch_eager_deadline(&fixture.api);
+    assert_true(deadline > 1010 * MS && deadline < 1050 * MS);
+    end_iteration(deadline);
+    assert_string_equal(next(&first), "0: progress to 12");
+    assert_string_equal(next(&second), "0: progress to 12");
+    assert_string_equal(next(&first), "nothing");
+    assert_true(etcd_watch_eager_deadline(&fixture.api) == TIME_NS_NEVER);
+}
+
+TEST_WITH(test_an_eager_watcher_gets_its_events_first, open_calls, close_calls)
+{
+    put("a", "1");
+    pump();
+    create(&first, (struct create_options){.key = "a", .notifies = true, .start_revision = 2});
+    request_progress(&first);
+    assert_string_equal(next(&first), "created 0");
+    put("0", "nobody watches this");
+    etcd_watch_pump(&fixture.api); /* without a budget for catching up */
+    etcd_watch_notify_eager(&fixture.api, 1000 * MS);
+    pump();
+    assert_string_equal(next(&first), "0: a=1");
+}
+
+TEST_WITH(test_nothing_is_queued_for_an_eager_stream_that_reads_slowly, open_calls, close_calls)
+{
+    static char value[CLIENT_WINDOW_BYTES_MAX];
+    memset(value, 'v', sizeof value - 1);
+    create(&first, (struct create_options){.key = "a", .notifies = true});
+    request_progress(&first);
+    put("a", value);
+    end_iteration(1000 * MS);
+    assert_true(first.held);
+
+    size_t queued_count = first.message_count;
+    for (int i = 1; i <= 10; i++) put_unwatched((1000 + 10 * i) * MS);
+    assert_int_equal(first.message_count, queued_count);
+}
+
+/* The host ticks at a divisor of the interval, a little late each time. */
+TEST_WITH(test_periodic_notifications_keep_their_interval, open_calls, close_calls)
+{
+    fixture.host.watch_progress_interval = 5 * TIME_NS_PER_S;
+    create(&first, (struct create_options){.key = "a", .notifies = true});
+    next(&first);
+    for (int tick = 0; tick <= 50; tick++) {
+        etcd_stream_tick(first.stream, MINUTE + tick * (TIME_NS_PER_S + MS));
+        assert_string_equal(next(&first), tick > 0 && tick % 5 == 0 ? "0: progress to 1" : "nothing");
+    }
+}
+
 TEST_WITH(test_compacted, open_calls, close_calls)
 {
     static char value[CLIENT_WINDOW_BYTES_MAX];

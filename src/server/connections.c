@@ -253,14 +253,17 @@ static const struct net_stream_handler stream_handler = {.received = connections
                                                          .closed = connections_on_closed};
 
 /* Returns the time between two sweeps (periodic checks of all connections). A sweep also sends the progress
-   notifications of watches. So if watch_progress_interval is shorter than the usual time, it is used instead. */
+   notifications of watches. So the usual time is shortened until watch_progress_interval is a multiple of it. */
 static time_ns sweep_interval(const struct connections *clients)
 {
     time_ns interval = clients->stopped       ? CLIENTS_STOP_INTERVAL
                        : clients->is_impaired ? IMPAIRED_SWEEP_INTERVAL
                                               : SWEEP_INTERVAL;
     time_ns progress = clients->config->watch_progress_interval;
-    return progress > 0 && progress < interval ? progress : interval;
+    if (progress == 0) return interval;
+
+    time_ns sweep_count = (progress - 1) / interval + 1;
+    return (progress - 1) / sweep_count + 1; /* rounded up, so that the last sweep isn't too early */
 }
 
 static void connections_on_accepted(void *user, struct net_stream *stream, const char *address)

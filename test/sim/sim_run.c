@@ -754,11 +754,33 @@ static bool fork_serves(struct run *run)
     return has_written(run) && has_leader(run) && sim_workload_is_quiet(&run->workload);
 }
 
+/* Old members never hear of a fork that has a new address, so `coracle recover` tells the operator to stop them. One
+   that still runs at its listed address would attract the empty nodes, which would wait there for a leader. */
+static void stop_members_that_miss_fork(struct sim_cluster *cluster)
+{
+    const struct sim_node *fork = cluster->forked;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        struct sim_node *node = &cluster->nodes[i];
+        const struct replog *replog = sim_node_replog(node);
+        if (replog == NULL || node->has_obeyed || node->seen.fork_id == fork->seen.fork_id) continue;
+
+        const struct configuration *members = replog_members(replog);
+        const struct configured_member *listed = configuration_find(members, fork->seen.self);
+        if (listed == NULL || sim_settings_match_address(&fork->settings, listed)) continue;
+        if (!sim_settings_match_address(&node->settings, configuration_find(members, node->seen.self))) continue;
+
+        sim_cluster_exempt(cluster, SIM_EXEMPT_UNNOTICED_FORK);
+        node->stay_down = true;
+        sim_cluster_crash(cluster, i, false, 0);
+    }
+}
+
 /* Checks that a fork is a cluster like any other: it grows, and serves correctly under the faults of this seed. */
 static void check_fork(struct run *run, struct sim_run_report *report)
 {
     struct sim_cluster *cluster = &run->cluster;
     sim_world_note(&run->world, cluster->forked->number, "the other nodes join this fork");
+    stop_members_that_miss_fork(cluster);
     sim_cluster_follow_fork(cluster);
     sim_budget_reset(&run->nemesis.budget);
     cluster->removes_member = false;

@@ -132,6 +132,24 @@ static void recover_explain_choice(struct member *member, const struct log_surve
     recover_explain(member, "Before you fork, follow 'A quorum is lost' in docs/guides/lost-quorum.md.\n");
 }
 
+/* A restore is the last resort. A member that isn't connected may be running with all data, for example at an address
+   that the others don't know, and only that member can tell. */
+static void recover_explain_restore(struct member *member, const struct log_survey *survey)
+{
+    recover_explain(member, "No connected member can fork.\n");
+    if (survey->unconnected != 0) {
+        char names[OBSTACLE_NAMES_BYTES];
+        member_set_names(&survey->members, survey->unconnected, names);
+        recover_explain(member,
+                        RECOVER_UNCONNECTED_TEXT
+                        "%s\n"
+                        "If one of them is down, start it with its data.\n"
+                        "If it already runs, it is cut off or has moved, so repeat this command where it runs.\n",
+                        names);
+    }
+    recover_explain(member, "If no member has usable data, see 'Restoring instead' in docs/reference/recover.md.\n");
+}
+
 /* ---- the checks ---- */
 
 /* Returns the members that have this name or ID. A member and its successor have the same name. */
@@ -203,9 +221,7 @@ static enum recover_state recover_check_data(struct member *member, const struct
         return RECOVER_UNACCOUNTED;
     }
     if (survey->newest == 0) {
-        recover_explain(member,
-                        "No connected member can fork. If a member that isn't connected has its data, start it.\n"
-                        "Otherwise see 'Restoring instead' in docs/reference/recover.md.\n");
+        recover_explain_restore(member, survey);
         return RECOVER_NEEDS_RESTORE;
     }
 

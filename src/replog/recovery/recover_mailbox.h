@@ -51,9 +51,11 @@ static inline bool recover_state_is_final(enum recover_state state)
 /* Returns the static word for a state in the log, and in the output of --json. */
 const char *recover_state_name(enum recover_state state);
 
-/* How a response's text begins the line with the member that should fork, and each line with a member for --gone. */
+/* How a response's text begins the line with the member that should fork, each line with a member for --gone, and the
+   line with the members to ask before a restore. */
 #define RECOVER_SURVIVOR_TEXT "The survivor to use is "
 #define RECOVER_GONE_TEXT "  - "
+#define RECOVER_UNCONNECTED_TEXT "These members aren't connected, and may still have all data: "
 
 struct recover_message {
     uint64_t id; /* random, and repeated by the response; 0 in an empty slot */

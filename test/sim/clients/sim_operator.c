@@ -139,11 +139,11 @@ static const struct recover_message *run_recover(struct sim_operator *op, unsign
     return &command->response;
 }
 
-/* Returns the node that runs as the member which `coracle recover` has named, or SIM_NODES_MAX if none does. */
-static unsigned find_survivor(const struct sim_cluster *cluster, const char *text)
+/* Returns the node that runs as the member which `coracle recover` has named, or SIM_NODES_MAX if none does. The name
+   ends at a comma, or with its line. */
+static unsigned find_named_node(const struct sim_cluster *cluster, const char *named)
 {
-    const char *named = strstr(text, RECOVER_SURVIVOR_TEXT) + strlen(RECOVER_SURVIVOR_TEXT);
-    struct bytes name = bytes_of(named, strcspn(named, ","));
+    struct bytes name = bytes_of(named, strcspn(named, ",\n"));
     for (unsigned i = 0; i < cluster->node_count; i++) {
         const struct replog *replog = sim_node_replog(&cluster->nodes[i]);
         if (replog == NULL) continue;
@@ -181,9 +181,26 @@ static enum sim_way_out follow_guide_for_lost_quorum(struct sim_operator *op, un
             if (response->state != RECOVER_NEWER_DATA) return SIM_WAY_OUT_RECOVERY;
         }
         if (response->state != RECOVER_NEWER_DATA) break;
-        node = find_survivor(op->cluster, response->text);
+        const char *line = strstr(response->text, RECOVER_SURVIVOR_TEXT);
+        node = find_named_node(op->cluster, line + strlen(RECOVER_SURVIVOR_TEXT));
     }
     return SIM_WAY_OUT_NONE;
+}
+
+/* Before a restore, repeats the command on the members that the node's last response names, and on no others. */
+static enum sim_way_out ask_unconnected_members(struct sim_operator *op, unsigned node)
+{
+    struct recover_message response = op->commands[node].response; /* a later command may overwrite it */
+    const char *at = strstr(response.text, RECOVER_UNCONNECTED_TEXT);
+    if (at == NULL) return SIM_WAY_OUT_RESTORE;
+
+    at += strlen(RECOVER_UNCONNECTED_TEXT);
+    do {
+        if (follow_guide_for_lost_quorum(op, find_named_node(op->cluster, at)) == SIM_WAY_OUT_RECOVERY)
+            return SIM_WAY_OUT_RECOVERY;
+        at += strcspn(at, ",\n");
+    } while (*at++ == ',');
+    return SIM_WAY_OUT_RESTORE;
 }
 
 enum sim_way_out sim_operator_recover(struct sim_operator *op)
@@ -200,6 +217,7 @@ enum sim_way_out sim_operator_recover(struct sim_operator *op)
         if (!sim_operator_recovers_for(reason) && reason != OBSTACLE_ADDRESSES_CHANGED) continue;
 
         enum sim_way_out way_out = follow_guide_for_lost_quorum(op, node->number);
+        if (way_out == SIM_WAY_OUT_RESTORE) return ask_unconnected_members(op, node->number);
         if (way_out != SIM_WAY_OUT_NONE) return way_out;
     }
     return any_has_log ? SIM_WAY_OUT_NONE : SIM_WAY_OUT_RESTORE;

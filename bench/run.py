@@ -3,11 +3,12 @@
     ./dev bench [--quick] [--json FILE] [SECTION ...]
 
 Sections: throughput, grpc, watch, latency, memory, resident, restart, ranges, failover, replace, cables, far, idle, first, witness, steady, archive, tls.
-Without names, all of these run. The sections quotas, archive-etcd, archive-large, large, charts, kubernetes, kubernetes-30g and kubernetes-join
-run only if they are named. The last five need Go. The section charts rewrites the charts in docs/images, and charts.json beside them.
+Without names, all of these run. The sections quotas, archive-etcd, archive-large, large, charts, kubernetes, kubernetes-30g, kubernetes-join and
+kubernetes-reads run only if they are named. The last six need Go. The section charts rewrites the charts in docs/images, and charts.json beside them.
 Environment: CORACLE_BINARY, BENCH_FLOOR (programs), ETCD_BINARY (etcd; without it, puts, gets, watches and latency measure only
-Coracle, and charts, large and kubernetes build the etcd of test/compat/etcd/go.mod). Everything runs on loopback, in a directory that is removed
-at the end. The sections cables and far need root, for network namespaces, and so does a memory limit, for cgroups.
+Coracle, and charts, large, kubernetes and kubernetes-reads build the etcd of test/compat/etcd/go.mod), CORACLE_KUBERNETES_BIN (a directory with
+kube-apiserver; without it, kubernetes-reads builds one). Everything runs on loopback, in a directory that is removed at the end.
+The sections cables, far and kubernetes-reads need root, for network namespaces, and so does a memory limit, for cgroups.
 """
 
 import argparse
@@ -18,7 +19,7 @@ import re
 import subprocess
 import sys
 
-from bench import charts, kubernetes
+from bench import charts, kubernetes, kubernetes_reads
 from bench.archive_etcd import archive_etcd
 from bench.archive_large import archive_large
 from bench.large import large
@@ -53,6 +54,7 @@ NAMED_ONLY = {
     "kubernetes": kubernetes.mix,
     "kubernetes-30g": kubernetes.large,
     "kubernetes-join": kubernetes.join,
+    "kubernetes-reads": kubernetes_reads.reads,
 }
 
 
@@ -70,7 +72,7 @@ def main():
     parser.add_argument("--json", metavar="FILE", help="also write all results to FILE")
     parser.add_argument("--no-etcd", action="store_true", help="measure only Coracle")
     parser.add_argument("--current-etcd", action="store_true", help="build the current etcd, and measure it instead of Debian's; needs Go")
-    group = parser.add_argument_group("all kubernetes sections")
+    group = parser.add_argument_group("kubernetes, kubernetes-30g and kubernetes-join")
     group.add_argument("--memory-limit", type=int, metavar="MIB", help="run each member in a cgroup with this limit; 0 is none [none; 8 GB for the long runs]")
     group.add_argument("--opaque", action="store_true", help="encrypt the values, so that they don't compress")
     group.add_argument("--replicas", type=int, default=30, metavar="N", help="pods of a deployment [30]")
@@ -90,7 +92,7 @@ def main():
     bench = Bench(options)
     if options.no_etcd:
         bench.etcd_binary = None
-    elif options.current_etcd or ({"charts", "kubernetes", "large"} & set(sections) and not os.environ.get("ETCD_BINARY")):
+    elif options.current_etcd or ({"charts", "kubernetes", "kubernetes-reads", "large"} & set(sections) and not os.environ.get("ETCD_BINARY")):
         bench.etcd_binary = kubernetes.build_etcd()  # Debian's is old, and has no RangeStream
     bench.say(f"machine: {machine()}")
     if bench.etcd_binary:

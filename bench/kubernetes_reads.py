@@ -156,6 +156,8 @@ def read_while_busy(store_port, seconds):
     def put():
         connection = connect(store_port, 30)
         for _ in at_rate(BUSY_PUTS_PER_SECOND // BUSY_WRITER_COUNT, seconds):
+            if reads_are_done.is_set():  # the store is too slow for this rate; more puts would only dilute the API server's CPU time
+                return
             connection.request("POST", "/v3/kv/put", b'{"key": "eA==", "value": "eA=="}')
             response = connection.getresponse()
             text = response.read()
@@ -167,9 +169,11 @@ def read_while_busy(store_port, seconds):
         return [client.read_ms(path) for _ in at_rate(BUSY_LISTS_PER_SECOND, seconds)]
 
     paths = [f"{group}/namespaces/default/{kind}" for group, kinds in BUSY_KINDS.items() for kind in kinds]
+    reads_are_done = threading.Event()
     with ThreadPoolExecutor(BUSY_WRITER_COUNT + len(paths)) as pool:
         writers = [pool.submit(put) for _ in range(BUSY_WRITER_COUNT)]
         times_ms = [time_ms for times_of_kind in pool.map(read, paths) for time_ms in times_of_kind]
+        reads_are_done.set()
         for writer in writers:
             writer.result()
     return times_ms

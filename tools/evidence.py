@@ -71,6 +71,7 @@ RESULTS = {
     "restart": [(r"^\| (all members|one follower) \| ([^|]+) \|", r"\1: \2 s")],
     "failover": [(r"^(SIG\w+) of the leader, (\d+ times).*(median \d+ ms).*(worst \d+ ms)", r"\1, \2: \3, \4")],
     "kubernetes": [(r"^\| ((?:peak resident memory of|written|CPU|restart)[^|]*) \| (\S+) \| (\S+) \| \S+ \|$", r"\1: \2 and \3"), ETCD],
+    "kubernetes-reads": [(r"^\| (list|get) \| 3 \| (\w+) \| (\S+) \|", r"\1 on \2: \3 ms"), ETCD],
     "kubernetes-30g": [(r"^\| (\w+)[^|]* \| ([\d.]+) \| [\d.]+ \| ([\d,]+) \|", r"\1 \2 s, \3 MB")],
     "witness": [(r"^the witness of \S+ keys, (.*): resident at most (\S+ MB)", r"\2 \1")],
 }

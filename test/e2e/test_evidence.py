@@ -64,7 +64,7 @@ class PageTest(unittest.TestCase):
         for name in re.findall(r"`(.*?)`", " ".join(self.short_tests)):
             self.assertTrue(name in tests, name)
 
-        sections = re.findall(r'"([\w-]+)": (?:Bench|charts|kubernetes)\.', read("bench/run.py")) + ["faults", "fleet", "instructions"]
+        sections = re.findall(r'"([\w-]+)": (?:Bench|charts|kubernetes|kubernetes_reads)\.', read("bench/run.py")) + ["faults", "fleet", "instructions"]
         parsers = {
             "test": "tools/tests.py",
             "fuzz": "tools/tests.py",

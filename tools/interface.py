@@ -162,6 +162,7 @@ def metrics(program):
 
         def has_all():
             """Repeats the backup and the drill, because the cluster may lose their reports in an election."""
+            node.request("GET", "/readyz")
             (directory / "backup.snap").unlink(missing_ok=True)
             if succeeds("archive", "check", "archive", "--restore") and succeeds("backup", "backup.snap"):
                 found.update(parse_metrics(node.request("GET", "/metrics").body.decode()))

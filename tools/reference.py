@@ -294,6 +294,8 @@ ETCD_DIFFERENCES = [
     `--metrics=extensive`. If your clients wait in `Lock` or `Campaign`, exclude these methods from the alert `etcdGRPCRequestsSlow`.""",
     """Without a quorum, a member rejects the Go client's calls at once, and the client retries. So an outage shows as many `Unavailable` calls, and not in
     `etcd_server_proposals_failed_total`.""",
+    """The durations of requests, hashes and snapshot downloads also count only gRPC calls. All histograms have buckets from 1 ms to 8 s, so use the sum and the
+    count for snapshots that take longer.""",
     "Round-trip times are single samples, and only between voters. etcd smooths them. `etcd_network_known_peers` has no row for the member itself.",
     "Most counts of bytes on the network are rounded up to whole MiB, so the traffic of a quiet cluster appears in steps.",
     "`etcd_mvcc_delete_total` counts deleted keys. `etcd_mvcc_range_total` and `etcd_mvcc_txn_total` count the calls that this member has received.",

@@ -26,11 +26,25 @@
 /* Per-method gRPC counters for /metrics, updated by server/connection_http2.c and etcd/json_gateway.c. */
 #define API_METHODS_MAX 64u
 #define API_GRPC_STATUS_COUNT 17u /* the number of values of enum grpc_status */
+struct api_call_durations {
+    struct duration_histogram succeeded, failed;
+};
 struct api_method_calls {
     uint64_t started;
     uint64_t handled[API_GRPC_STATUS_COUNT];
     uint64_t messages_received, messages_sent;
-    struct duration_histogram durations;
+    struct api_call_durations durations; /* without those in api_host.read_only_txns */
+};
+
+/* Go's client names its version in each call, such as "3.7". Only "3.0" to "3.9" are counted, so that clients can't add
+   series to /metrics at will. */
+#define API_CLIENT_VERSION_COUNT 10u
+
+/* The results of one check of /livez or /readyz. */
+#define API_HEALTH_CHECK_COUNT 5u
+struct api_health_results {
+    uint64_t successes, errors;
+    bool has_passed; /* the last time */
 };
 
 /* The TLS state of the client port or the peer port. */
@@ -106,6 +120,9 @@ struct api_host {
     uint64_t health_successes, health_failures;     /* responses to /health */
     uint64_t logins_failed;                         /* logins with a wrong password or an unknown user */
     struct api_method_calls calls[API_METHODS_MAX]; /* per-method gRPC counters, indexed by etcd_method_number */
+    struct api_call_durations read_only_txns;
+    uint64_t calls_by_version[2][API_CLIENT_VERSION_COUNT]; /* indexed by etcd_is_unary, and by the minor version */
+    struct api_health_results livez[API_HEALTH_CHECK_COUNT], readyz[API_HEALTH_CHECK_COUNT];
     /* The time between progress notifications, for watchers that request them; 0 means never. */
     time_ns watch_progress_interval;
     uint64_t watch_streams; /* the number of open Watch streams */
@@ -188,6 +205,11 @@ enum api_needs {
     API_NEEDS_LOG,      /* the node has a replog; for status requests, which show no keys, values, leases or users */
     API_NEEDS_NOTHING,
 };
+
+struct etcd_method;
+/* Counts a gRPC call in api_host.calls_by_version, if its headers name a version. */
+void api_count_client_version(struct api_host *host, const struct etcd_method *method,
+                              const struct http1_header *headers, size_t count);
 
 /* Counts a call that is rejected at a limit. `call` may be NULL. */
 void api_count_rejection(const struct api *api, const struct load_call *call, enum limit limit);

@@ -31,10 +31,12 @@ api_handler api_snapshot;                             /* rest/rest_backups.c */
 api_handler api_backups, api_backups_forget;          /* rest/rest_backups.c */
 api_handler api_quotas, api_quota_change;             /* rest/rest_quotas.c */
 api_handler api_health, api_livez, api_readyz;        /* health.c */
-api_handler api_diagnostics;                          /* cluster_status.c */
-api_handler api_load;                                 /* load_report.c */
-api_handler api_usage;                                /* usage_report.c */
-api_handler api_metrics;                              /* metrics.c */
+/* Returns the name of a check below API_HEALTH_CHECK_COUNT, or NULL if /livez (`live`) or /readyz doesn't have it. */
+const char *api_health_check_name(uint32_t check, bool live);
+api_handler api_diagnostics; /* cluster_status.c */
+api_handler api_load;        /* load_report.c */
+api_handler api_usage;       /* usage_report.c */
+api_handler api_metrics;     /* metrics.c */
 
 /* Returns the rest of the request's path after `root`. The path must start with `root`. */
 static inline struct bytes api_path_below(const struct http1_request *request, const char *root)

@@ -14,6 +14,14 @@ void duration_histogram_add(struct duration_histogram *histogram, time_ns durati
     histogram->above++;
 }
 
+void duration_histogram_merge(struct duration_histogram *histogram, const struct duration_histogram *other)
+{
+    for (size_t i = 0; i < DURATION_BUCKETS; i++) histogram->buckets[i] += other->buckets[i];
+    histogram->above += other->above;
+    histogram->count += other->count;
+    histogram->sum_seconds += other->sum_seconds;
+}
+
 #define MINUTE (60 * TIME_NS_PER_S)
 
 void recent_durations_add(struct recent_durations *recent, time_ns now, time_ns duration)

@@ -16,6 +16,8 @@ struct duration_histogram {
     double sum_seconds;
 };
 void duration_histogram_add(struct duration_histogram *histogram, time_ns duration);
+/* Adds all durations of `other`. */
+void duration_histogram_merge(struct duration_histogram *histogram, const struct duration_histogram *other);
 
 #define RECENT_MINUTES 3
 

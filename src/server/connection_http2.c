@@ -55,6 +55,7 @@ struct http2_call {
     time_ns began, deadline;
     struct api_method_calls *calls; /* the metrics of its method */
     bool is_counted;                /* the metrics count the call as started, but not yet as handled */
+    bool is_read_only_txn;          /* the metrics keep its duration apart */
     struct buffer token;            /* the auth token, kept until the call is authenticated */
     bool waits_for_node;
     bool identifying;
@@ -116,7 +117,9 @@ static void count_call_end(struct http2_call *call, enum grpc_status status)
     time_ns now = connection_now(call->client);
     call->is_counted = false;
     call->calls->handled[status]++;
-    duration_histogram_add(&call->calls->durations, now - call->began);
+    struct api_call_durations *durations =
+        call->is_read_only_txn ? &call->client->clients->api->host->read_only_txns : &call->calls->durations;
+    duration_histogram_add(status == GRPC_OK ? &durations->succeeded : &durations->failed, now - call->began);
     bool was_served = call->load.is_open_ended || call->load.phase == LOAD_IN_SENDING;
     bool is_normal_end = status == GRPC_OK || (status == GRPC_CANCELLED && was_served);
     if (!is_normal_end) load_count_error(&call->load, grpc_status_name(status));
@@ -560,6 +563,8 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
     call->is_counted = true;
     call->calls = &call->client->clients->api->host->calls[etcd_method_number(call->method)];
     call->calls->started++;
+    if (call->traits & CLIENT_IS_GO)
+        api_count_client_version(clients->api->host, call->method, request->http->headers, request->http->header_count);
     if (clients->api->host->is_witness && !call->method->for_witnesses) {
         begin_audit(call, request->token);
         /* The error of an etcd learner makes etcd's clients try another member. */
@@ -653,6 +658,7 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
     call->etcd.small_only = http2_is_full(http2_of(client));
     struct load_step step = load_step_begin(clients->api->load);
     enum api_wait wait = etcd_begin(clients->api, &call->etcd, call->method, message, out);
+    call->is_read_only_txn = etcd_is_read_only_txn(&call->etcd);
     load_step_end(&call->load, step);
     continue_unary_call(call, wait, message, out);
 }

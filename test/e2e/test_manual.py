@@ -208,16 +208,7 @@ class NamesTest(TestCase):
             return [name for name in named if name not in known and not (name.endswith("_") and any(one.startswith(name) for one in known))]
 
         self.assertEqual(unknown("", "`etcd_server_has_leader`, `coracle_archive_*`, `rate(coracle_gone_total[5m])`"), ["coracle_gone_total"])
-        self.assert_none(lambda page, text: [name for name in unknown(page, text) if name not in missing_metrics(text)], self.pages)
-
-        differences = (e2e.REPOSITORY / "docs/reference/etcd-differences.md").read_text()
-        self.assertEqual(missing_metrics(differences) & known, set())
-
-
-def missing_metrics(text):
-    """Returns those that a page lists as missing, in the first column of that section's table."""
-    section = text.partition("### Missing metrics\n")[2].partition("\n#")[0]
-    return set(METRIC.findall(" ".join(re.findall(r"^\|(.*?)\|", section, re.MULTILINE))))
+        self.assert_none(unknown, self.pages)
 
 
 class SiteServer(http.server.SimpleHTTPRequestHandler):

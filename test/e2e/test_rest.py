@@ -318,6 +318,8 @@ class RestTest(e2e.TestCase):
             self.assertEqual([value for _, value in buckets], sorted(value for _, value in buckets))
             counts = {name: value for name, value in one.items() if name.endswith("_seconds_count")}
             self.assertEqual(counts.pop("etcd_debugging_snap_save_total_duration_seconds_count"), one["coracle_snapshots_made_total"])
+            # These stay empty until a snapshot or a hash is needed. compat/etcd/test_metrics.py causes those events.
+            counts = {name: value for name, value in counts.items() if not name.startswith(("etcd_snap_", "etcd_disk_backend_snapshot_", "etcd_mvcc_hash_"))}
             self.assertGreater(len(counts), 1)
             self.assertNotIn(0, counts.values(), counts)
             self.assertEqual(buckets[-1][1], one["etcd_disk_wal_fsync_duration_seconds_count"])

@@ -72,6 +72,13 @@ bool etcd_is_watch(const struct etcd_method *method);
 /* Returns the method's index, which is below API_METHODS_MAX. etcd_method_at is the inverse, and returns NULL past the
    last method. */
 size_t etcd_method_number(const struct etcd_method *method);
+/* Returns true if gRPC calls the method unary: it has one request and one response. */
+static inline bool etcd_is_unary(const struct etcd_method *method)
+{
+    return method->stream == NULL || method->one_response;
+}
+/* Returns true for a valid Txn without writes. The call must have been zeroed before etcd_begin, and not be freed yet. */
+bool etcd_is_read_only_txn(const struct etcd_call *call);
 const struct etcd_method *etcd_method_at(size_t number);
 /* Appends grpc-go's error message for an unknown method. */
 void etcd_describe_unknown(struct bytes path, struct buffer *out);

@@ -275,6 +275,11 @@ static enum api_wait txn_begin(struct etcd_call *call)
     return wait;
 }
 
+bool etcd_is_read_only_txn(const struct etcd_call *call)
+{
+    return call->method->begin == txn_begin && call->txn.only_reads;
+}
+
 static void txn_finish(struct etcd_call *call, const struct kv_result *result)
 {
     if (call->awaited_request.wait == API_PROPOSE) {

@@ -77,6 +77,8 @@ enum check {
     CHECK_COUNT,
 };
 
+_Static_assert(CHECK_COUNT == API_HEALTH_CHECK_COUNT, "each check has its results");
+
 static const char *const check_names[CHECK_COUNT] = {
     "data_corruption", "serializable_read", "linearizable_read", "non_learner", "not_shutting_down",
 };
@@ -89,6 +91,11 @@ static const char *const check_names[CHECK_COUNT] = {
 #define IS_VERBOSE 1u
 #define IS_LIVEZ 2u
 #define CHECKS_SHIFT 16
+
+const char *api_health_check_name(uint32_t check, bool live)
+{
+    return (live ? LIVE_CHECKS : READY_CHECKS) & BIT(check) ? check_names[check] : NULL;
+}
 
 const char *api_vote_problem(const struct replog_status *log)
 {
@@ -146,9 +153,13 @@ static enum api_wait reply_checks(const struct api_call *call, enum error read)
     for (uint32_t check = 0; check < CHECK_COUNT; check++) {
         if ((checks & BIT(check)) == 0) continue;
         const char *problem = check_problem(call->api, (enum check)check, live, read);
+        struct api_health_results *results = live ? &call->api->host->livez[check] : &call->api->host->readyz[check];
+        results->has_passed = problem == NULL;
         if (problem == NULL) {
+            results->successes++;
             buffer_append_format(&body, "[+]%s ok\n", check_names[check]);
         } else {
+            results->errors++;
             buffer_append_format(&body, "[-]%s failed: %s\n", check_names[check], problem);
             passed = false;
         }

@@ -73,6 +73,25 @@ static void write_has_leader(struct buffer *out, bool has_leader)
     metric_gauge(out, "etcd_server_has_leader", "1 if this member knows a leader, otherwise 0.", has_leader);
 }
 
+/* The row of the usual reason always exists, so that a series exists before the first failure. */
+static void write_promotions(struct buffer *out, const struct replog *replog)
+{
+    static const char failures[] = "etcd_server_learner_promote_failures";
+    metric_counter(out, "etcd_server_learner_promote_successes",
+                   "Requests to promote a learner that this member has accepted as the leader.",
+                   replog_promotion_count(replog, ERR_OK));
+
+    uint64_t counts[ETCD_ERROR_COUNT] = {0};
+    for (enum error error = ERR_OK + 1; error < ERROR_COUNT; error++)
+        counts[etcd_error_of(error)] += replog_promotion_count(replog, error);
+    metric_header(out, failures, "counter",
+                  "Requests to promote a learner that this member has rejected as the leader.");
+    for (enum etcd_error reason = 0; reason < ETCD_ERROR_COUNT; reason++) {
+        if (counts[reason] == 0 && reason != ETCD_ERROR_LEARNER_BEHIND) continue;
+        buffer_append_format(out, "%s{Reason=\"%s\"} %" PRIu64 "\n", failures, etcd_error_text(reason), counts[reason]);
+    }
+}
+
 static void write_consensus(struct buffer *out, const struct api *api)
 {
     const struct replog_status *status = api_log(api);
@@ -127,6 +146,14 @@ static void write_consensus(struct buffer *out, const struct api *api)
     metric_counter(out, "coracle_reads_total", "Linearizable reads served.", status->reads);
     metric_counter(out, "coracle_read_rounds_total", "Message rounds that confirmed leadership for linearizable reads.",
                    status->read_rounds);
+    metric_counter(
+        out, "etcd_server_read_indexes_failed_total",
+        "Message rounds for linearizable reads that failed, as after a change of leader. Their reads are retried.",
+        status->failed_read_rounds);
+    metric_counter(out, "etcd_server_slow_read_indexes_total",
+                   "Message rounds for linearizable reads that took so long that a read timed out.",
+                   status->slow_read_rounds);
+    write_promotions(out, api->replog);
 }
 
 static const char *const alarm_names[] = {[ALARM_NO_SPACE] = "NOSPACE", [ALARM_CORRUPT] = "CORRUPT"};
@@ -256,6 +283,9 @@ static void write_disk(struct buffer *out, const struct api *api)
     metric_histogram(out, "etcd_disk_backend_commit_duration_seconds",
                      "How long it took to commit a batch to disk. The same as etcd_disk_wal_fsync_duration_seconds.",
                      &host->member.log_sync);
+    metric_gauge(out, "etcd_disk_wal_write_bytes_total",
+                 "Bytes appended to the WAL since this member started, after compression, rounded up to whole MiB.",
+                 coarse_bytes(host->member.log_written_bytes));
     metric_histogram(out, "coracle_state_sync_duration_seconds", "Time to persist the term and vote.",
                      &host->member.state_sync);
     metric_gauge(out, "coracle_log_bytes", "Size of the WAL files in bytes.", host->member.log_bytes);
@@ -279,6 +309,30 @@ static void write_disk(struct buffer *out, const struct api *api)
     metric_counter(out, "coracle_snapshots_installed_total",
                    "Snapshots that this member received from a leader and installed.",
                    host->member.snapshots_installed);
+}
+
+static const struct api_method_calls *calls_of(const struct api_host *host, const char *path)
+{
+    return &host->calls[etcd_method_number(etcd_method_of(bytes_of_string(path)))];
+}
+
+static void write_snapshots(struct buffer *out, const struct api_host *host)
+{
+    const struct snapshot_stats *stats = &host->member.snapshots;
+    metric_histogram(out, "etcd_snap_fsync_duration_seconds",
+                     "Time for the last write and the fsync of a snapshot that this member created.",
+                     &stats->created_syncs);
+    metric_histogram(out, "etcd_snap_db_fsync_duration_seconds",
+                     "Time for the last write and the fsync of a snapshot from the leader.", &stats->received_syncs);
+    metric_histogram(out, "etcd_snap_db_save_total_duration_seconds",
+                     "Time to receive, write and fsync a snapshot from the leader.", &stats->all_received);
+    metric_gauge(out, "etcd_server_snapshot_apply_in_progress_total",
+                 "1 while this member verifies, loads or installs a snapshot from the leader.", stats->is_installing);
+
+    struct duration_histogram sent = stats->all_sent;
+    duration_histogram_merge(&sent, &calls_of(host, "/etcdserverpb.Maintenance/Snapshot")->durations.succeeded);
+    metric_histogram(out, "etcd_disk_backend_snapshot_duration_seconds",
+                     "Time to send a complete snapshot to a gRPC client or to a peer.", &sent);
 }
 
 static void write_corruption(struct buffer *out, const struct api_host *host)
@@ -359,18 +413,32 @@ static void peer_row(struct buffer *out, const char *name, const char *label, me
     buffer_append_format(out, "%s{%s=\"%" PRIx64 "\"} %" PRIu64 "\n", name, label, peer, value);
 }
 
-/* Writes the known peers, and which of them are connected. */
+static void peer_histogram_rows(struct buffer *out, const char *name, const char *label, member_id peer,
+                                const struct duration_histogram *values)
+{
+    struct buffer labels = {0};
+    buffer_append_format(&labels, "%s=\"%" PRIx64 "\",", label, peer);
+    histogram_rows(out, name, buffer_string(&labels), values);
+    buffer_free(&labels);
+}
+
+/* Writes the known peers, which of them are connected, and how often they were lost. */
 static void write_connections(struct buffer *out, member_id self, const struct member_stats *member)
 {
-    static const char *const names[] = {"etcd_network_known_peers", "etcd_network_active_peers"},
-                             *const helps[] = {"1 for each peer known to this member.",
-                                               "1 while there is a connection to the peer."};
-    for (size_t name = 0; name < ARRAY_COUNT(names); name++) {
-        metric_header(out, names[name], "gauge", helps[name]);
+    static const struct {
+        const char *name, *type, *help;
+    } metrics[] = {
+        {"etcd_network_known_peers", "gauge", "1 for each peer known to this member."},
+        {"etcd_network_active_peers", "gauge", "1 while there is a connection to the peer."},
+        {"etcd_network_disconnected_peers_total", "counter", "How often the connection to the peer was lost."},
+    };
+    for (size_t metric = 0; metric < ARRAY_COUNT(metrics); metric++) {
+        metric_header(out, metrics[metric].name, metrics[metric].type, metrics[metric].help);
         for (uint32_t i = 0; i < member->peer_count; i++) {
             const struct peer_stats *peer = &member->peers[i];
-            buffer_append_format(out, "%s{Local=\"%" PRIx64 "\",Remote=\"%" PRIx64 "\"} %d\n", names[name], self,
-                                 peer->id, name == 0 || peer->reachable);
+            uint64_t values[ARRAY_COUNT(metrics)] = {1, peer->reachable, peer->disconnections};
+            buffer_append_format(out, "%s{Local=\"%" PRIx64 "\",Remote=\"%" PRIx64 "\"} %" PRIu64 "\n",
+                                 metrics[metric].name, self, peer->id, values[metric]);
         }
     }
 }
@@ -382,13 +450,10 @@ static void write_peers(struct buffer *out, const struct peer_stats *peers, uint
     static const char sent[] = "etcd_network_peer_sent_bytes_total";
     static const char received[] = "etcd_network_peer_received_bytes_total";
     static const char failures[] = "etcd_network_peer_sent_failures_total";
+    static const char malformed[] = "etcd_network_peer_received_failures_total";
     metric_header(out, round_trips, "histogram", "Round-trip time between two voters.");
-    for (uint32_t i = 0; i < count; i++) {
-        struct buffer label = {0};
-        buffer_append_format(&label, "To=\"%" PRIx64 "\",", peers[i].id);
-        histogram_rows(out, round_trips, buffer_string(&label), &peers[i].round_trips);
-        buffer_free(&label);
-    }
+    for (uint32_t i = 0; i < count; i++)
+        peer_histogram_rows(out, round_trips, "To", peers[i].id, &peers[i].round_trips);
     metric_header(out, reachable, "gauge", "1 while there is a connection to the peer.");
     for (uint32_t i = 0; i < count; i++) peer_row(out, reachable, "To", peers[i].id, peers[i].reachable);
     metric_header(out, sent, "counter", "The total number of bytes sent to peers.");
@@ -399,6 +464,67 @@ static void write_peers(struct buffer *out, const struct peer_stats *peers, uint
     metric_header(out, failures, "counter",
                   "Seconds in which nothing could be sent to the peer, as there was no connection.");
     for (uint32_t i = 0; i < count; i++) peer_row(out, failures, "To", peers[i].id, peers[i].disconnected_s);
+    metric_header(out, malformed, "counter", "Malformed messages from the peer. Each closes the connection.");
+    for (uint32_t i = 0; i < count; i++) peer_row(out, malformed, "From", peers[i].id, peers[i].malformed_messages);
+}
+
+/* The metrics for one direction of snapshot transfers. */
+struct transfer_metrics {
+    const char *label;
+    struct {
+        const char *name, *help;
+    } successes, failures, in_flight, durations;
+};
+
+static const struct transfer_metrics sent_metrics = {
+    .label = "To",
+    .successes = {"etcd_network_snapshot_send_success",
+                  "Snapshots that were sent to the peer, and that it has installed."},
+    .failures = {"etcd_network_snapshot_send_failures",
+                 "Snapshot transfers to the peer that were rejected or interrupted."},
+    .in_flight = {"etcd_network_snapshot_send_inflights_total", "1 while a snapshot is being sent to the peer."},
+    .durations = {"etcd_network_snapshot_send_total_duration_seconds",
+                  "Time to send a snapshot, until the peer has installed it."},
+};
+
+static const struct transfer_metrics received_metrics = {
+    .label = "From",
+    .successes = {"etcd_network_snapshot_receive_success", "Snapshots that were received from the peer."},
+    .failures = {"etcd_network_snapshot_receive_failures",
+                 "Snapshot transfers from the peer that were rejected or interrupted."},
+    .in_flight = {"etcd_network_snapshot_receive_inflights_total",
+                  "1 while a snapshot is being received from the peer."},
+    .durations = {"etcd_network_snapshot_receive_total_duration_seconds",
+                  "Time to receive a snapshot, until it is durable."},
+};
+
+/* Every peer has its rows, so that a series exists before the first transfer. */
+static void write_transfers(struct buffer *out, const struct transfer_metrics *metrics,
+                            const struct member_stats *member,
+                            const struct snapshot_transfers slots[static MEMBERS_MAX])
+{
+    struct snapshot_transfers rows[MEMBERS_MAX];
+    uint32_t count = member->peer_count;
+    for (uint32_t i = 0; i < count; i++) {
+        rows[i] = (struct snapshot_transfers){.peer = member->peers[i].id};
+        for (uint32_t slot = 0; slot < MEMBERS_MAX; slot++) {
+            if (slots[slot].peer == rows[i].peer) rows[i] = slots[slot];
+        }
+    }
+
+    const char *label = metrics->label;
+    metric_header(out, metrics->successes.name, "counter", metrics->successes.help);
+    for (uint32_t i = 0; i < count; i++)
+        peer_row(out, metrics->successes.name, label, rows[i].peer, rows[i].successes.count);
+    metric_header(out, metrics->failures.name, "counter", metrics->failures.help);
+    for (uint32_t i = 0; i < count; i++)
+        peer_row(out, metrics->failures.name, label, rows[i].peer, rows[i].failure_count);
+    metric_header(out, metrics->in_flight.name, "gauge", metrics->in_flight.help);
+    for (uint32_t i = 0; i < count; i++)
+        peer_row(out, metrics->in_flight.name, label, rows[i].peer, rows[i].is_in_flight);
+    metric_header(out, metrics->durations.name, "histogram", metrics->durations.help);
+    for (uint32_t i = 0; i < count; i++)
+        peer_histogram_rows(out, metrics->durations.name, label, rows[i].peer, &rows[i].successes);
 }
 
 /* ---- clients ---- */
@@ -406,18 +532,31 @@ static void write_peers(struct buffer *out, const struct peer_stats *peers, uint
 /* Appends grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary", in etcd's order of labels. */
 static void append_method_labels(struct buffer *out, const struct etcd_method *method)
 {
-    bool unary = method->stream == NULL || method->one_response;
-    const char *type = unary ? "unary" : method->one_request ? "server_stream" : "bidi_stream";
+    const char *type = etcd_is_unary(method) ? "unary" : method->one_request ? "server_stream" : "bidi_stream";
     const char *service = method->path + 1, *slash = strchr(service, '/');
     buffer_append_format(out, "grpc_method=\"%s\",grpc_service=\"%.*s\",grpc_type=\"%s\",", slash + 1,
                          (int)(slash - service), service, type);
     buffer_append_byte(out, 0);
 }
 
+/* Returns the durations of all calls of the method with this number. */
+static struct duration_histogram all_durations(const struct api_host *host, size_t method)
+{
+    const struct api_method_calls *calls = &host->calls[method];
+    struct duration_histogram all = calls->durations.succeeded;
+    duration_histogram_merge(&all, &calls->durations.failed);
+    if (calls == calls_of(host, "/etcdserverpb.KV/Txn")) {
+        duration_histogram_merge(&all, &host->read_only_txns.succeeded);
+        duration_histogram_merge(&all, &host->read_only_txns.failed);
+    }
+    return all;
+}
+
 /* Writes the gRPC metrics. The counters of all methods and status codes are exported even while they are 0. If a
    counter first appeared with the value 1, Prometheus's rate() would miss that increase. */
-static void write_calls(struct buffer *out, const struct api_method_calls *calls)
+static void write_calls(struct buffer *out, const struct api_host *host)
 {
+    const struct api_method_calls *calls = host->calls;
     static const struct {
         const char *name, *type, *help;
     } metrics[] = {
@@ -445,17 +584,130 @@ static void write_calls(struct buffer *out, const struct api_method_calls *calls
                                          grpc_status_name((enum grpc_status)code), (int)strlen(text) - 1, text,
                                          calls[i].handled[code]);
                 }
-            } else if (calls[i].durations.count > 0) {
-                histogram_rows(out, name, text, &calls[i].durations);
+            } else {
+                struct duration_histogram durations = all_durations(host, i);
+                if (durations.count > 0) histogram_rows(out, name, text, &durations);
             }
             buffer_free(&labels);
         }
     }
 }
 
-static uint64_t started_count(const struct api_host *host, const char *path)
+static void request_duration_rows(struct buffer *out, const char *name, const char *type,
+                                  const struct api_call_durations *durations)
 {
-    return host->calls[etcd_method_number(etcd_method_of(bytes_of_string(path)))].started;
+    for (int success = 0; success <= 1; success++) {
+        const struct duration_histogram *values = success ? &durations->succeeded : &durations->failed;
+        if (values->count == 0) continue;
+        struct buffer labels = {0};
+        buffer_append_format(&labels, "success=\"%s\",type=\"%s\",", success ? "true" : "false", type);
+        histogram_rows(out, name, buffer_string(&labels), values);
+        buffer_free(&labels);
+    }
+}
+
+/* Writes the durations of gRPC calls once more, under the names that etcd's server has for these requests. */
+static void write_request_durations(struct buffer *out, const struct api_host *host)
+{
+    static const char name[] = "etcd_server_request_duration_seconds";
+    static const struct {
+        const char *type, *path;
+    } requests[] = {
+        {"Range", "/etcdserverpb.KV/Range"},
+        {"Put", "/etcdserverpb.KV/Put"},
+        {"DeleteRange", "/etcdserverpb.KV/DeleteRange"},
+        {"Txn", "/etcdserverpb.KV/Txn"},
+        {"Compaction", "/etcdserverpb.KV/Compact"},
+        {"LeaseGrant", "/etcdserverpb.Lease/LeaseGrant"},
+        {"LeaseRevoke", "/etcdserverpb.Lease/LeaseRevoke"},
+        {"Alarm", "/etcdserverpb.Maintenance/Alarm"},
+        {"Authenticate", "/etcdserverpb.Auth/Authenticate"},
+        {"AuthEnable", "/etcdserverpb.Auth/AuthEnable"},
+        {"AuthDisable", "/etcdserverpb.Auth/AuthDisable"},
+        {"AuthStatus", "/etcdserverpb.Auth/AuthStatus"},
+        {"AuthUserAdd", "/etcdserverpb.Auth/UserAdd"},
+        {"AuthUserDelete", "/etcdserverpb.Auth/UserDelete"},
+        {"AuthUserChangePassword", "/etcdserverpb.Auth/UserChangePassword"},
+        {"AuthUserGrantRole", "/etcdserverpb.Auth/UserGrantRole"},
+        {"AuthUserGet", "/etcdserverpb.Auth/UserGet"},
+        {"AuthUserRevokeRole", "/etcdserverpb.Auth/UserRevokeRole"},
+        {"AuthUserList", "/etcdserverpb.Auth/UserList"},
+        {"AuthRoleAdd", "/etcdserverpb.Auth/RoleAdd"},
+        {"AuthRoleGrantPermission", "/etcdserverpb.Auth/RoleGrantPermission"},
+        {"AuthRoleGet", "/etcdserverpb.Auth/RoleGet"},
+        {"AuthRoleRevokePermission", "/etcdserverpb.Auth/RoleRevokePermission"},
+        {"AuthRoleDelete", "/etcdserverpb.Auth/RoleDelete"},
+        {"AuthRoleList", "/etcdserverpb.Auth/RoleList"},
+    };
+    metric_header(out, name, "histogram", "Time to handle a gRPC request. Only types that have occurred are listed.");
+    for (size_t i = 0; i < ARRAY_COUNT(requests); i++)
+        request_duration_rows(out, name, requests[i].type, &calls_of(host, requests[i].path)->durations);
+    request_duration_rows(out, name, "ReadonlyTxn", &host->read_only_txns);
+
+    metric_histogram(out, "etcd_mvcc_hash_duration_seconds", "Time to handle a successful gRPC call of Hash.",
+                     &calls_of(host, "/etcdserverpb.Maintenance/Hash")->durations.succeeded);
+    metric_histogram(out, "etcd_mvcc_hash_rev_duration_seconds", "Time to handle a successful gRPC call of HashKV.",
+                     &calls_of(host, "/etcdserverpb.Maintenance/HashKV")->durations.succeeded);
+}
+
+void api_count_client_version(struct api_host *host, const struct etcd_method *method,
+                              const struct http1_header *headers, size_t count)
+{
+    struct bytes version = {0};
+    for (size_t i = 0; i < count; i++) {
+        if (http1_equals(headers[i].name, "client-api-version")) version = headers[i].value;
+    }
+    if (version.size != strlen("3.0") || !bytes_has_prefix(version, bytes_of_string("3."))) return;
+
+    unsigned minor = (unsigned)(version.data[2] - '0');
+    if (minor < API_CLIENT_VERSION_COUNT) host->calls_by_version[etcd_is_unary(method)][minor]++;
+}
+
+static void write_client_versions(struct buffer *out, const struct api_host *host)
+{
+    static const char name[] = "etcd_server_client_requests_total";
+    metric_header(out, name, "counter",
+                  "Calls by the client's version, which is unknown unless it is one of 3.0 to 3.9.");
+    for (int is_unary = 0; is_unary <= 1; is_unary++) {
+        const char *type = is_unary ? "unary" : "stream";
+        uint64_t unknown = 0;
+        const struct etcd_method *method;
+        for (size_t i = 0; (method = etcd_method_at(i)) != NULL; i++) {
+            if (etcd_is_unary(method) == is_unary) unknown += host->calls[i].started;
+        }
+        for (unsigned minor = 0; minor < API_CLIENT_VERSION_COUNT; minor++) {
+            uint64_t count = host->calls_by_version[is_unary][minor];
+            if (count == 0) continue;
+            buffer_append_format(out, "%s{client_api_version=\"3.%u\",type=\"%s\"} %" PRIu64 "\n", name, minor, type,
+                                 count);
+            unknown -= count;
+        }
+        buffer_append_format(out, "%s{client_api_version=\"unknown\",type=\"%s\"} %" PRIu64 "\n", name, type, unknown);
+    }
+}
+
+static void write_health_checks(struct buffer *out, const struct api_host *host)
+{
+    static const char last[] = "etcd_server_healthcheck", total[] = "etcd_server_healthchecks_total";
+    struct buffer totals = {0};
+    metric_header(out, last, "gauge",
+                  "1 if this check of /livez or /readyz passed the last time that it ran, otherwise 0.");
+    metric_header(&totals, total, "counter", "The results of each check of /livez and /readyz.");
+    for (int live = 0; live <= 1; live++) {
+        for (uint32_t check = 0; check < API_HEALTH_CHECK_COUNT; check++) {
+            const char *name = api_health_check_name(check, live), *type = live ? "livez" : "readyz";
+            if (name == NULL) continue;
+            const struct api_health_results *results = live ? &host->livez[check] : &host->readyz[check];
+            if (results->successes + results->errors > 0)
+                buffer_append_format(out, "%s{name=\"%s\",type=\"%s\"} %d\n", last, name, type, results->has_passed);
+            buffer_append_format(&totals, "%s{name=\"%s\",status=\"success\",type=\"%s\"} %" PRIu64 "\n", total, name,
+                                 type, results->successes);
+            buffer_append_format(&totals, "%s{name=\"%s\",status=\"error\",type=\"%s\"} %" PRIu64 "\n", total, name,
+                                 type, results->errors);
+        }
+    }
+    buffer_append(out, totals.data, totals.size);
+    buffer_free(&totals);
 }
 
 static void write_budgets(struct buffer *out, const struct api_host *host)
@@ -470,9 +722,9 @@ static void write_budgets(struct buffer *out, const struct api_host *host)
 static void write_clients(struct buffer *out, const struct api_host *host)
 {
     metric_counter(out, "etcd_mvcc_range_total", "Total number of range requests received by this member.",
-                   started_count(host, "/etcdserverpb.KV/Range"));
+                   calls_of(host, "/etcdserverpb.KV/Range")->started);
     metric_counter(out, "etcd_mvcc_txn_total", "Total number of transaction requests received by this member.",
-                   started_count(host, "/etcdserverpb.KV/Txn"));
+                   calls_of(host, "/etcdserverpb.KV/Txn")->started);
     metric_counter(out, "etcd_server_health_success", "Requests for /health that found the member healthy.",
                    host->health_successes);
     metric_counter(out, "etcd_server_health_failures", "Requests for /health that found the member unhealthy.",
@@ -666,6 +918,7 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
                  api->host->is_witness);
     if (api->audit != NULL) write_audit(&body, api->audit);
     write_disk(&body, api);
+    write_snapshots(&body, api->host);
     write_corruption(&body, api->host);
     if (!api->host->is_witness)
         write_quota(&body,
@@ -678,10 +931,15 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
     if (api->kv != NULL) write_slow_members(&body, api);
     if (api->kv != NULL) write_connections(&body, api_log(api)->self, &api->host->member);
     write_peers(&body, api->host->member.peers, api->host->member.peer_count);
+    write_transfers(&body, &sent_metrics, &api->host->member, api->host->member.snapshots.sent);
+    write_transfers(&body, &received_metrics, &api->host->member, api->host->member.snapshots.received);
     write_clients(&body, api->host);
+    write_client_versions(&body, api->host);
+    write_health_checks(&body, api->host);
     write_budgets(&body, api->host);
     write_encryption(&body, api->host);
-    write_calls(&body, api->host->calls);
+    write_calls(&body, api->host);
+    write_request_durations(&body, api->host);
     write_process(&body, api->host);
     work_add(body.size * WORK_JSON_BYTE);
     return api_reply_buffer(call, &(struct http_response){.status = 200, .content_type = METRICS_TEXT}, &body);

@@ -148,6 +148,7 @@ static void reads_end_barrier(struct replog *replog, struct raft_read_result res
 {
     struct reader_list *in_round = &replog->in_round;
     replog->ended_barrier = MAX(replog->ended_barrier, result.context);
+    if (result.error != ERR_OK) replog->failed_read_rounds++;
     uint32_t done = 0;
     while (done < in_round->count && in_round->items[done].barrier <= result.context) {
         struct pending_reader reader = in_round->items[done++];
@@ -209,10 +210,22 @@ static void reader_list_expire(struct replog *replog, struct reader_list *list, 
     list->count = kept;
 }
 
+/* Counts the barriers in flight of which a read is about to time out, each of them once. */
+static void count_slow_barriers(struct replog *replog)
+{
+    for (uint32_t i = 0; i < replog->in_round.count; i++) {
+        const struct pending_reader *reader = &replog->in_round.items[i];
+        if (reader->deadline > replog->current.now || reader->barrier <= replog->last_slow_barrier) continue;
+        replog->last_slow_barrier = reader->barrier;
+        replog->slow_read_rounds++;
+    }
+}
+
 void reads_expire(struct replog *replog)
 {
     if (!timer_has_expired(replog->readers_timer, replog->current.now)) return;
     timer_stop(&replog->readers_timer);
+    count_slow_barriers(replog);
     reader_list_expire(replog, &replog->queued, raft_status(replog->raft).leader == 0 ? ERR_NO_LEADER : ERR_TIMEOUT);
     reader_list_expire(replog, &replog->in_round, ERR_TIMEOUT);
     reader_list_expire(replog, &replog->waiting, ERR_TIMEOUT);

@@ -381,6 +381,13 @@ static enum error reject_member_change(const struct replog *log, const struct me
     return error;
 }
 
+static void count_promotion(struct replog *log, member_id id, enum error result)
+{
+    const struct configured_member *member = configuration_find(raft_members(log->raft), id);
+    bool is_automatic = member != NULL && member->role == MEMBER_JOINING;
+    if (!is_automatic && result != CHANGE_RETRY_LATER) log->promotions[result]++;
+}
+
 /* A single member that moves may be a clone. So it becomes a fork, whose members and auth tokens its original rejects. */
 static void fork_if_moved_alone(const struct replog *log, struct configuration *next)
 {
@@ -431,6 +438,7 @@ enum error member_change_prepare(struct replog *log, const struct entry *request
     } else if (error == ERR_OK) {
         error = check_quorum_after_change(log, &change, &next);
     }
+    if (change.kind == MEMBER_PROMOTE) count_promotion(log, change.member.id, error);
     if (error != ERR_OK) return reject_member_change(log, &change, error);
     if (change.kind == MEMBER_UPDATE && change.member.peer_urls.count > 0) PROBE(MEMBER_MOVED);
     fork_if_moved_alone(log, &next);

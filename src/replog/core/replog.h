@@ -577,8 +577,13 @@ struct replog_status {
     uint64_t entries_skipped; /* invalid entries since startup (apply_committed.c) */
     uint64_t leader_changes;
     uint64_t reads, read_rounds;
+    uint64_t failed_read_rounds; /* read barriers that ended with an error */
+    uint64_t slow_read_rounds;   /* read barriers that were still in flight when one of their reads timed out */
 };
 struct replog_status replog_status(const struct replog *replog);
+/* Returns how many requests to promote a learner this member has rejected with `result` as the leader, or for ERR_OK, how
+   many it has accepted. The automatic promotion of a joining member isn't counted. */
+uint64_t replog_promotion_count(const struct replog *replog, enum error result);
 /* Returns the latest configuration, which may be uncommitted. If the log's is obsolete (raft_members_are_obsolete), that
    is the committed one. The pointer is valid until the next replog_step. */
 const struct configuration *replog_members(const struct replog *replog);

@@ -303,7 +303,10 @@ struct replog {
     bool load_dedup_seen;
 
     uint64_t proposals_applied, proposals_failed, entries_skipped, leader_changes, reads, read_rounds;
-    uint64_t wanted_incarnation; /* a new incarnation number, which takes effect once it is saved; 0 if none */
+    uint64_t failed_read_rounds, slow_read_rounds;
+    uint64_t last_slow_barrier;       /* the last one that slow_read_rounds has counted */
+    uint64_t promotions[ERROR_COUNT]; /* see replog_promotion_count */
+    uint64_t wanted_incarnation;      /* a new incarnation number, which takes effect once it is saved; 0 if none */
 };
 
 /* Returns the request's deadline, or the default one if it has none. */

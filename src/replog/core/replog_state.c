@@ -168,8 +168,15 @@ struct replog_status replog_status(const struct replog *replog)
         .leader_changes = replog->leader_changes,
         .reads = replog->reads,
         .read_rounds = replog->read_rounds,
+        .failed_read_rounds = replog->failed_read_rounds,
+        .slow_read_rounds = replog->slow_read_rounds,
         .raft = raft,
     };
+}
+
+uint64_t replog_promotion_count(const struct replog *replog, enum error result)
+{
+    return replog->promotions[result];
 }
 
 const struct configuration *replog_members(const struct replog *replog)

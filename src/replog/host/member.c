@@ -346,6 +346,11 @@ static uint64_t member_on_snapshot_entropy(void *user)
     return number;
 }
 
+static time_ns member_on_snapshot_now(void *user)
+{
+    return member_now(user);
+}
+
 static void member_on_snapshot_suspect(void *user)
 {
     struct member *member = user;
@@ -359,6 +364,7 @@ static const struct snapshot_store_callbacks snapshot_store_callbacks = {.made =
                                                                          .received = member_on_snapshot_received,
                                                                          .failed = member_on_failed,
                                                                          .entropy = member_on_snapshot_entropy,
+                                                                         .now = member_on_snapshot_now,
                                                                          .suspect = member_on_snapshot_suspect};
 
 /* ---- the scrub, and repair ---- */
@@ -780,6 +786,8 @@ void member_get_stats(const struct member *member, struct member_stats *out)
     out->key = member->membership.key;
     out->secret_key = member->membership.secret_key;
     out->log_bytes = wal_bytes(member->wal);
+    out->log_written_bytes = wal_written_bytes(member->wal);
+    snapshot_store_get_stats(member->snapshots, &out->snapshots);
     out->snapshot_bytes = snapshot_store_current(member->snapshots)->size_bytes;
     struct scrub_status scrub = scrub_status(member->scrub);
     out->scrub_passes = scrub.passes;

@@ -125,6 +125,8 @@ struct member_stats {
        all zero if the node has no cluster secret. */
     struct public_key key, secret_key;
     uint64_t log_bytes, snapshot_bytes;
+    uint64_t log_written_bytes; /* see wal_written_bytes */
+    struct snapshot_stats snapshots;
     uint64_t snapshots_made, snapshots_installed;
     uint64_t scrub_passes, scrub_bytes;
     time_ns last_scrub; /* wall-clock time at which the last scrub pass finished; 0 if none has */

@@ -252,6 +252,8 @@ bool wal_idle(const struct wal *wal);
 
 uint32_t wal_segment_count(const struct wal *wal);
 uint64_t wal_bytes(const struct wal *wal); /* total file size of the live segments */
+/* Returns the size of all batches that were appended since startup, as they are stored: compressed and padded. */
+uint64_t wal_written_bytes(const struct wal *wal);
 
 /*
  * ---- Skipping segments at startup ----

@@ -117,6 +117,7 @@ static void wal_append_done(struct disk_job *job)
     segment->identity = write->file_identity;
     CHECK(segment->used_bytes <= segment->size_bytes);
     if (write->stored_bytes < write->batch_bytes) PROBE(LOG_BATCH_COMPRESSED);
+    wal->written_bytes += write->stored_bytes;
     wal->next_batch_number++;
     wal->last_index = entry_index(last);
     wal->last_term = entry_term(last);
@@ -193,6 +194,11 @@ void wal_append(struct wal *wal, struct raft_write *from)
     write->batch_end = 0;
     select_next_batch(write);
     wal_submit_batch(wal);
+}
+
+uint64_t wal_written_bytes(const struct wal *wal)
+{
+    return wal->written_bytes;
 }
 
 bool wal_is_uncertain(const struct wal *wal)

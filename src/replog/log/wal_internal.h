@@ -148,6 +148,7 @@ struct wal {
     raft_term last_term;
     uint32_t last_chain;
     uint64_t next_batch_number;
+    uint64_t written_bytes;       /* see wal_written_bytes */
     uint64_t next_number;         /* the next unused segment number */
     bool uncertain, extent_known; /* these two fields and known_last_* are copied into new segment headers */
     raft_index known_last_index;

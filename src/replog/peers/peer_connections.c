@@ -147,6 +147,7 @@ void peer_connection_reset(struct peer_connection *connection, bool crashed)
     }
     peer_schedule_retry(peers, peer);
     peer->lost_at = peers_now(peers);
+    peer->disconnections++;
     logger_info(peers->ports->logger, "lost the connection to a member", "node=%s crashed=%d", peer->member.node_id,
                 crashed && !connection->goodbye);
     peers->handler->lost(peers->user, peer->id, crashed && !connection->goodbye);
@@ -222,6 +223,8 @@ void peers_log_deferred_rejection(struct peers *peers)
 
 void peer_connection_drop(struct peer_connection *connection, enum error reason, const char *detail)
 {
+    if (reason == ERR_BAD_FRAME && connection->reported && connection->peer != NULL)
+        connection->peer->malformed_messages++;
     peer_connection_log_rejection(connection, "rejected a peer", reason, detail);
     peer_connection_reset(connection, false);
 }

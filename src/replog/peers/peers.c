@@ -556,6 +556,8 @@ uint32_t peers_get_stats(const struct peers *peers, struct peer_stats *out)
                                          .copy = peer->copy,
                                          .bytes_sent = peer->bytes_sent,
                                          .bytes_received = peer->bytes_received,
+                                         .disconnections = peer->disconnections,
+                                         .malformed_messages = peer->malformed_messages,
                                          .disconnected_s = (uint64_t)(disconnected_time / TIME_NS_PER_S)};
         memcpy(out[count].version, peer->version, sizeof out[count].version);
         out[count++].client_urls = peer->client_urls;

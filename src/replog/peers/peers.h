@@ -146,6 +146,8 @@ struct peer_stats {
     time_ns round_trip;               /* of the last ping, which only voters exchange; 0 if unknown */
     struct duration_histogram round_trips;
     uint64_t bytes_sent, bytes_received;
+    uint64_t disconnections;     /* how often an established connection was lost */
+    uint64_t malformed_messages; /* each has closed an established connection */
     struct copy_sighting copy;
     time_ns unreachable_for; /* 0 if it is reachable */
     uint64_t disconnected_s; /* the total time without a connection to this peer since this node started */

@@ -101,6 +101,7 @@ struct peer {
     time_ns round_trip;           /* as in struct peer_stats */
     struct duration_histogram round_trips;
     uint64_t bytes_sent, bytes_received;
+    uint64_t disconnections, malformed_messages;
     time_ns lost_at; /* when the connection to the peer was last lost; initially, when this record was created */
     time_ns disconnected_time; /* total time without a connection before `lost_at` */
     struct timer stall_memory; /* runs after one of its connections was silent for too long */

@@ -283,8 +283,16 @@ static void snapshot_task_run(struct disk_job *job, struct disk *disk)
 static void snapshot_task_done(struct disk_job *job)
 {
     struct snapshot_task *task = CONTAINER_OF(job, struct snapshot_task, job);
+    struct snapshot_store *store = task->store;
     task->active = false;
-    if (!task->store->failed) task->done(task->store);
+    if (store->failed) return;
+
+    if (task->action == SNAPSHOT_SEAL && task->outcome.error == ERR_OK) {
+        bool is_created = task == &store->create.task;
+        duration_histogram_add(is_created ? &store->stats.created_syncs : &store->stats.received_syncs,
+                               store->callbacks.now(store->user) - task->submitted_at);
+    }
+    task->done(store);
 }
 
 void snapshot_task_submit(struct snapshot_task *task, enum snapshot_action action)
@@ -293,6 +301,7 @@ void snapshot_task_submit(struct snapshot_task *task, enum snapshot_action actio
     task->action = action;
     if (task->slice == NULL) task->slice = mem_alloc_aligned(DISK_ALIGNMENT, SNAPSHOT_IO_BYTES);
     task->active = true;
+    task->submitted_at = task->store->callbacks.now(task->store->user);
     task->job = (struct disk_job){.run = snapshot_task_run, .done = snapshot_task_done};
     disk_submit(task->store->config.queue, &task->job);
 }

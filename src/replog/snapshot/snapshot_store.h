@@ -32,6 +32,7 @@
 #ifndef CORACLE_REPLOG_SNAPSHOT_SNAPSHOT_STORE_H
 #define CORACLE_REPLOG_SNAPSHOT_SNAPSHOT_STORE_H
 
+#include "base/duration_histogram.h"
 #include "base/logger.h"
 #include "port/disk.h"
 #include "replog/core/replog.h"
@@ -71,6 +72,8 @@ struct snapshot_store_callbacks {
        after the old state was released. */
     void (*failed)(void *user, const char *text);
     uint64_t (*entropy)(void *user);
+    /* Returns the monotonic time. It is used only for struct snapshot_stats. */
+    time_ns (*now)(void *user);
     /* The current snapshot might be corrupt, and should be verified by the scrub: reading it for a peer failed, or a
        peer reported the data as corrupt. */
     void (*suspect)(void *user);
@@ -164,5 +167,24 @@ bool snapshot_store_is_creating(const struct snapshot_store *store);
 bool snapshot_store_is_replacing(const struct snapshot_store *store);
 /* Returns true if a superseded snapshot is kept for now, because it is being sent or copied. */
 bool snapshot_store_has_superseded(const struct snapshot_store *store);
+
+/* The transfers to one peer, or those from it. A transfer that is resumed on a new connection counts as another one. */
+struct snapshot_transfers {
+    member_id peer; /* 0 if the slot is unused */
+    bool is_in_flight;
+    time_ns began_at; /* of the latest transfer */
+    uint64_t failure_count;
+    struct duration_histogram successes;
+};
+
+/* For metrics. Sending succeeds once the peer has installed the snapshot, and receiving once the file is durable. */
+struct snapshot_stats {
+    /* If there is no unused slot, a new peer gets the one that has been idle for the longest time. */
+    struct snapshot_transfers sent[MEMBERS_MAX], received[MEMBERS_MAX];
+    struct duration_histogram all_sent, all_received;        /* the successes of all peers, including former ones */
+    struct duration_histogram created_syncs, received_syncs; /* the last write of a file, with its fsync */
+    bool is_installing; /* a received snapshot is being verified, loaded or installed */
+};
+void snapshot_store_get_stats(const struct snapshot_store *store, struct snapshot_stats *out);
 
 #endif

@@ -31,6 +31,7 @@ struct snapshot_task {
     struct snapshot_store *store;
     void (*done)(struct snapshot_store *store);
     bool active;
+    time_ns submitted_at;
     /* Used by the writer thread while the job runs: */
     enum snapshot_action action;
     char *path;
@@ -112,6 +113,7 @@ struct snapshot_receive {
     /* If a message of a different snapshot transfer arrived during this transfer, the latest such message, without its
        data. It gets a reply when this transfer ends. waiting.from is 0 if there is no such message. */
     struct peer_message waiting;
+    struct snapshot_transfers *counted; /* the stats that have this transfer in flight, or NULL */
 };
 
 struct snapshot_sender {
@@ -127,6 +129,7 @@ struct snapshot_sender {
     raft_term term;
     struct snapshot_metadata snapshot;
     uint64_t acked, next;
+    struct snapshot_transfers *counted; /* the stats that have this transfer in flight, or NULL */
     /* Incremented when a transfer stops or its send offset changes, so that a disk read in flight is ignored. */
     uint64_t serial;
     bool reading;
@@ -178,6 +181,7 @@ struct snapshot_store {
     struct snapshot_old *olds;
     uint32_t old_count, old_capacity;
     struct snapshot_removal removal;
+    struct snapshot_stats stats;
 };
 
 /* Returns the path of a snapshot, owned by the caller. */

@@ -6,6 +6,55 @@
 #include "base/probe.h"
 #include "replog/snapshot/snapshot_store_internal.h"
 
+/* ---- Stats ---- */
+
+/* Counts a transfer as in flight, and returns the peer's slot. `slots` is snapshot_stats.sent or .received. */
+static struct snapshot_transfers *count_transfer_begin(struct snapshot_store *store, struct snapshot_transfers *slots,
+                                                       member_id peer)
+{
+    struct snapshot_transfers *slot = NULL;
+    for (struct snapshot_transfers *other = slots; other < slots + MEMBERS_MAX; other++) {
+        if (other->peer == peer || other->peer == 0) { /* the unused slots are the last ones */
+            slot = other;
+            break;
+        }
+        if (!other->is_in_flight && (slot == NULL || other->began_at < slot->began_at)) slot = other;
+    }
+    CHECK(slot != NULL); /* this transfer has one of the MEMBERS_MAX senders, so fewer others are in flight */
+
+    if (slot->peer != peer) *slot = (struct snapshot_transfers){.peer = peer};
+    slot->is_in_flight = true;
+    slot->began_at = store->callbacks.now(store->user);
+    return slot;
+}
+
+/* Adds the duration of the transfer in flight to its slot and to `all`, and clears *counted. */
+static void count_transfer_success(struct snapshot_store *store, struct snapshot_transfers **counted,
+                                   struct duration_histogram *all)
+{
+    if (*counted == NULL) return;
+    time_ns duration = store->callbacks.now(store->user) - (*counted)->began_at;
+    duration_histogram_add(&(*counted)->successes, duration);
+    duration_histogram_add(all, duration);
+    (*counted)->is_in_flight = false;
+    *counted = NULL;
+}
+
+/* Counts the transfer in flight as failed, if there is one, and clears *counted. */
+static void count_transfer_failure(struct snapshot_transfers **counted)
+{
+    if (*counted == NULL) return;
+    (*counted)->failure_count++;
+    (*counted)->is_in_flight = false;
+    *counted = NULL;
+}
+
+void snapshot_store_get_stats(const struct snapshot_store *store, struct snapshot_stats *out)
+{
+    *out = store->stats;
+    out->is_installing = store->receive.state >= RECEIVE_VERIFYING && store->receive.state <= RECEIVE_RECEIVED;
+}
+
 /* ---- Receiving ---- */
 
 /* The maximum number of received bytes that may be waiting to be written to disk. Only a sender that ignores
@@ -83,6 +132,7 @@ static void abort_receive(struct snapshot_store *store, enum error reason)
         snapshot_fail(store, text);
         return;
     }
+    count_transfer_failure(&receive->counted);
     if (!receive->aborted) receive->reason = reason;
     receive->aborted = true;
     if (receive->loading) replog_load_abort(receive->replog);
@@ -301,6 +351,7 @@ static void receive_task_done(struct snapshot_store *store)
         snapshot_task_submit(task, SNAPSHOT_SEAL);
         break;
     case RECEIVE_SEALING:
+        count_transfer_success(store, &receive->counted, &store->stats.all_received);
         buffer_free(&task->data);
         buffer_free(&receive->incoming);
         begin_snapshot_load(store);
@@ -351,6 +402,11 @@ static void accept_snapshot_bytes(struct snapshot_store *store, const struct pee
 {
     const struct peer_snapshot *chunk = &message->snapshot;
     struct snapshot_receive *receive = &store->receive;
+    if (receive->counted == NULL || receive->counted->peer != message->from) {
+        count_transfer_failure(&receive->counted); /* a new leader continues the transfer of the previous one */
+        receive->counted = count_transfer_begin(store, store->stats.received, message->from);
+    }
+
     if (chunk->offset > receive->accepted) {
         send_snapshot_reply(store, message, receive->accepted, true, ERR_OK); /* a gap: the sender must rewind */
         return;
@@ -453,6 +509,7 @@ static struct snapshot_sender *find_free_sender(struct snapshot_store *store)
 
 static void sender_stop(struct snapshot_sender *sender)
 {
+    count_transfer_failure(&sender->counted);
     sender->active = false;
     sender->serial++;
     if (!sender->reading) {
@@ -466,6 +523,7 @@ static void sender_end(struct snapshot_sender *sender, bool rejected)
 {
     struct snapshot_store *store = sender->store;
     raft_index index = sender->snapshot.index;
+    if (!rejected) count_transfer_success(store, &sender->counted, &store->stats.all_sent);
     sender_stop(sender);
     logger_info(store->config.logger, rejected ? "snapshot transfer aborted" : "snapshot sent",
                 "peer=%016" PRIx64 " index=%" PRIu64, sender->peer, index);
@@ -579,7 +637,9 @@ void snapshot_store_send(struct snapshot_store *store, member_id peer, raft_term
     /* Back off: a peer that lacks space or can't read the format would probably reject the next attempt, too. */
     if (sender != NULL && sender->rejected && ++sender->silent_heartbeats < SNAPSHOT_SEND_RETRY_HEARTBEATS) return;
     if (sender == NULL) sender = find_free_sender(store);
-    CHECK(sender != NULL); /* there are at most MEMBERS_MAX - 1 peers */
+    CHECK(sender != NULL);                    /* there are at most MEMBERS_MAX - 1 peers */
+    count_transfer_failure(&sender->counted); /* that of an earlier term */
+    sender->counted = count_transfer_begin(store, store->stats.sent, peer);
     sender->store = store;
     sender->peer = peer;
     sender->term = term;
@@ -598,6 +658,9 @@ void snapshot_store_send(struct snapshot_store *store, member_id peer, raft_term
 
 void snapshot_store_peer_lost(struct snapshot_store *store, member_id peer)
 {
+    struct snapshot_receive *receive = &store->receive;
+    if (receive->leader == peer && receive->accepted < receive->total) count_transfer_failure(&receive->counted);
+
     struct snapshot_sender *sender = peer == 0 ? NULL : find_sender(store, peer);
     if (sender == NULL) return;
     sender->rejected = false;

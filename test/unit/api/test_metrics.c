@@ -331,7 +331,7 @@ TEST_WITH(test_calls, setup, teardown)
 
     struct api_method_calls *put =
         &fixture.host.calls[etcd_method_number(etcd_method_of(bytes_of_string("/etcdserverpb.KV/Put")))];
-    duration_histogram_add(&put->durations, 3 * TIME_NS_PER_MS);
+    duration_histogram_add(&put->durations.succeeded, 3 * TIME_NS_PER_MS);
     text = metrics();
     assert_line(text, "grpc_server_handling_seconds_bucket{" PUT ",le=\"0.002\"} 0");
     assert_line(text, "grpc_server_handling_seconds_bucket{" PUT ",le=\"0.004\"} 1");

@@ -138,6 +138,7 @@ struct mail {
 struct node {
     struct disk_fixture disk_fixture;
     member_id self;
+    time_ns now;
     struct snapshot_store *handler;
     struct replog *replog;
     struct machine machine; /* the log's state machine */
@@ -225,6 +226,11 @@ static inline void on_suspect(void *user)
     ((struct node *)user)->suspect_count++;
 }
 
+static inline time_ns on_now(void *user)
+{
+    return ((struct node *)user)->now;
+}
+
 static const struct snapshot_store_callbacks handler = {.made = on_made,
                                                         .not_made = on_not_made,
                                                         .send = on_send,
@@ -232,6 +238,7 @@ static const struct snapshot_store_callbacks handler = {.made = on_made,
                                                         .received = on_received,
                                                         .failed = on_failed,
                                                         .entropy = on_entropy,
+                                                        .now = on_now,
                                                         .suspect = on_suspect};
 
 static inline void open_node(struct node *node)

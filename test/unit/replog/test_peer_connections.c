@@ -89,6 +89,28 @@ TEST(status_messages_keep_an_idle_connection_alive)
     peer_fixture_free(&fixture);
 }
 
+TEST(lost_connections_and_malformed_messages_are_counted)
+{
+    struct peer_stats stats[MEMBERS_MAX];
+    begin(false);
+    peer_fixture_start(&fixture);
+    fake_abort(connect_and_settle(&member));
+    peer_fixture_settle(&fixture);
+    assert_int_equal(peers_get_stats(fixture.peers, stats), 1);
+    assert_int_equal(stats[0].disconnections, 1);
+    assert_int_equal(stats[0].malformed_messages, 0);
+
+    /* The same bytes count only if they come from the member. */
+    struct bytes garbage = bytes_of_string("this is no frame of the peer protocol");
+    fake_send_bytes(connect_and_settle(NULL), garbage);
+    fake_send_bytes(connect_and_settle(&member), garbage);
+    peer_fixture_settle(&fixture);
+    peers_get_stats(fixture.peers, stats);
+    assert_int_equal(stats[0].disconnections, 2);
+    assert_int_equal(stats[0].malformed_messages, 1);
+    peer_fixture_free(&fixture);
+}
+
 /* Sends a Status after each pause, for that long in all. */
 static void send_with_pauses(struct fake_peer *fake, time_ns pause, time_ns duration)
 {

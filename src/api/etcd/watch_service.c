@@ -26,9 +26,11 @@
 #define ITEMIZED_WATCHES_MAX 8u
 /* How long a stream is eager: until Kubernetes may send its next progress request, and a little longer. */
 #define EAGER_TIME (110 * TIME_NS_PER_MS)
-/* After a round of notifications to eager streams, the next round waits this long for each notification that was sent,
-   but at most EAGER_TIME. So one stream is notified of up to 66 revisions a second, and four streams every 60 ms. */
-#define EAGER_PAUSE_PER_NOTIFICATION (15 * TIME_NS_PER_MS)
+/* After a round of notifications, the next round waits this long for each stream that was notified, but at most
+   EAGER_TIME. So one stream is notified of up to 66 revisions a second, and four streams every 60 ms. */
+#define EAGER_PAUSE_PER_STREAM (15 * TIME_NS_PER_MS)
+/* A stream with more watches isn't eager, because each watch needs its own notification. Kubernetes' streams have one. */
+#define EAGER_WATCHES_MAX 16u
 
 /* A client's watcher. */
 struct stream_watch {
@@ -446,6 +448,11 @@ static void respond_progress(struct watch_stream *stream, int64_t id)
                          &(struct watch_reply){.id = id, .revision = watch_live_revision(watch_stream_hub_of(stream))});
 }
 
+static bool may_be_eager(const struct watch_stream *stream)
+{
+    return stream->notifies_count > 0 && stream->watches.count <= EAGER_WATCHES_MAX;
+}
+
 static void stop_being_eager(struct watch_stream *stream)
 {
     if (stream->is_eager) LIST_REMOVE(stream, in_eager);
@@ -464,7 +471,7 @@ static void become_eager(struct watch_stream *stream)
 /* As in etcd, a progress request is ignored while any watcher of the stream lags, so the client must retry. */
 static void watch_on_progress(struct watch_stream *stream)
 {
-    if (stream->notifies_count > 0) become_eager(stream);
+    if (may_be_eager(stream)) become_eager(stream);
     if (stream->watches.count > 0 && all_are_up_to_date(stream)) respond_progress(stream, ID_NONE);
 }
 
@@ -919,22 +926,22 @@ bool etcd_watch_pump(struct api *api)
 
 /* ---- eager streams ---- */
 
-/* Returns the number of notifications that were sent. A slow reader gets none, so that none are queued for it. */
-static uint32_t notify_eager_stream(struct watch_stream *stream, store_revision revision)
+/* Returns true if a notification was sent. A slow reader gets none, so that none are queued for it. */
+static bool notify_eager_stream(struct watch_stream *stream, store_revision revision)
 {
-    if (stream->eager_revision == revision) return 0;
+    if (stream->eager_revision == revision || etcd_stream_waiting_bytes(&stream->stream) > 0) return false;
     stream->eager_revision = revision;
 
-    uint32_t sent_count = 0;
+    bool has_sent = false;
     struct hash_cursor cursor = {0};
     work_add_key_visits(stream->watches.count);
-    for (struct stream_watch *watch; !stream->full && (watch = next_watch(stream, &cursor)) != NULL;) {
+    for (struct stream_watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) {
         if (!watch->notifies || !is_up_to_date(stream, watch)) continue;
         PROBE(EAGER_PROGRESS);
         respond_progress(stream, watch->id);
-        sent_count++;
+        has_sent = true;
     }
-    return sent_count;
+    return has_sent;
 }
 
 time_ns etcd_watch_eager_deadline(const struct api *api)
@@ -954,22 +961,21 @@ bool etcd_watch_notify_eager(struct api *api, time_ns now)
     if (now < etcd_watch_eager_deadline(api)) return false;
 
     /* In a crowd, the round ends early. The other clients still get a response to their next request. */
-    uint64_t sent_count = 0, work_end = work_done() + WORK_STEP_MAX;
+    uint64_t notified_count = 0, work_end = work_done() + WORK_STEP_MAX;
     eager->round_revision = watch_live_revision(kv_watch_registry(api->kv));
     for (stream = LIST_FIRST(&eager->list); stream != NULL && work_done() < work_end; stream = next) {
         next = LIST_NEXT(stream, in_eager);
-        if (now < stream->eager_until) {
-            sent_count += notify_eager_stream(stream, eager->round_revision);
+        if (now < stream->eager_until && may_be_eager(stream)) {
+            notified_count += notify_eager_stream(stream, eager->round_revision);
         } else {
             stop_being_eager(stream);
         }
     }
 
     bool has_ended_early = stream != NULL;
-    eager->next_round_at =
-        now +
-        (has_ended_early ? EAGER_TIME : time_earlier((time_ns)sent_count * EAGER_PAUSE_PER_NOTIFICATION, EAGER_TIME));
-    return sent_count > 0;
+    time_ns pause = has_ended_early ? EAGER_TIME : (time_ns)notified_count * EAGER_PAUSE_PER_STREAM;
+    eager->next_round_at = now + time_earlier(pause, EAGER_TIME);
+    return notified_count > 0;
 }
 
 /* ---- the service ---- */

@@ -198,13 +198,13 @@ static enum api_wait begin_watching(struct api_call *call, const struct watch_re
         return api_reply(call, &(struct http_response){.status = 200, .content_type = EVENT_STREAM}, bytes_of(NULL, 0));
     }
     const struct etcd_method *method = etcd_method_of(bytes_of_string("/etcdserverpb.Watch/Watch"));
+    call->awaited_request.caller.takes_progress = true;
     etcd_text_stream_open(call, method, &server_sent_events);
 
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     create.key = proto_binary(buffer_bytes(&request->key));
     create.range_end = proto_binary(buffer_bytes(&request->range_end));
     create.start_revision = request->from;
-    create.progress_notify = true;
     create.fragment = true;
 
     Etcdserverpb__WatchRequest message = ETCDSERVERPB__WATCH_REQUEST__INIT;

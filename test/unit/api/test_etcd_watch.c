@@ -324,6 +324,7 @@ TEST_WITH(test_a_progress_request_makes_its_stream_eager_for_a_while, open_calls
     create(&second, (struct create_options){.key = "a", .notifies = true}); /* it never requests progress */
     skip_responses(&first), skip_responses(&second);
     request_progress(&first);
+    skip_responses(&first);
     end_iteration(1000 * MS);
     end_iteration(1010 * MS);
     assert_string_equal(next(&first), "nothing");
@@ -343,6 +344,7 @@ TEST_WITH(test_eager_streams_share_a_rate_limit, open_calls, close_calls)
     create(&first, (struct create_options){.key = "a", .notifies = true});
     create(&second, (struct create_options){.key = "a", .notifies = true});
     request_progress(&first), request_progress(&second);
+    skip_responses(&first), skip_responses(&second);
     put_unwatched(1000 * MS);
     skip_responses(&first), skip_responses(&second);
     for (int i = 1; i <= 10; i++) put_unwatched((1000 + i) * MS);
@@ -374,17 +376,27 @@ TEST_WITH(test_an_eager_watcher_gets_its_events_first, open_calls, close_calls)
 
 TEST_WITH(test_nothing_is_queued_for_an_eager_stream_that_reads_slowly, open_calls, close_calls)
 {
-    static char value[CLIENT_WINDOW_BYTES_MAX];
-    memset(value, 'v', sizeof value - 1);
     create(&first, (struct create_options){.key = "a", .notifies = true});
     request_progress(&first);
-    put("a", value);
-    end_iteration(1000 * MS);
-    assert_true(first.held);
+    skip_responses(&first);
+    for (int i = 0; i < 5; i++) put_unwatched((1000 + 20 * i) * MS);
+    assert_string_equal(next(&first), "0: progress to 2");
+    assert_string_equal(next(&first), "nothing");
+}
 
-    size_t queued_count = first.message_count;
-    for (int i = 1; i <= 10; i++) put_unwatched((1000 + 10 * i) * MS);
-    assert_int_equal(first.message_count, queued_count);
+TEST_WITH(test_a_stream_with_many_watches_is_not_eager, open_calls, close_calls)
+{
+    create(&first, (struct create_options){.key = "a", .notifies = true});
+    request_progress(&first); /* before it has many */
+    for (int i = 0; i < 100; i++) {
+        create(&first, (struct create_options){.key = "a", .notifies = true});
+        create(&second, (struct create_options){.key = "a", .notifies = true});
+    }
+    request_progress(&second);
+    skip_responses(&first), skip_responses(&second);
+    put_unwatched(1000 * MS);
+    assert_string_equal(next(&first), "nothing");
+    assert_string_equal(next(&second), "nothing");
 }
 
 /* The host ticks at a divisor of the interval, a little late each time. */

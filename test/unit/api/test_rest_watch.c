@@ -198,6 +198,8 @@ TEST_WITH(test_quiet_while_others_write, open_fixture, close_fixture)
     assert_received(": watching\n\nid: 1\n\n");
     api_stream_tick(&fixture.call, TIME_NS_PER_S);
     for (int i = 0; i < 5; i++) put("another", "1");
+    pump();
+    etcd_watch_notify_eager(&fixture.api, TIME_NS_PER_S); /* the client has requested no progress */
     assert_received("");
     api_stream_tick(&fixture.call, 2 * TIME_NS_PER_S);
     api_stream_tick(&fixture.call, 17 * TIME_NS_PER_S);

@@ -172,6 +172,50 @@ class RuleTest(KubernetesCase):
             self.assertIn("no current value uses: k8s:enc:aescbc:v1:first:", self.undo(*form, "--dry-run").stdout)
 
 
+class ContainerTest(KubernetesCase):
+    """Kubernetes deletes the objects of a marked Namespace or CustomResourceDefinition."""
+
+    CONTAINERS = "namespaces/shop", DEFINITION
+    WIDGET = "example.org/widgets/shop/a"
+
+    def harm(self, changes):
+        self.then = self.put({path: custom("old") for path in (*self.CONTAINERS, self.WIDGET)})
+        self.harmed = self.put({self.WIDGET: None, **changes})
+
+    def assert_fails_until_it_is_back(self, container, *form):
+        for more in ["--dry-run"], [], ["--dry-run"]:
+            self.assertRegex(self.undo(*form, *more, code=1).stderr, f"{container} is missing or being deleted.*--exact")
+        self.undo(self.prefix + container, "--exact")
+        self.undo(*form)
+
+    def test_a_new_container_may_stay_unless_it_is_marked(self):
+        for container in self.CONTAINERS:
+            for form in ["--namespace=shop"], ["/registry/", "--only-deleted"]:
+                with self.subTest(container=container, form=form):
+                    self.harm({container: custom("new")})
+                    self.undo(*form)
+                    self.harm({container: custom("new", True)})
+                    self.assert_fails_until_it_is_back(container, *form)
+
+    def test_a_lost_container_outside_the_choice_is_a_failure(self):
+        for container in self.CONTAINERS:
+            for state in None, custom("old", True):
+                for form in ["/registry/example.org/", "--only-deleted"], [self.prefix + self.WIDGET, "--exact"]:
+                    with self.subTest(container=container, state=state, form=form):
+                        self.harm({container: state})
+                        self.assert_fails_until_it_is_back(container, *form)
+
+    def test_a_lost_container_without_chosen_objects_is_no_failure(self):
+        self.put({"secrets/blog/a": stored("a")})
+        self.harm({"secrets/blog/a": None, "namespaces/shop": custom("old", True), DEFINITION: None})
+        self.undo("/registry/secrets/", "--only-deleted")
+
+    def test_a_container_that_is_marked_after_the_plan_is_a_failure(self):
+        self.harm({})
+        proxy = e2e.Interceptor(self.node, "KV/Txn", lambda *_: self.put({"namespaces/shop": custom("old", True)}))
+        self.assertIn("shop is missing or being deleted", self.undo("--namespace=shop", code=1, endpoint=proxy.endpoint).stderr)
+
+
 class VolumeTest(KubernetesCase):
     BOUND = {CLAIM: stored("claim-uid"), VOLUME: stored("volume", rest=b"claim-uid"), "namespaces/shop": stored("shop")}
     MARKED_VOLUME = stored("volume", True, b"claim-uid")
@@ -198,6 +242,34 @@ class VolumeTest(KubernetesCase):
         self.assertIn("Keep the controllers paused", self.undo("/registry/", "--only-deleted", code=1, endpoint=proxy.endpoint).stdout)
         self.assertEqual(self.written(), {})
 
+    def test_a_marked_volume_stays_out_if_its_claim_will_go(self):
+        self.harm({CLAIM: stored("claim-uid", True), VOLUME: self.MARKED_VOLUME})
+        self.undo("/registry/persistentvolumes/", "--only-deleted")
+        self.assertEqual(self.written(), {})
+
+        self.harm({"namespaces/shop": stored("new", True), VOLUME: self.MARKED_VOLUME})
+        self.undo("/registry/", "--only-deleted", code=1)
+        self.assertEqual(self.written(), {})
+
+    def test_exact_writes_a_volume_only_once_its_claim_is_back(self):
+        for volume in None, self.MARKED_VOLUME, stored("volume", rest=b"claim-uid Retain"):
+            for harm in {CLAIM: None}, {CLAIM: stored("new")}, {CLAIM: stored("claim-uid", True)}, {"namespaces/shop": stored("shop", True)}:
+                with self.subTest(volume=volume, harm=harm):
+                    self.harm({VOLUME: volume, **harm})
+                    self.assertIn("Bring back the claim", self.undo(self.prefix + VOLUME, "--exact", code=1).stderr)
+                    self.assertEqual(self.written(), {})
+
+                    for path in *harm, VOLUME:
+                        self.undo(self.prefix + path, "--exact")
+                    self.assertEqual(self.written()[VOLUME], self.BOUND[VOLUME])
+
+    def test_exact_is_no_success_if_encryption_hides_the_claim(self):
+        for path in CLAIM, VOLUME:
+            with self.subTest(path):
+                self.accident({**self.BOUND, path: encrypted("first", "old")}, {})
+                self.assertIn("Set it to Retain", self.undo(self.prefix + VOLUME, "--exact", code=1).stderr)
+                self.assertEqual(list(self.written()), [VOLUME])
+
     def test_a_vanished_volume_is_listed_with_its_claim(self):
         self.harm({CLAIM: None, VOLUME: None})
         self.assertRegex(self.undo("--namespace=shop").stdout, rf"have vanished.*\nleave +/registry/{VOLUME}  \(the volume of /registry/{CLAIM}\)")
@@ -213,7 +285,8 @@ class VolumeTest(KubernetesCase):
         for path in self.BOUND:
             with self.subTest(path):
                 self.harm({path: encrypted("first", "may be marked")})
-                self.assertIn("can't be read", self.undo("/registry/", "--only-deleted", code=1).stderr)
+                for form in ["/registry/", "--only-deleted"], ["--namespace=shop"], ["/registry/persistentvolumeclaims/shop/", "--only-deleted"]:
+                    self.assertIn(f"{path} has changed, but can't be read", self.undo(*form, code=1).stderr)
                 self.assertEqual(self.written(), {})
 
     def test_a_full_revert_keeps_the_policy_of_a_volume(self):
@@ -286,6 +359,20 @@ class RecognitionTest(KubernetesCase):
         self.accident({"events/a/b": b"old"}, {})
         self.assertIn("To revert this undo", self.succeeds("undo", "/registry/", f"--rev={self.then}", "--yes", f"--endpoints={self.node.endpoint()}"))
         self.assertEqual(self.written(), {"events/a/b": b"old"})
+
+    def test_an_object_may_have_a_key_like_that_of_kube_system(self):
+        self.put({f"{kind}/namespaces/kube-system": stored(kind) for kind in ("configmaps", "deployments", "secrets")})
+        self.accident({"configmaps/a/b": stored("b"), "pods/a/b": stored("pod")}, {})
+        self.assertEqual(self.actions("--all"), {"configmaps/a/b": "recreate", "pods/a/b": "left_out"})
+        self.assertIn("recreate  /registry/configmaps/  (1 in a)", self.undo("/registry/configmaps/", "--only-deleted").stdout)
+
+    def test_a_revision_from_before_the_cluster_is_rejected(self):
+        self.then = 1
+        self.put({"secrets/a/b": stored("b")})
+        before = self.versions()
+        for form in "/registry/", "/registry/secrets/", "--all":
+            self.assertIn("didn't exist yet", self.undo(form, code=1).stderr)
+        self.assertEqual(self.versions(), before)
 
     def test_several_clusters_are_undone_one_by_one(self):
         self.prefix = "/second/"

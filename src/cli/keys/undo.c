@@ -163,22 +163,24 @@ static int undo_execute(struct call_run *run, struct undo_plan *plan)
 }
 
 /* Returns the exit code for a plan that has otherwise succeeded. The printed plan has the details. */
-static int undo_report_endangered_data(const struct undo_plan *plan)
+static int undo_report_endangered_data(const struct call_run *run, const struct undo_plan *plan)
 {
+    cli_flush();
+    struct bytes key;
+    if (!undo_kubernetes_find_lost_container(plan, run->session, &key))
+        return remote_fail(run->session, "the result couldn't be checked");
+    if (key.size > 0) {
+        return cli_fail(CLI_FAILED,
+                        "not everything is back: %.*s is missing or being deleted, so its objects won't last. Keep "
+                        "the controllers paused, bring that key back with --exact, and repeat this command",
+                        (int)key.size, (const char *)key.data);
+    }
+
     for (size_t i = 0; i < plan->count; i++) {
         const struct undo_step *step = &plan->steps[i];
-        if (!step->endangers_data) continue;
-
-        const char *problem = step->action == UNDO_OTHER_UID ? "is a new claim, so its pod doesn't get the old volume. "
-                                                               "See 'What doesn't return' in " UNDO_KUBERNETES_GUIDE
-                              : step->action == UNDO_UNREADABLE
-                                  ? "has changed, but can't be read, so it may still be marked for "
-                                    "deletion. Check it with kubectl before "
-                                    "you resume the controllers. --exact brings its old version back"
-                                  : "was already being deleted then. Go back further";
-        cli_flush();
+        if (step->danger == NULL) continue;
         return cli_fail(CLI_FAILED, "not everything is back: %.*s %s", (int)step->key.size,
-                        (const char *)step->key.data, problem);
+                        (const char *)step->key.data, step->danger);
     }
     return CLI_OK;
 }
@@ -211,7 +213,7 @@ static int undo_present_and_execute(struct undo_command *undo)
     } else if (run->remote.json) {
         undo_print_json(plan);
     }
-    return exit_code == CLI_OK ? undo_report_endangered_data(plan) : exit_code;
+    return exit_code == CLI_OK ? undo_report_endangered_data(run, plan) : exit_code;
 }
 
 /* ---- planning. Each of these functions returns an exit code, and prints its error. ---- */
@@ -325,6 +327,12 @@ static int undo_check_kubernetes(struct undo_command *undo)
                              "nothing was changed: %s is a snapshot of another Kubernetes cluster, since the namespace "
                              "kube-system has another UID there. Check --archive and --endpoints",
                              archive.location);
+    }
+    if (facts.is_before_cluster) {
+        return cli_fail_with(json, ERR_PRECONDITION,
+                             "nothing was changed: at revision %" PRId64 ", this Kubernetes cluster didn't exist yet, "
+                             "so there is nothing to bring back. Find a later revision with `coracle history`",
+                             plan->then);
     }
     plan->has_other_history |= facts.is_other_cluster;
 
@@ -484,7 +492,8 @@ const struct call undo_calls[] = {
          "reported; the exit code is then 1. Permissions, alarms and quotas are checked before the first change.\n\n"
          "For Kubernetes, follow " UNDO_KUBERNETES_GUIDE ". Its keys are written only while its\n"
          "controllers are paused, which takes 20 s to check. Only --exact skips that check, or brings back a pod,\n"
-         "a missing Node or a missing volume. The exit code is also 1 if a claim was replaced by a new one.\n",
+         "a missing Node or a missing volume. The exit code is also 1 if a claim was replaced by a new one, or if\n"
+         "the Namespace or CustomResourceDefinition of a chosen object stays missing or marked for deletion.\n",
      .examples = "  coracle history app/ --prefix\n"
                  "  coracle undo app/ --to=14:02\n"
                  "  coracle undo app/ --to=-10m --only-deleted --yes\n"

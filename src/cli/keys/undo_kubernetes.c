@@ -5,6 +5,7 @@
 #include "backup/key_pages.h"
 #include "base/mem.h"
 #include "cli/keys/kubernetes_object.h"
+#include "cli/keys/undo_print.h"
 #include "cli/progress.h"
 
 #define OPENSHIFT_FIRST_PREFIX "/kubernetes.io/"
@@ -74,7 +75,10 @@ bool undo_kubernetes_find(struct undo_plan *plan, struct session *session)
 
         struct object_version then, now;
         if (!read_system_namespace(plan, session, bytes_of(prefix.data, i + 1), &then, &now)) return false;
-        if (then.exists || now.exists) plan->api_prefix = bytes_of(prefix.data, i + 1);
+        if (then.exists || now.exists) {
+            plan->api_prefix = bytes_of(prefix.data, i + 1);
+            break;
+        }
     }
     return true;
 }
@@ -130,6 +134,7 @@ bool undo_kubernetes_inspect(struct undo_plan *plan, struct session *session, st
     if (!read_system_namespace(plan, session, plan->api_prefix, &then, &now)) return false;
     bool has_uids = then.metadata.is_readable && now.metadata.is_readable;
     out->is_other_cluster = then.exists != now.exists || (has_uids && strcmp(then.metadata.uid, now.metadata.uid) != 0);
+    out->is_before_cluster = now.exists && !then.exists;
 
     if (!inspect_for_openshift(plan, session, !now.exists, &out->is_openshift)) return false;
     return plan->namespace_name == NULL || inspect_namespace(plan, session, out);
@@ -159,6 +164,20 @@ bool undo_kubernetes_await_pause(struct undo_plan *plan, struct session *session
 /* ---- the plan ---- */
 
 #define DESCRIBES_PRESENT "they only describe the present"
+
+/* The values of undo_step.danger. Each continues a sentence that begins with the key. */
+#define DANGER_NEW_CLAIM                                                                                               \
+    "is a new claim, so its pod doesn't get the old volume. See 'What doesn't return' in " UNDO_KUBERNETES_GUIDE
+#define DANGER_UNREADABLE                                                                                              \
+    "has changed, but can't be read, so it may still be marked for deletion. Check it with kubectl before you "        \
+    "resume the controllers. --exact brings its old version back"
+#define DANGER_TOO_LATE "was already being deleted then. Go back further"
+#define DANGER_NO_CLAIM                                                                                                \
+    "wasn't written, since Kubernetes may erase a volume without its old claim. Bring back the claim and its "         \
+    "namespace first"
+#define DANGER_UNKNOWN_CLAIM                                                                                           \
+    "has its old reclaim policy again, and its claim can't be checked because of encryption. Set it to Retain with "   \
+    "kubectl now"
 
 /* The kinds that only --exact brings back, apart from Nodes and volumes. */
 static const struct {
@@ -217,6 +236,7 @@ struct old_claim {
     struct bytes key;
     bool is_chosen;
     bool has_stayed; /* its key was never deleted, and has the same UID */
+    bool will_stay;  /* after the undo it has its old UID, and neither it nor its namespace is being deleted */
 };
 
 struct byte_strings {
@@ -228,8 +248,13 @@ struct kubernetes_planner {
     struct undo_plan *plan;
     /* The names of the Namespaces and CustomResourceDefinitions that were marked at the target revision. */
     struct byte_strings marked_namespaces, marked_definitions;
+    struct byte_strings doomed_namespaces; /* the names of those that may be missing or marked after the undo */
+    struct byte_strings other_containers;  /* keys that go into plan->containers only if they have chosen objects */
+    struct kubernetes_path *chosen_groups; /* one path for each kind and namespace that has chosen objects */
+    size_t chosen_group_count, chosen_group_capacity;
     struct old_claim *claims; /* their keys sort before those of the volumes */
     size_t claim_count, claim_capacity;
+    bool has_unreadable_claim;
     struct byte_strings current_encryption_headers;
 };
 
@@ -321,15 +346,91 @@ static const char *reason_to_leave_out(const struct kubernetes_path *path)
     return NULL;
 }
 
+/* Returns true if the plan gives the object its old value, unless its kind has a rule against that. */
+static bool is_reverted(const struct undo_plan *plan, const struct object_pair *pair)
+{
+    bool has_changed = pair->fate == FATE_CHANGED || pair->fate == FATE_UNREADABLE || pair->fate == FATE_REPLACED;
+    return is_chosen(plan, pair) && (is_lost(pair) || (has_changed && !plan->only_deleted));
+}
+
+/* ---- containers ---- */
+
+static bool is_container(const struct kubernetes_path *path)
+{
+    return kubernetes_has_kind(path, KUBERNETES_NAMESPACES) || kubernetes_has_kind(path, KUBERNETES_DEFINITIONS);
+}
+
+static void remember_container(struct kubernetes_planner *planner, const struct object_pair *pair)
+{
+    struct undo_plan *plan = planner->plan;
+    if (is_reverted(plan, pair)) return;
+
+    bool is_doomed = pair->now == NULL || pair->fate == FATE_UNREADABLE ||
+                     kubernetes_read_metadata(proto_bytes(pair->now->value)).is_marked;
+    if (is_doomed && kubernetes_has_kind(&pair->path, KUBERNETES_NAMESPACES))
+        byte_strings_add(&planner->doomed_namespaces, plan, pair->path.name);
+
+    if (is_chosen(plan, pair) && pair->fate != FATE_WAS_BEING_DELETED) {
+        struct bytes key = undo_plan_copy(plan, pair->key);
+        MEM_APPEND(plan->containers, plan->container_count, plan->container_capacity, key);
+    } else {
+        byte_strings_add(&planner->other_containers, plan, pair->key);
+    }
+}
+
+static void remember_chosen_group(struct kubernetes_planner *planner, const struct object_pair *pair)
+{
+    if (planner->chosen_group_count > 0) {
+        const struct kubernetes_path *last = &planner->chosen_groups[planner->chosen_group_count - 1];
+        if (bytes_equal(last->kind, pair->path.kind) && bytes_equal(last->namespace, pair->path.namespace)) return;
+    }
+    struct kubernetes_path path = undo_kubernetes_path(planner->plan, undo_plan_copy(planner->plan, pair->key));
+    MEM_APPEND(planner->chosen_groups, planner->chosen_group_count, planner->chosen_group_capacity, path);
+}
+
+/* Adds the container to plan->containers if it has chosen objects. This must wait until all keys were seen, because
+   objects may sort before their container. */
+static void require_container_if_used(const struct kubernetes_planner *planner, struct bytes key)
+{
+    struct undo_plan *plan = planner->plan;
+    struct kubernetes_path container = undo_kubernetes_path(plan, key);
+    bool is_namespace = kubernetes_has_kind(&container, KUBERNETES_NAMESPACES);
+    for (size_t i = 0; i < planner->chosen_group_count; i++) {
+        const struct kubernetes_path *group = &planner->chosen_groups[i];
+        if (is_namespace ? bytes_equal(group->namespace, container.name)
+                         : kubernetes_is_defined_by(group, container.name)) {
+            MEM_APPEND(plan->containers, plan->container_count, plan->container_capacity, key);
+            return;
+        }
+    }
+}
+
+bool undo_kubernetes_find_lost_container(const struct undo_plan *plan, struct session *session, struct bytes *out)
+{
+    *out = bytes_of(NULL, 0);
+    for (size_t i = 0; i < plan->container_count && out->size == 0; i++) {
+        struct object_version now;
+        if (!read_version(plan, session, plan->containers[i], 0, &now)) return false;
+        if (!now.exists || now.metadata.is_marked) *out = plan->containers[i];
+    }
+    return true;
+}
+
 /* ---- claims and volumes ---- */
 
 static void remember_claim(struct kubernetes_planner *planner, const struct object_pair *pair)
 {
-    bool is_same_object = pair->fate == FATE_UNCHANGED || pair->fate == FATE_CHANGED || pair->fate == FATE_MARKED;
+    planner->has_unreadable_claim |= !pair->old_metadata.is_readable;
+    if (!pair->old_metadata.is_readable) return;
+
+    bool is_intact = pair->fate == FATE_UNCHANGED || pair->fate == FATE_CHANGED;
+    bool is_same_object = is_intact || pair->fate == FATE_MARKED;
     struct old_claim claim = {
         .key = undo_plan_copy(planner->plan, pair->key),
         .is_chosen = is_chosen(planner->plan, pair),
         .has_stayed = is_same_object && pair->now->create_revision == pair->then->create_revision,
+        .will_stay = (is_intact || is_reverted(planner->plan, pair)) &&
+                     !byte_strings_contain(&planner->doomed_namespaces, pair->path.namespace),
     };
     memcpy(claim.uid, pair->old_metadata.uid, sizeof claim.uid);
     MEM_APPEND(planner->claims, planner->claim_count, planner->claim_capacity, claim);
@@ -354,7 +455,7 @@ static void plan_lost_volume(struct kubernetes_planner *planner, const struct ob
     bool is_volume_chosen = is_chosen(plan, pair);
 
     struct undo_step *step;
-    if (pair->fate == FATE_MARKED && is_volume_chosen && claim != NULL && claim->has_stayed) {
+    if (pair->fate == FATE_MARKED && is_volume_chosen && claim != NULL && claim->has_stayed && claim->will_stay) {
         step = undo_plan_key(plan, pair->then, pair->now);
         step->phase = PHASE_VOLUMES;
         step->cancels_deletion = true;
@@ -362,6 +463,24 @@ static void plan_lost_volume(struct kubernetes_planner *planner, const struct ob
         step = undo_plan_list(plan, pair->key, pair->fate == FATE_MISSING ? UNDO_VANISHED_VOLUME : UNDO_MARKED_VOLUME);
     } else {
         step = undo_plan_list(plan, pair->key, UNDO_OUTSIDE);
+    }
+    if (claim != NULL) step->claim_key = claim->key;
+}
+
+/* The user vouches that the disk exists, so the claim may have been gone for a while. But it must be back. */
+static void plan_exact_volume(struct kubernetes_planner *planner, const struct object_pair *pair)
+{
+    const struct old_claim *claim = claim_of_volume(planner, pair);
+    struct undo_step *step;
+    if (claim != NULL ? claim->will_stay : pair->fate != FATE_MARKED) {
+        step = undo_plan_key(planner->plan, pair->then, pair->now);
+        step->cancels_deletion = pair->fate == FATE_MARKED;
+        bool may_have_claim = !pair->old_metadata.is_readable || planner->has_unreadable_claim;
+        if (claim == NULL && may_have_claim) step->danger = DANGER_UNKNOWN_CLAIM;
+    } else {
+        step = undo_plan_list(planner->plan, pair->key, UNDO_LEFT_OUT);
+        step->reason = "its claim isn't back";
+        step->danger = DANGER_NO_CLAIM;
     }
     if (claim != NULL) step->claim_key = claim->key;
 }
@@ -382,17 +501,22 @@ static void plan_write(struct undo_plan *plan, const struct object_pair *pair)
     }
 }
 
+/* Returns true for the kinds whose deletion takes data with it. */
+static bool holds_data(const struct kubernetes_path *path)
+{
+    return is_container(path) || kubernetes_has_kind(path, KUBERNETES_CLAIMS) ||
+           kubernetes_has_kind(path, KUBERNETES_VOLUMES);
+}
+
 /* Plans an object that isn't lost, for the rule that brings back only lost ones. */
 static void plan_surviving_object(struct undo_plan *plan, const struct object_pair *pair)
 {
     const struct kubernetes_path *path = &pair->path;
     bool is_claim = kubernetes_has_kind(path, KUBERNETES_CLAIMS);
     if (pair->fate == FATE_REPLACED) {
-        undo_plan_list(plan, pair->key, UNDO_OTHER_UID)->endangers_data = is_claim;
+        undo_plan_list(plan, pair->key, UNDO_OTHER_UID)->danger = is_claim ? DANGER_NEW_CLAIM : NULL;
     } else if (pair->fate == FATE_UNREADABLE && path->kind.size > 0) {
-        undo_plan_list(plan, pair->key, UNDO_UNREADABLE)->endangers_data =
-            is_claim || kubernetes_has_kind(path, KUBERNETES_VOLUMES) ||
-            kubernetes_has_kind(path, KUBERNETES_NAMESPACES);
+        undo_plan_list(plan, pair->key, UNDO_UNREADABLE)->danger = holds_data(path) ? DANGER_UNREADABLE : NULL;
     } else {
         plan->unchanged_count++;
     }
@@ -405,7 +529,7 @@ static void plan_chosen_object(struct undo_plan *plan, const struct object_pair 
     bool needs_exact = stands_for_hardware && !plan->is_exact && pair->fate != FATE_MARKED;
 
     if (pair->fate == FATE_WAS_BEING_DELETED) {
-        undo_plan_list(plan, pair->key, UNDO_WAS_BEING_DELETED)->endangers_data = plan->is_exact;
+        undo_plan_list(plan, pair->key, UNDO_WAS_BEING_DELETED)->danger = plan->is_exact ? DANGER_TOO_LATE : NULL;
     } else if (pair->fate == FATE_UNCHANGED || (plan->only_deleted && !is_lost(pair))) {
         plan_surviving_object(plan, pair);
     } else if (needs_exact) {
@@ -421,21 +545,32 @@ static void plan_object(struct kubernetes_planner *planner, struct object_pair *
     bool chosen = is_chosen(plan, pair), is_claim = kubernetes_has_kind(&pair->path, KUBERNETES_CLAIMS);
     const char *reason = plan->is_exact && chosen ? NULL : reason_to_leave_out(&pair->path);
     bool may_be_lost = pair->then != NULL && !has_same_value(pair);
-    if (!chosen && (reason != NULL || !(may_be_lost || is_claim))) return; /* this saves parsing most values */
+    if (!chosen && (reason != NULL || !(may_be_lost || holds_data(&pair->path))))
+        return; /* saves parsing most values */
 
     if (pair->then != NULL) pair->old_metadata = kubernetes_read_metadata(proto_bytes(pair->then->value));
     pair->fate = fate_of(planner, pair);
-    if (is_claim && pair->old_metadata.is_readable) remember_claim(planner, pair);
+    if (pair->then != NULL && is_claim) remember_claim(planner, pair);
+    if (pair->then != NULL && is_container(&pair->path)) remember_container(planner, pair);
 
+    bool was_alive = pair->fate != FATE_NEW && pair->fate != FATE_WAS_BEING_DELETED;
+    if (chosen && was_alive && reason == NULL) remember_chosen_group(planner, pair);
+
+    bool is_volume = kubernetes_has_kind(&pair->path, KUBERNETES_VOLUMES);
     if (reason != NULL) {
         bool would_change = is_lost(pair) || (!plan->only_deleted && !has_same_value(pair));
         if (would_change) undo_plan_list(plan, pair->key, UNDO_LEFT_OUT)->reason = reason;
-    } else if (is_lost(pair) && kubernetes_has_kind(&pair->path, KUBERNETES_VOLUMES) && !(plan->is_exact && chosen)) {
+    } else if (is_volume && plan->is_exact && is_reverted(plan, pair)) {
+        plan_exact_volume(planner, pair);
+    } else if (is_volume && is_lost(pair)) {
         plan_lost_volume(planner, pair);
     } else if (chosen) {
         plan_chosen_object(plan, pair);
     } else if (is_lost(pair)) {
         undo_plan_list(plan, pair->key, UNDO_OUTSIDE);
+    } else if (pair->fate == FATE_UNREADABLE && holds_data(&pair->path) && !plan->is_exact) {
+        /* It isn't chosen, but chosen objects may depend on it. An encrypted volume doesn't even tell its claim. */
+        undo_plan_list(plan, pair->key, UNDO_UNREADABLE)->danger = DANGER_UNREADABLE;
     }
 }
 
@@ -485,12 +620,17 @@ bool undo_kubernetes_build(struct undo_plan *plan, struct session *session)
     plan->now = now.revision;
     good = good && !then.failed && !now.failed;
     flag_unknown_encryption_keys(&planner);
+    for (size_t i = 0; i < planner.other_containers.count; i++)
+        require_container_if_used(&planner, planner.other_containers.items[i]);
 
     key_pages_free(&then);
     key_pages_free(&now);
     mem_free(planner.marked_namespaces.items);
     mem_free(planner.marked_definitions.items);
     mem_free(planner.current_encryption_headers.items);
+    mem_free(planner.doomed_namespaces.items);
+    mem_free(planner.other_containers.items);
+    mem_free(planner.chosen_groups);
     mem_free(planner.claims);
     return good && undo_plan_check_leases(plan, session);
 }

@@ -20,7 +20,11 @@
  * - Kinds that only describe the present, such as Leases and the addresses of pods.
  * - Nodes and PersistentVolumes. They stand for a machine or a disk, which may be gone. A volume would also return with
  *   its old reclaim policy, so Kubernetes might erase it. The deletion of a Node is still canceled. So is that of a
- *   volume whose claim has existed all along, since a driver erases only a volume without a claim.
+ *   volume whose claim has existed all along, since a driver erases only a volume without a claim. No volume is
+ *   written, even with --exact, if its claim will be missing, marked or replaced, or in a namespace that is marked.
+ *
+ * **A container** is a Namespace or a CustomResourceDefinition. Kubernetes deletes the objects of a marked container,
+ * so an undo has succeeded only if the containers of the chosen objects exist and aren't marked. Owners aren't read.
  *
  * **The order** matters only for what isn't paused. The API server itself deletes the objects of a marked
  * CustomResourceDefinition, so those are written first. It rejects each create in a missing namespace, which keeps
@@ -37,8 +41,8 @@
 /* The functions that return a bool return false if a request has failed; see session_error. They all need
    plan->api_prefix, except the first. */
 
-/* Sets plan->api_prefix, if plan->prefix lies within an API server's prefix. If the API server's prefix is the longer
-   one, undo_plan_build notices it instead. */
+/* Sets plan->api_prefix to the shortest API server's prefix that plan->prefix lies within. If the API server's prefix
+   is the longer one, undo_plan_build notices it instead. */
 bool undo_kubernetes_find(struct undo_plan *plan, struct session *session);
 
 /* What is checked before anybody has to wait for the pause. */
@@ -47,6 +51,7 @@ struct undo_kubernetes_facts {
     bool is_openshift;
     /* The namespace kube-system has another UID than at the target revision, or exists only at one of the two. */
     bool is_other_cluster;
+    bool is_before_cluster; /* kube-system exists now, but didn't at the target revision */
 
     /* With plan->namespace_name. */
     enum { NAMESPACE_EXISTED, NAMESPACE_DID_NOT_EXIST, NAMESPACE_WAS_TERMINATING } namespace_state;
@@ -66,6 +71,9 @@ bool undo_kubernetes_await_pause(struct undo_plan *plan, struct session *session
 
 /* Computes the steps, like undo_plan_build. It reads all of Kubernetes' keys, to list what else is lost. */
 bool undo_kubernetes_build(struct undo_plan *plan, struct session *session);
+
+/* Reads plan->containers as they are now. Sets *out to the first key that is missing or marked, or else to nothing. */
+bool undo_kubernetes_find_lost_container(const struct undo_plan *plan, struct session *session, struct bytes *out);
 
 /* Returns the parts of a key below plan->api_prefix. For another key, `kind` is empty. */
 struct kubernetes_path undo_kubernetes_path(const struct undo_plan *plan, struct bytes key);

@@ -64,7 +64,8 @@ struct undo_step *undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *
     return step;
 }
 
-/* If the key is that of Kubernetes' namespace kube-system, records the API server's prefix. */
+/* If the key is that of Kubernetes' namespace kube-system, records the API server's prefix. Of nested prefixes the
+   shortest counts, since configmaps/namespaces/kube-system is only a ConfigMap in a namespace called "namespaces". */
 static void undo_notice_kubernetes(struct undo_plan *plan, struct bytes key)
 {
     struct bytes ending = bytes_of_string("/" KUBERNETES_SYSTEM_NAMESPACE);
@@ -72,7 +73,12 @@ static void undo_notice_kubernetes(struct undo_plan *plan, struct bytes key)
     if (!bytes_equal(bytes_of(key.data + key.size - ending.size, ending.size), ending)) return;
 
     struct bytes prefix = undo_plan_copy(plan, bytes_of(key.data, key.size - ending.size + 1));
-    *(plan->api_prefix.size == 0 ? &plan->api_prefix : &plan->second_api_prefix) = prefix;
+    if (plan->api_prefix.size == 0 || bytes_has_prefix(plan->api_prefix, prefix)) {
+        plan->api_prefix = prefix;
+        plan->second_api_prefix = bytes_of(NULL, 0); /* keys come in order, so it was nested too */
+    } else if (!bytes_has_prefix(prefix, plan->api_prefix)) {
+        plan->second_api_prefix = prefix;
+    }
 }
 
 void undo_plan_ordinary_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
@@ -178,6 +184,7 @@ bool undo_plan_build(struct undo_plan *plan, struct session *session)
 void undo_plan_free(struct undo_plan *plan)
 {
     mem_free(plan->steps);
+    mem_free(plan->containers);
     arena_free(&plan->arena);
 }
 

@@ -59,7 +59,7 @@ struct undo_step {
     /* For Kubernetes. */
     int phase;                       /* steps with a lower number are applied first */
     bool cancels_deletion;           /* the current version is marked for deletion */
-    bool endangers_data;             /* the step only lists its key, and the undo must not report success */
+    const char *danger;              /* if not NULL, why the undo must not report success; a static string */
     bool has_unknown_encryption_key; /* no current value is encrypted with the same key as the old value */
     struct bytes claim_key;          /* for a volume: its claim at the target revision, if that is known */
     const char *reason;              /* for UNDO_LEFT_OUT; a static string */
@@ -90,6 +90,9 @@ struct undo_plan {
     /* If this key isn't empty, each write is conditional on its having this mod revision. */
     struct bytes guard_key;
     store_revision guard_revision;
+    /* The keys of the Namespaces and CustomResourceDefinitions that the chosen objects need, and that no step writes. */
+    struct bytes *containers;
+    size_t container_count, container_capacity;
 
     uint64_t cluster_id;     /* of the cluster that the plan is for */
     store_revision now;      /* the revision at planning time */

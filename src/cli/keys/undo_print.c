@@ -189,7 +189,7 @@ static void append_keys_with_action(const struct undo_plan *plan, enum undo_acti
     for (size_t i = 0; i < plan->count; i++) {
         const struct undo_step *step = &plan->steps[i];
         if (step->action != action) continue;
-        if (listed_count < LISTED_KEYS_MAX || step->endangers_data) {
+        if (listed_count < LISTED_KEYS_MAX || step->danger != NULL) {
             undo_append_step(step, out);
             listed_count++;
         } else {

@@ -244,7 +244,13 @@ class UndoCase(e2e.TestCase):
         print(f"{output}the undo took {time.monotonic() - began:.1f} s", flush=True)
         return output
 
+    def prepare_to_resume(self):
+        """The end of step 7, and the start of step 8."""
+        self.assertNotRegex(self.shell(self.undo_command() + " --dry-run"), r"(?m)^(recreate|overwrite) ")
+        self.paste("tee -a")
+
     def resume(self):
+        self.prepare_to_resume()
         self.paste('"holderIdentity":""')
         self.check_the_result()
 
@@ -371,7 +377,7 @@ class UndoCase(e2e.TestCase):
         self.find_the_accident(r"delete .*/clusterrolebindings/")
         self.choose(prefix="/registry/clusterrolebindings/")
         self.undo()
-        self.paste("tee -a")
+        self.prepare_to_resume()
         self.paste("kubectl delete pods")
         for machine in MACHINES:
             self.paste("mv /etc/kubernetes/kube-controller-manager.yaml", machine=machine)

@@ -64,7 +64,8 @@ class KubernetesCase(archiver.TestCase):
         return {path: base64.b64decode(value) for _, path, value in newer}
 
     def undo(self, *words, code=0, endpoint=None, target=None):
-        done = e2e.coracle("undo", *words, *(target if target is not None else [f"--rev={self.then}"]), "--yes", f"--endpoints={endpoint or self.node.endpoint()}")
+        target = target or [f"--rev={self.then}"]
+        done = e2e.coracle("undo", *words, *target, "--yes", f"--endpoints={endpoint or self.node.endpoint()}")
         self.assertEqual(done.returncode, code, done)
         self.assertNotIn("To revert this undo", done.stdout)
         return done

@@ -46,7 +46,6 @@ cli_sources = files(
     'keys/key_print.c',
     'keys/key_requests.c',
     'keys/kubernetes_keys.c',
-    'keys/kubernetes_object.c',
     'keys/lease.c',
     'keys/lock_elect.c',
     'keys/put.c',

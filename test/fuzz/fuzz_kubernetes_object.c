@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 #include "cli/keys/kubernetes_keys.h"
-#include "cli/keys/kubernetes_object.h"
+#include "codec/kubernetes_object.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

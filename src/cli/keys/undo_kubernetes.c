@@ -4,9 +4,9 @@
 
 #include "backup/key_pages.h"
 #include "base/mem.h"
-#include "cli/keys/kubernetes_object.h"
 #include "cli/keys/undo_print.h"
 #include "cli/progress.h"
+#include "codec/kubernetes_object.h"
 
 #define OPENSHIFT_FIRST_PREFIX "/kubernetes.io/"
 #define OPENSHIFT_SECOND_PREFIX "/openshift.io/"

@@ -3,10 +3,10 @@
 #include <inttypes.h>
 
 #include "cli/cli.h"
-#include "cli/keys/kubernetes_object.h"
 #include "cli/keys/undo_kubernetes.h"
 #include "cli/terminal.h"
 #include "codec/json.h"
+#include "codec/kubernetes_object.h"
 
 /* A list has at most this many of the keys that will be re-created, or that Kubernetes' undo can't bring back. Steps
    that discard data or skip a key are always listed. */

@@ -103,7 +103,7 @@ LIBRARY_HEADERS = {
 GENERATED_HEADERS = {
     re.compile(r"^proto/peer\.pb-c\.h$"): {"replog", "sim"},  # the simulator's attacker forges messages
     re.compile(r"^proto/etcd_files\.pb-c\.h$"): {"etcd_files", "backup"},
-    re.compile(r"^proto/binary\.h$"): {"api", "etcd_files", "client", "backup"},
+    re.compile(r"^proto/binary\.h$"): {"codec", "api", "etcd_files", "client", "backup"},
     re.compile(r"^proto/(?!peer).*\.pb-c\.h$"): {"codec", "api", "client"},
 }
 # The libraries of the generated code, with the pure directories that may link them.

@@ -26,8 +26,9 @@ def linked_objects(text):
 
 
 # Objects of shared directories that no member uses: `coracle backup` reads corrupt files, and a pod probes the other pods before it
-# has a log, and clears a removed member's volume (node/pod.h).
+# has a log, and clears a removed member's volume (node/pod.h). Only `coracle undo` reads Kubernetes' objects.
 OUTSIDE_MEMBERS = {("replog", "replog_log_wal_salvage.c.o"), ("replog", "replog_peers_peer_query.c.o"), ("replog", "replog_recovery_own_files.c.o")}
+OUTSIDE_MEMBERS |= {("codec", "codec_kubernetes_object.c.o"), ("proto", "meson-generated_.._kubernetes.pb-c.c.o")}
 
 
 def shared_objects(text):

@@ -1,4 +1,4 @@
-#include "cli/keys/kubernetes_object.h"
+#include "codec/kubernetes_object.h"
 
 #include "base/calendar.h"
 #include "codec/json.h"

@@ -6,8 +6,8 @@
  * encrypted value begins with "k8s:enc:PROVIDER:VERSION:KEY_NAME:". Source: k8s.io/apimachinery/pkg/runtime/serializer,
  * and k8s.io/apiserver/pkg/storage/value.
  */
-#ifndef CORACLE_CLI_KEYS_KUBERNETES_OBJECT_H
-#define CORACLE_CLI_KEYS_KUBERNETES_OBJECT_H
+#ifndef CORACLE_CODEC_KUBERNETES_OBJECT_H
+#define CORACLE_CODEC_KUBERNETES_OBJECT_H
 
 #include "base/bytes.h"
 

@@ -489,11 +489,13 @@ const struct call undo_calls[] = {
          "confirmation. Other keys aren't touched, and the cluster stays available.\n\n"
          "The old values are written as new revisions. So watchers see them, and an undo can be undone. One\n"
          "transaction writes about a hundred keys. A key that is modified concurrently is skipped and\n"
-         "reported; the exit code is then 1. Permissions, alarms and quotas are checked before the first change.\n\n"
+         "reported; the exit code is then 1. Permissions, alarms and quotas are checked before the first\n"
+         "change.\n\n"
          "For Kubernetes, follow " UNDO_KUBERNETES_GUIDE ". Its keys are written only while its\n"
-         "controllers are paused, which takes 20 s to check. Only --exact skips that check, or brings back a pod,\n"
-         "a missing Node or a missing volume. The exit code is also 1 if a claim was replaced by a new one, or if\n"
-         "the Namespace or CustomResourceDefinition of a chosen object stays missing or marked for deletion.\n",
+         "controllers are paused, which takes 20 s to check. Only --exact skips that check, or brings back a\n"
+         "pod, a missing Node or a missing volume. The exit code is also 1 if a claim was replaced by a new\n"
+         "one, or if the Namespace or CustomResourceDefinition of a chosen object stays missing or marked\n"
+         "for deletion.\n",
      .examples = "  coracle history app/ --prefix\n"
                  "  coracle undo app/ --to=14:02\n"
                  "  coracle undo app/ --to=-10m --only-deleted --yes\n"

@@ -4,7 +4,6 @@
 
 #include "backup/key_pages.h"
 #include "base/mem.h"
-#include "cli/keys/undo_print.h"
 #include "cli/progress.h"
 #include "codec/kubernetes_object.h"
 

@@ -38,6 +38,8 @@
 
 #define UNDO_PAUSE_S 20
 
+#define UNDO_KUBERNETES_GUIDE "docs/guides/kubernetes-undo.md"
+
 /* The functions that return a bool return false if a request has failed; see session_error. They all need
    plan->api_prefix, except the first. */
 

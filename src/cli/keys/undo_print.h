@@ -6,8 +6,6 @@
 
 #include "cli/keys/undo_plan.h"
 
-#define UNDO_KUBERNETES_GUIDE "docs/guides/kubernetes-undo.md"
-
 /* Appends the steps, their totals, and advice. `time` is the point in time that is reverted to, or NULL if only its
    revision is known. The steps must be in the order of their keys. */
 void undo_append_plan(const struct undo_plan *plan, const char *time, struct buffer *out);

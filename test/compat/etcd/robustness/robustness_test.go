@@ -163,6 +163,8 @@ func run(
 	clients, watchers := client.NewSet(ids, start), client.NewSet(ids, start)
 	defer clients.Close()
 	defer watchers.Close()
+	requesters := client.NewSet(ids, start)
+	defer requesters.Close()
 	injected := make(chan report.FailpointInjection, 1)
 	last := make(chan int64, 1) // revision
 	profile := load
@@ -179,12 +181,15 @@ func run(
 	group, ctx := errgroup.WithContext(t.Context())
 	group.Go(func() error {
 		defer close(injected)
+		stopRequesters := requestProgress(t, cluster.EndpointsGRPC(), requesters)
+		defer stopRequesters()
 		time.Sleep(time.Second)
 		done, err := failpoint.Inject(ctx, t, log, cluster, fault, start, ids)
 		if err != nil {
 			return fmt.Errorf("%s: %w", fault.Name(), err)
 		}
 		time.Sleep(time.Second)
+		stopRequesters() // before the last write, so that the other watchers see every revision that these have seen
 		injected <- done.FailpointInjection
 		return nil
 	})
@@ -200,7 +205,8 @@ func run(
 		})
 	})
 	require.NoError(t, group.Wait())
-	return clients.Reports(), watchers.Reports()
+	requireExtraProgress(t, requesters.Reports())
+	return slices.Concat(clients.Reports(), requesters.Reports()), watchers.Reports()
 }
 
 // changes returns the request that created each revision, from the first one on.

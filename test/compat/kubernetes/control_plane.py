@@ -7,12 +7,10 @@ import json
 import subprocess
 import threading
 import time
-from pathlib import Path
 
 from support import cluster as e2e
-from support import tour
+from support import kubernetes_module, tour
 
-HERE = Path(__file__).resolve().parent
 PROGRAMS = ("kube-apiserver", "kube-controller-manager")
 TOKEN = "a-token-for-the-test"
 CORE, APPS, OURS = "/api/v1", "/apis/apps/v1", "/apis/example.org/v1"
@@ -205,12 +203,7 @@ class Programs(tour.TestCase):
     """Builds and starts the programs of Kubernetes."""
 
     def build(self):
-        folder = tour.BUILD / "control_plane"
-        folder.mkdir(parents=True, exist_ok=True)
-        packages = [f"k8s.io/kubernetes/cmd/{program}" for program in PROGRAMS]
-        command = ["nice", "go", "build", "-trimpath", "-ldflags=-s -w", "-o", f"{folder}/", *packages]
-        self.program(command, HERE, {"CGO_ENABLED": "0"})
-        return folder
+        return kubernetes_module.build_programs(*PROGRAMS)
 
     def start(self, directory, programs, etcd, machines=2, has_managers=True):
         """Starts the control plane of each machine."""

@@ -16,6 +16,7 @@ import kubeadm_machines
 from kubeadm_machines import ADDRESSES, KUBECTL
 from support import cluster as e2e
 from support.guide import Page
+from support.kubernetes_module import BUILD_FLAGS, GO
 from support.machine_guides import at_once
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -37,8 +38,7 @@ class GuideTest(e2e.TestCase):
     def setUp(self):
         system = kubeadm_machines.make_system(type(self))
         shutil.copy(e2e.REPOSITORY / "build/promtool/usr/bin/prometheus", system / "usr/bin")
-        # With the flags of the other tests here, which share Go's cache.
-        e2e.run("env", "CGO_ENABLED=0", "go", "-C", HERE, "build", "-trimpath", "-o", system / "usr/bin", "./informer")
+        e2e.run(*GO, "-C", HERE, "build", *BUILD_FLAGS, "-o", system / "usr/bin", "./informer")
         self.machines = kubeadm_machines.start_machines(self, system, compaction_interval="20s")
         self.first, self.page = self.machines[0], Page(self, "guides/kubeadm-archive")
         self.restore_page = Page(self, "guides/kubeadm-restore")

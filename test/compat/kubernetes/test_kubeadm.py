@@ -21,6 +21,7 @@ from releases import eventually
 from support import cluster as e2e
 from support import tour
 from support.guide import Page
+from support.kubernetes_module import BUILD_FLAGS, GO
 from support.real_etcd import build_programs
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -32,9 +33,8 @@ class Kubeadm(tour.TestCase):
         network = self.network(3)
         machines = [f"{name}={network.client_address(i)}" for i, name in enumerate(network.names)]
         told = {"CORACLE_BINARY": str(pathlib.Path(e2e.BINARY).resolve()), "CORACLE_MACHINES": " ".join(machines)}
-        # Other flags than for the control plane would compile hundreds of packages once more.
-        command = ["nice", "go", "test", "-count=1", "-v", "-timeout=0", "-vet=off", "-trimpath", "./kubeadm"]
-        output = self.program(command, HERE, {**told, "CGO_ENABLED": "0"})
+        command = ["nice", *GO, "test", "-count=1", "-v", "-timeout=0", "-vet=off", *BUILD_FLAGS, "./kubeadm"]
+        output = self.program(command, HERE, told)
         self.assertEqual([line[3:] for line in output.splitlines() if line.startswith("ok ") and line[3:] in PARTS], list(PARTS))
 
 

@@ -20,11 +20,11 @@ class Storage(upstream.TestCase):
         self.assert_suite_passes(binary, module / package, {"CORACLE_BINARY": e2e.BINARY}, passed, skipped)
 
     def test_etcd3(self):
-        self.run_package("pkg/storage/etcd3", passed=70)
+        # The skipped subtests are scenarios of TestWatch/WatchResync that Kubernetes defines only for the watch cache.
+        self.run_package("pkg/storage/etcd3", passed=78, skipped=3)
 
     def test_watch_cache(self):
-        # The skipped subtests are the lists that Kubernetes marks with ignoreForWatchCache.
-        self.run_package("pkg/storage/cacher", passed=135, skipped=4)
+        self.run_package("pkg/storage/cacher", passed=112)
 
 
 if __name__ == "__main__":

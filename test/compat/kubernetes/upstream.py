@@ -10,6 +10,7 @@ import tempfile
 
 from support import cluster as e2e
 from support import go_suite
+from support.kubernetes_module import BUILD_FLAGS, GO
 
 HERE = pathlib.Path(__file__).resolve().parent
 LOGS = e2e.REPOSITORY / "build/kubernetes-suites"
@@ -19,7 +20,7 @@ MINUTES_MAX = 45  # a package that takes longer is aborted, and reports where it
 
 def download(module):
     """Returns the module's directory in Go's cache."""
-    return pathlib.Path(json.loads(go_suite.go("mod", "download", "-json", module, module=HERE))["Dir"])
+    return pathlib.Path(json.loads(e2e.run(*GO, "-C", HERE, "mod", "download", "-json", module))["Dir"])
 
 
 def copy_module(module, directory):
@@ -40,10 +41,9 @@ class TestCase(go_suite.TestCase):
         return pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory(dir=LOGS)))
 
     def build(self, package, module=HERE):
-        """Returns the test binary. Other flags than for the control plane would compile hundreds of packages once more."""
+        """Returns the test binary."""
         binary = self.directory_on_disk() / "suite.test"
-        command = ["go", "test", "-c", "-vet=off", "-trimpath", "-ldflags=-s -w", "-o", binary, package]
-        subprocess.run(command, cwd=module, env=os.environ | {"CGO_ENABLED": "0"}, check=True)
+        subprocess.run([*GO, "test", "-c", "-vet=off", *BUILD_FLAGS, "-o", binary, package], cwd=module, check=True)
         return binary
 
     def assert_suite_passes(self, binary, sources, environment, passed, skipped):

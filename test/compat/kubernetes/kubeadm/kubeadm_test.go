@@ -41,9 +41,9 @@ import (
 )
 
 const (
-	kubernetesVersion = "v1.37.3"
-	newerEtcd         = "3.7.1-0"
-	brokenEtcd        = "3.7.2-0" // an image whose program exits at once
+	kubernetesVersion = "v1.38.0-rc.0"
+	newerEtcd         = "3.7.4-0" // kubeadm skips an upgrade to anything older than constants.DefaultEtcdVersion
+	brokenEtcd        = "3.7.5-0" // an image whose program exits at once
 	patience          = 2 * time.Minute
 	prefix            = "written/"
 )

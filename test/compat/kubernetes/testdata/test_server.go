@@ -25,22 +25,23 @@ import (
 
 const size = 3
 
-// NewTestConfig returns settings for RunEtcd, which only supports WatchProgressNotifyInterval.
-func NewTestConfig(testing.TB) *embed.Config {
-	return embed.NewConfig()
-}
+// T is the name by which other packages of k8s.io/apiserver refer to the type of a test.
+type T = testing.TB
 
-// RunEtcd starts a cluster that ends with the test, and returns a client that uses all of its nodes.
-func RunEtcd(t testing.TB, config *embed.Config) *kubernetes.Client {
+// RunEtcd starts a cluster that ends with the test, and returns a client that uses all of its nodes. Of the settings that
+// the options may change, only WatchProgressNotifyInterval has an effect.
+func RunEtcd(t testing.TB, options ...func(*embed.Config)) *kubernetes.Client {
 	t.Helper()
-	if config == nil {
-		config = NewTestConfig(t)
+	config := embed.NewConfig()
+	for _, option := range options {
+		option(config)
 	}
 	endpoints := start(t, config)
 	for _, endpoint := range endpoints {
 		waitFor(t, endpoint)
 	}
 	client := connect(t, endpoints...)
+	t.Cleanup(func() { client.Close() })
 	// The tests count requests.
 	recorder := storagetesting.NewKubernetesRecorder(client.Kubernetes)
 	client.KV = storagetesting.NewKVRecorder(client.KV, recorder)

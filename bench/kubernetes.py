@@ -105,8 +105,9 @@ class Run:
                 self.cluster.kill(i)
 
     def command(self, member, name, *flags):
-        opaque = ["-opaque"] if self.bench.options.opaque else []
-        return [self.generator, f"-endpoint=127.0.0.1:{self.cluster.api[member]}", f"-replicas={self.bench.options.replicas}", *opaque, *flags, name]
+        options = self.bench.options
+        values = [f"-replicas={options.replicas}", f"-compressed={options.compressed}", f"-opaque={options.opaque}"]
+        return [self.generator, f"-endpoint=127.0.0.1:{self.cluster.api[member]}", *values, *flags, name]
 
     def result(self, process):
         output = process.communicate()[0]
@@ -183,7 +184,7 @@ def measure_mix(bench, kind, size, pods):
         cpu_before = sum(map(cpu_seconds, pids))
         nodes = max(1, pods // PODS_PER_NODE) if options.nodes is None else options.nodes
         mix = run.load(leader, "mix", f"-pods={pods}", f"-versions={options.versions}", f"-watchers={options.watchers}", f"-nodes={nodes}",
-                       f"-events={options.events}", f"-compact-every={options.compact_every}s",
+                       f"-events={options.events}", f"-compact-every={options.compact_every}s", f"-no-prev-kv={options.no_prev_kv}",
                        *(["-lists-first"] if options.memory_limit and options.opaque else []))
         wait_until_idle(pids)  # a snapshot that is still being written is part of the cost
 
@@ -227,7 +228,8 @@ def mix(bench):
             except LoadFailed:
                 bench.say("etcd: failed, so there is nothing to compare with")
 
-        bench.say(f"\n| {pods:,} {'opaque ' if options.opaque else ''}pods, cluster of {size} | Coracle | etcd | Coracle / etcd |")
+        adjectives = "".join(f"{name} " for name in ("compressed", "opaque") if getattr(options, name))
+        bench.say(f"\n| {pods:,} {adjectives}pods, cluster of {size} | Coracle | etcd | Coracle / etcd |")
         bench.say("| --- | --- | --- | --- |")
         for name, title in MIX_ROWS.items():
             digits = 2 if name.endswith(("_s", "_ms")) else 0

@@ -152,6 +152,9 @@ func (r *resource) value(buffer []byte, id int, version int64) []byte {
 		t = r.first
 	}
 	buffer = t.render(buffer[:0], id / *replicas, id, version)
+	if *compressed {
+		buffer = compress(buffer)
+	}
 	if *opaque {
 		var nonce [aes.BlockSize]byte
 		binary.BigEndian.PutUint32(nonce[0:], uint32(len(r.prefix)))

@@ -20,7 +20,7 @@ type objectState struct {
 	version, revision int64
 }
 
-// A watcher is the watch cache of one API server: it has its own connection, and watches a resource with prev_kv.
+// A watcher is the watch cache of one API server: it has its own connection, and watches a resource.
 type watcher struct {
 	verifier
 	objects  []objectState // may be read once `revision` has passed the last write
@@ -30,7 +30,7 @@ type watcher struct {
 func startWatcher(r *resource, count int) *watcher {
 	w := &watcher{verifier: verifier{resource: r, count: count}, objects: make([]objectState, count)}
 	stream := must(pb.NewWatchClient(connect()).Watch(context.Background()))
-	create := &pb.WatchCreateRequest{Key: []byte(r.prefix), RangeEnd: r.end(), PrevKv: true, ProgressNotify: true}
+	create := &pb.WatchCreateRequest{Key: []byte(r.prefix), RangeEnd: r.end(), PrevKv: !*noPrevKv, ProgressNotify: true}
 	check(stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}))
 	if response := must(stream.Recv()); !response.Created || response.Canceled {
 		log.Fatalf("the watch wasn't created: %v", response)
@@ -70,8 +70,12 @@ func (w *watcher) accept(event *mvccpb.Event) error {
 		return fmt.Errorf("an event of revision %d arrived after revision %d", after.revision, w.revision.Load())
 	}
 
-	if event.PrevKv.GetModRevision() != before.revision {
-		return fmt.Errorf("prev_kv of %s has revision %d instead of %d", event.Kv.Key, event.PrevKv.GetModRevision(), before.revision)
+	expected := before.revision
+	if *noPrevKv {
+		expected = 0
+	}
+	if event.PrevKv.GetModRevision() != expected {
+		return fmt.Errorf("prev_kv of %s has revision %d instead of %d", event.Kv.Key, event.PrevKv.GetModRevision(), expected)
 	}
 	if event.PrevKv != nil {
 		if !bytes.Equal(event.PrevKv.Key, event.Kv.Key) {

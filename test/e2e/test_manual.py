@@ -21,7 +21,10 @@ FLAG = re.compile(r"(?<![\w-])--[a-z][a-z0-9-]*")
 METRIC = re.compile(r"(?<![\w/.-])(?:coracle|etcd|grpc|process)_[a-z0-9_]+(?![\w/.(-])")
 
 # Names that the pages use, and that belong to other programs.
-FOREIGN_FLAGS = {"--collector", "--etcd-servers-overrides", "--force-conflicts", "--namespace-mappings", "--no-hooks", "--tags", "--wait-for-jobs"}
+FOREIGN_FLAGS = {
+    "--collector", "--etcd-servers-overrides", "--force-conflicts", "--namespace-mappings", "--no-hooks", "--storage-compression-config", "--tags",
+    "--wait-for-jobs",
+}
 FOREIGN_METRICS = set()
 
 

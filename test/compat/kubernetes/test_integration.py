@@ -34,7 +34,7 @@ class Integration(upstream.TestCase):
         self.run_package("apimachinery", passed=6)
 
     def test_apiserver(self):
-        self.run_package("apiserver", passed=52)
+        self.run_package("apiserver", passed=62)
 
     def test_dry_run(self):
         self.run_package("dryrun", passed=1)
@@ -58,7 +58,7 @@ class Integration(upstream.TestCase):
         self.run_package("storageversion", passed=2)
 
     def test_storage_migration(self):
-        self.run_package("storageversionmigrator", passed=3)
+        self.run_package("storageversionmigrator", passed=5)
 
 
 if __name__ == "__main__":

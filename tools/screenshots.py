@@ -1,4 +1,4 @@
-"""Retakes the console's screenshot in the README, from a local cluster under a light load. Look at it before you commit it.
+"""Retakes the console's screenshot on the manual's home page, from a local cluster under a light load. Look at it before you commit it.
 
 Run it with ./dev python after ./dev build, as root, so that it gets a network namespace with the default ports.
 It needs chromium, chromium-driver and pngquant.

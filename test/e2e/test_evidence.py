@@ -38,12 +38,6 @@ class PageTest(unittest.TestCase):
         for claim in re.findall(r"\*\*.*?\*\*", self.readme):
             self.assertTrue(claim in quoted, f"{evidence.PAGE} has no evidence for {claim}")
 
-    def test_the_home_page_claims_only_what_the_readme_does(self):
-        claims = re.findall(r"^\* \*\*.*(?:\n  .*)*", read("docs/index.md"), re.MULTILINE)
-        self.assertTrue(claims)
-        for claim in claims:
-            self.assertTrue(in_one_line(claim).replace("](", "](docs/") in self.readme, f"the README doesn't say this: {claim}")
-
     def test_each_line_of_the_runs_is_a_row_with_its_own_name(self):
         lines = re.findall(r"^\| (?!name |--- )", self.runs_tables, re.MULTILINE)
         self.assertEqual(len({row.name for row in self.rows}), len(lines))

@@ -83,13 +83,12 @@ class Readme(e2e.TestCase):
                 (programs / "coracle").symlink_to(e2e.BINARY)
                 self.follow(0, steps, programs, 0, f"export PATH={programs}:$PATH CORACLE_ENDPOINTS={cluster.nodes[0].endpoint()}")
 
-    def check_the_ten_lines(self, export, api):
-        start, ten_lines, _docker = (step.commands for step in steps_of(README))
-        self.assertEqual(start, "./dev run\n")
-        self.assertEqual(len(ten_lines.splitlines()), 10)
-        shell = self.paste(f"{export}\n{ten_lines}", self.directory(), api, [*ZSH, "-e"])
+    def check_the_first_put(self, export, api):
+        start, first_put = (step.commands for step in steps_of(README))
+        self.assertEqual(start, "./dev run\n./dev test\n")
+        shell = self.paste(f"{export}\n{first_put}", self.directory(), api, [*ZSH, "-e"])
         self.assertEqual(shell.returncode, 0, shell)
-        self.assertRegex(shell.stdout, r'(?s)"v":"blue"}\nok\nonly one process runs this\nkilled .*\nok\nstarted .*\napp/color\ngreen\n.*first\.snap')
+        self.assertRegex(shell.stdout, r'(?s)"v":"blue"}\nkilled .*\nok\nstarted .*green')
 
     def test_the_tours_can_be_pasted(self):
         self.assertEqual(Page(self, "start/tour").remaining(), [step.commands for step in TOUR])
@@ -105,7 +104,7 @@ class Readme(e2e.TestCase):
         for run, shell in enumerate((ZSH, BASH)):
             output = self.follow(run, [*TOUR, Step("\n".join(suggested), "")], self.directory(), api, export, shell)
             self.assertRegex(output, r'(?s)"v":"hello from node-1"}\n{"revision":[^\n]*\nok\n.*\nleader ')
-        self.check_the_ten_lines(export, api)
+        self.check_the_first_put(export, api)
 
         # A second run must find the nodes running. The nodes of another checkout must have no influence.
         self.assertIn("the nodes are already running", self.dev(work_dir, "run", "--detach"))

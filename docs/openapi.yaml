@@ -9,7 +9,7 @@ info:
   description: |
     A replicated key-value store. You can send any request to any member. If a request needs the leader, the member forwards it.
 
-    A witness serves only `/v1/cluster`, `/version`, `/metrics` and the health checks, and `/v1/findings` while there is no leader. It rejects all other requests with 409 and `is_a_witness`.
+    The exception is a witness, a member that votes but stores no keys. A witness serves only `/v1/cluster`, `/version`, `/metrics` and the health checks. While the cluster has no leader, a witness also serves `/v1/findings`. It rejects all other requests with 409 and `is_a_witness`.
 
     Every change has a revision. The ETag of a key is the revision of its last change. So a put with `If-Match` is a compare-and-set, and a put
     with `If-None-Match: *` only creates the key. HEAD works wherever GET does. In requests and responses, a key or value that isn't UTF-8 is encoded
@@ -17,10 +17,9 @@ info:
 
     If a browser sends a request for a page of another origin, only GET, HEAD and OPTIONS are accepted. Other methods are rejected with 403.
 
-    JSON ends with a newline, except in responses under `/v3/`.
+    A JSON response ends with a newline, unless the request's path begins with `/v3/`.
 
-    A request is rejected with 400 if it has an unknown parameter, or the same parameter twice. So you notice typing errors.
-    A JSON body may have at most 131,072 values, and no name twice in an object. Numbers are read exactly, or rejected.
+    A request is rejected with 400 if it has an unknown parameter, or the same parameter twice. This way, a mistyped parameter doesn't go unnoticed. A JSON body may have at most 131,072 values, and no name twice in an object. A number that can't be read exactly is rejected instead of being rounded.
 
     etcd clients use the same port, with gRPC or with POST of JSON under `/v3/`.
 
@@ -48,7 +47,7 @@ paths:
         - $ref: '#/components/parameters/serializable'
       responses:
         '200':
-          description: A page, which also ends when it has 1 MiB. If the revision is an old one, a page may have few keys or none, and still not be the last
+          description: One page of keys. A page ends after `limit` keys or 1 MiB. If you read an old revision, a page may have few keys or none although more pages follow, so continue until `next` is missing
           content:
             application/json:
               schema:
@@ -126,7 +125,7 @@ paths:
     get:
       operationId: getKey
       summary: Returns a key's latest value
-      description: If the client accepts only `application/octet-stream`, the response is the raw value. Caches store neither form. A client that has a value can use If-None-Match to ask whether it has changed.
+      description: The response is normally JSON. If the client accepts only `application/octet-stream`, the response is the raw value. HTTP caches store neither kind of response. To ask whether a value has changed since you read it, send its ETag in If-None-Match.
       parameters:
         - $ref: '#/components/parameters/revision'
         - $ref: '#/components/parameters/at'
@@ -143,7 +142,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Pair'}
             application/octet-stream: {}
-        '304': {description: The key still has an ETag that If-None-Match names}
+        '304': {description: The key hasn't changed. Its ETag is one of those in If-None-Match}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Error'}
@@ -197,7 +196,7 @@ paths:
     get:
       operationId: listChanges
       summary: Lists the versions of a key, or the changes below a prefix, newest first, in pages
-      description: Takes `key` or `prefix`, and needs permission to read it. Without them, it lists all changes. The list begins with the state that `revision` or `at` names.
+      description: Pass either `key` or `prefix`; you need permission to read that key or prefix. Without either parameter, the request lists the changes of all keys. To begin the list at an earlier point than now, pass `revision` or `at`.
       parameters:
         - {name: key, in: query, description: Lists the versions of this key, schema: {type: string, minLength: 1}}
         - {name: prefix, in: query, description: Lists the changes of the keys with this prefix. May be empty, schema: {type: string}}
@@ -207,7 +206,7 @@ paths:
         - $ref: '#/components/parameters/at'
       responses:
         '200':
-          description: A page. If few changes have the prefix, it may be short or empty, and still not be the last
+          description: One page of changes. If few changes match the prefix, a page may be short or empty although more pages follow, so continue until `next` is missing
           content:
             application/json:
               schema:
@@ -242,7 +241,7 @@ paths:
     post:
       operationId: transact
       summary: Runs several operations at once, guarded by conditions
-      description: If all conditions hold, the operations in `then` are done, otherwise those in `else`. All changes have the same revision. No key may be changed twice.
+      description: If all conditions hold, the operations in `then` are executed. If any condition fails, the operations in `else` are executed. All changes have the same revision. No key may be changed twice.
       requestBody:
         required: true
         content:
@@ -298,14 +297,14 @@ paths:
       operationId: watch
       summary: Sends changes as they happen, as server-sent events
       description: |
-        The events `put` and `delete` have the data `{"k":…,"v":…,"revision":…}`. The event `compacted` comes if changes that the client missed have been compacted, and ends the
-        stream. Then read the keys again, and continue from the event's id.
+        The events `put` and `delete` have the data `{"k":…,"v":…,"revision":…}`. If changes that the client hasn't received yet have been compacted, the stream ends with the event `compacted`. After that event, read the keys again, and resume the watch from the event's id.
 
-        A member that is cut off from the others ends the stream if the request has `Accept: text/event-stream`, as that of an EventSource does. Otherwise the stream stays open, and continues when the member is back.
+        If the member is cut off from the others, the stream normally stays open, and continues when the member has reconnected. The exception is a request with `Accept: text/event-stream`, which a browser's EventSource sends. The member ends such a stream, since an EventSource reconnects by itself.
 
         While there are no changes, the stream sends an id every 15 s. So a quiet watch can be resumed later, even if there are many writes to other keys. An EventSource that has lost
-        its connection resumes where it left off. An EventSource would stop reconnecting after any status but 200. So a client that accepts only `text/event-stream` gets a stream that ends at
-        once where other clients get 429 or 503.
+        its connection resumes where it left off.
+
+        A member that can't start a watch right now normally responds with 429 or 503. But a browser's EventSource stops reconnecting after any status other than 200. So a client that accepts only `text/event-stream` gets the status 200 instead of these errors, with a stream that ends at once.
       parameters:
         - {name: prefix, in: query, description: Watches the keys with this prefix, schema: {type: string}}
         - {name: key, in: query, description: Watches this key instead of a prefix, schema: {type: string, minLength: 1}}
@@ -381,7 +380,7 @@ paths:
     get:
       operationId: showUsage
       summary: Returns the storage usage of the sub-prefixes and keys directly below a prefix
-      description: Needs permission to read the prefix. Writes continue meanwhile, and each key is counted in the state in which the scan finds it.
+      description: Needs permission to read the prefix. The scan doesn't block writes, so the result isn't a snapshot of one revision. Each key is counted as it is when the scan reaches it.
       parameters:
         - {name: prefix, in: query, description: 'By default, all keys', schema: {type: string}}
         - {name: separator, in: query, description: 'The separator that ends a sub-prefix. If it is empty, keys are not grouped', schema: {type: string, default: /}}
@@ -416,8 +415,7 @@ paths:
       operationId: showLoad
       summary: Returns the load of the entire cluster by client, prefix and request, heaviest first
       description: >-
-        Needs the role root, but no quorum. The member waits at most 1 s for its peers. Periods are rounded to 2 s, or to 20 s if `since` exceeds 20.
-        Texts are escaped to printable ASCII. A `*` in a name stands for light rows that were merged.
+        This request needs the role root, and works without a quorum. The member collects the load from its peers, and waits at most 1 s for them. The requested period is rounded to a multiple of 2 s, or of 20 s if `since` exceeds 20. Names are escaped to printable ASCII. Rows with little load may be merged into one row, whose name then contains a `*`.
       parameters:
         - {name: since, in: query, description: 'The start of the period, in seconds ago', schema: {type: integer, minimum: 1, maximum: 900, default: 6}}
         - {name: until, in: query, description: 'Its end, in seconds ago', schema: {type: integer, minimum: 0, maximum: 899, default: 0}}
@@ -659,8 +657,9 @@ paths:
       operationId: finishUpgrade
       summary: Lets the cluster use the new features of this member's release
       description: |
-        Members write only what the cluster's release can read. So each member can roll back to the previous release until you call this. Afterwards, a node of the previous release is rejected.
-        All members must be up and run the new release. Otherwise the response is 409 with `old_members`. If the cluster is at this release or a later one already, nothing changes.
+        After you install a new release, the members keep writing in the previous release's format, so you can still roll each of them back. This request switches the cluster to the new format. Afterward, the cluster rejects nodes that run the previous release.
+
+        If any member is down or doesn't run the new release, the response is 409 with `old_members`. If the cluster already uses the format of this release or of a later one, nothing changes.
       requestBody:
         content:
           application/json:
@@ -683,7 +682,7 @@ paths:
   /v1/cluster/members:
     get:
       operationId: listMembers
-      summary: Lists the members, as this one sees them
+      summary: Lists the members, as the responding member sees them
       responses:
         '200': {$ref: '#/components/responses/Members'}
         '400': {$ref: '#/components/responses/Error'}
@@ -694,9 +693,9 @@ paths:
       operationId: addMember
       summary: Adds a member. Start its node afterwards
       description: |
-        A node that is started with `--join` and the cluster secret adds itself. Call this for any other node, or if the new member replaces another one.
+        You don't need this request for a node that is started with `--join` and the cluster secret, because such a node adds itself. Use the request for any other node, or to replace an existing member.
         Without `token_key`, the first node that the cluster finds at `peer_urls` becomes the member.
-        The new member votes once it has caught up. Then the member that it replaces leaves.
+        The new member votes once it has caught up. If you have named a member in `replaces`, that member is removed at this point.
       requestBody:
         required: true
         content:
@@ -732,7 +731,7 @@ paths:
       - $ref: '#/components/parameters/member'
     put:
       operationId: moveMember
-      summary: Changes the address at which the other members find this one
+      summary: Changes the peer address of a member, at which the other members connect to it
       requestBody:
         required: true
         content:
@@ -784,8 +783,8 @@ paths:
   /v1/audit:
     get:
       operationId: recentWriters
-      summary: Returns the clients that created the newest revisions that were requested through this member. Only for root
-      description: A member with an audit log remembers up to 65,536 revisions since its start. Query all members.
+      summary: Shows which client made each recent change that was sent to this member. Only for root
+      description: A member with an audit log remembers the clients of up to 65,536 revisions since its start. Each member knows only the changes that clients sent to that member, so query all members for a complete list.
       parameters:
         - {name: from_revision, in: query, description: The first revision to show, schema: {type: integer, format: int64, minimum: 1}}
         - {name: to_revision, in: query, description: The last revision to show, schema: {type: integer, format: int64, minimum: 1}}
@@ -854,8 +853,8 @@ paths:
   /livez:
     get:
       operationId: live
-      summary: Reports whether the process is live. Restart it if not
-      description: '`/livez/NAME` runs only one check. `verbose` lists their names.'
+      summary: Reports whether the process is live. If the check fails, restart the process
+      description: 'This request runs several checks. To see their names, add the parameter `verbose`. To run only one check, request `/livez/NAME`.'
       parameters:
         - $ref: '#/components/parameters/verbose'
         - $ref: '#/components/parameters/exclude'
@@ -867,7 +866,7 @@ paths:
     get:
       operationId: ready
       summary: Reports whether this member should get requests, and whether its vote counts. Wait for 200 before you replace the next member
-      description: '`/readyz/NAME` runs only one check. `verbose` lists their names.'
+      description: 'This request runs several checks. To see their names, add the parameter `verbose`. To run only one check, request `/readyz/NAME`.'
       parameters:
         - $ref: '#/components/parameters/verbose'
         - $ref: '#/components/parameters/exclude'
@@ -973,7 +972,7 @@ components:
     Revision: {description: A revision of the store, type: integer, minimum: 1}
     Load:
       type: object
-      description: Totals over `seconds`
+      description: The load in one row of a `GET /v1/load` response, summed over the period whose length is in the response's field `seconds`
       required: [share, estimated, watches, requests, bytes_received, bytes_sent, keys_visited, keys_returned, events, leases, errors]
       properties:
         share: {type: number, minimum: 0, maximum: 1, description: 'The part of the CPU time of all members. The work of requests is estimated; passwords and handshakes are measured'}
@@ -1027,7 +1026,7 @@ components:
         v: {type: string, description: The value}
         v_base64: {$ref: '#/components/schemas/Base64'}
     Record:
-      description: A key, its value if that was requested, and the revision of its last change. The result of a put has only the revision
+      description: A key with the revision of its last change, and with its value if you requested values. In the result of a put, the record has only the revision
       type: object
       required: [revision]
       additionalProperties: false
@@ -1048,14 +1047,14 @@ components:
         changes: {type: integer, minimum: 0, description: Puts and deletions in the last `changes_seconds`}
         quota: {$ref: '#/components/schemas/Quota'}
     Quota:
-      description: The limits of a prefix. A missing one is unlimited
+      description: The limits of a prefix. If a field is missing, the prefix has no limit of that kind
       type: object
       additionalProperties: false
       properties:
         keys: {type: integer, minimum: 1}
         bytes: {type: integer, minimum: 1}
     Folder:
-      description: Stands for all keys with this prefix
+      description: One entry in a list of keys that stands for all keys below a sub-prefix. It appears only if you list keys with `separator`
       type: object
       required: [folder]
       additionalProperties: false
@@ -1064,7 +1063,7 @@ components:
         k_base64: {$ref: '#/components/schemas/Base64Key'}
         folder: {const: true}
     Condition:
-      description: The key must have this revision (0 if it must not exist), or this value
+      description: A condition of a transaction. It requires a key to have either a certain revision or a certain value. The revision 0 means that the key must not exist
       type: object
       oneOf:
         - {required: [k, revision]}
@@ -1120,7 +1119,7 @@ components:
       description: The release whose format the members write. This release and later ones can read it
       pattern: '^[0-9]+\.[0-9]+$'
     Admission:
-      description: How a node whose key isn't pinned becomes a member
+      description: How the cluster admits a new or wiped node, whose public key it doesn't know yet
       type: object
       required: [policy, secret]
       additionalProperties: false
@@ -1185,7 +1184,7 @@ components:
             message: {type: string, minLength: 1}
   responses:
     QuotaChanged:
-      description: The current revision. A quota changes no key, so it creates none
+      description: The current revision. Changing a quota doesn't create a new revision, because no key changes
       content:
         application/json:
           schema:
@@ -1195,7 +1194,7 @@ components:
             properties:
               revision: {$ref: '#/components/schemas/Revision'}
     Backups:
-      description: The archives and the backup that the cluster tracks. An age is null if its record is dated in the future
+      description: The archives and the backup that the cluster tracks. An age is null if the recorded time lies in the future
       content:
         application/json:
           schema:
@@ -1272,7 +1271,7 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
     Health:
-      description: The reason is empty if the member can serve
+      description: The member's health. The field `reason` says why the member can't serve, and is empty if it can
       content:
         application/json:
           schema:

@@ -9,7 +9,7 @@
  *     call_failover.c      which gRPC calls are rejected so that the client repeats them elsewhere
  *     connection_shedding.c  sends the clients of a slow member to the others
  *     connection_load.c    whose load a call is, and the log of slow requests
- *     connection_limits.c  limits on the number and CPU time of connections
+ *     connection_limits.c  a connection's state, and limits on the number and CPU time of connections
  *     connection_usage.c   whether a connection is a guest, and roughly how much memory it holds
  *     connection_memory.c  closes connections if they use too much memory
  *     connection_uploads.c makes large requests wait at the client
@@ -141,7 +141,20 @@ struct connection_usage {
     size_t kernel_bytes;   /* in socket buffers, as of the last connection_update_kernel_usage */
 };
 
+/* The life cycle of a connection. It may skip states, but never returns to an earlier one. */
+enum connection_state {
+    CONNECTION_OPEN,
+    /* The client has finished sending, but might still read. The requests that have arrived are still executed. */
+    CONNECTION_HALF_CLOSED,
+    /* Further requests are ignored. The socket is closed once the responses are sent. */
+    CONNECTION_CLOSING,
+    /* The socket is closed, and `stream` is NULL. Functions further up the call stack might still use the struct, so only
+       a flush frees it. */
+    CONNECTION_DEAD,
+};
+
 struct client_connection {
+    enum connection_state state; /* only connection_limits.c changes it */
     struct flow flow;
     struct pending resume; /* resumes processing input once the work budget allows it */
     struct buffer held;    /* HTTP/2 input that is buffered until the work budget allows processing it */
@@ -165,11 +178,9 @@ struct client_connection {
     struct client_http2 *http2;
     struct buffer out;
     bool only_checks; /* serves only health checks and metrics */
-    bool dead;        /* the socket is closed; a flush frees this struct */
-    bool closing;     /* close the connection once its responses are sent */
     bool dirty;       /* in clients->dirty, because there is something to send or to free */
-    bool paused;
-    bool ended;                     /* the client has half-closed the connection, but might still read */
+    /* Backpressure: the socket isn't read. This is independent of `state`, and changes any number of times. */
+    bool is_reading_paused;
     struct connection_usage usage;  /* its part of the sums in api->memory and struct connections */
     size_t stream_bytes;            /* see api_transport.count_memory */
     uint64_t kernel_asked_at_bytes; /* written_bytes when usage.kernel_bytes was updated */
@@ -186,7 +197,9 @@ struct client_connection {
     size_t iteration_bytes; /* bytes sent in that iteration */
     time_ns used_at;        /* of connection_touch */
     time_ns active;         /* when the last request started or finished */
-    bool receiving;         /* a request is partially received */
+    /* The next request has begun to arrive, so `active` starts its timeout instead of the idle timeout. This is
+       independent of `state`, too. It has no meaning once the connection speaks HTTP/2. */
+    bool has_partial_request;
 };
 
 TAILQ_HEAD(client_queue, client_connection);
@@ -259,6 +272,17 @@ struct connections {
     uint32_t spare_count, spare_low_water;
 };
 
+static inline bool connection_is_dead(const struct client_connection *client)
+{
+    return client->state == CONNECTION_DEAD;
+}
+
+/* Returns true if the connection still executes requests: it is neither closing nor dead. */
+static inline bool connection_takes_requests(const struct client_connection *client)
+{
+    return client->state == CONNECTION_OPEN || client->state == CONNECTION_HALF_CLOSED;
+}
+
 static inline time_ns connection_now(const struct client_connection *client)
 {
     return loop_now(client->clients->ports->loop);
@@ -280,7 +304,7 @@ static inline size_t connection_window_bytes(const struct client_connection *cli
 static inline const char *connection_common_name(const struct client_connection *client)
 {
     const struct connections *clients = client->clients;
-    bool has_name = clients->config->certificates_name_users && !client->dead;
+    bool has_name = clients->config->certificates_name_users && !connection_is_dead(client);
     return has_name ? net_common_name(clients->ports->net, client->stream) : NULL;
 }
 
@@ -308,7 +332,7 @@ static inline struct audit_client connection_for_audit(const struct client_conne
     return (struct audit_client){
         .address = is_forwarded ? forwarded->address : client->address,
         .proxy = is_forwarded ? client->address : NULL,
-        .common_name = client->dead ? NULL : net_common_name(client->clients->ports->net, client->stream),
+        .common_name = connection_is_dead(client) ? NULL : net_common_name(client->clients->ports->net, client->stream),
         .credentials = credentials_of(authorization),
     };
 }
@@ -341,8 +365,11 @@ static inline bool connection_http1_defers_body(const struct client_connection *
 void connection_mark_dirty(struct client_connection *client);
 /* Moves the connection to the most recently used end of its LRU queue. */
 void connection_touch(struct client_connection *client);
-/* Marks the connection as dead after its socket was closed. A later flush frees the struct, because functions further
-   up the call stack might still use it. */
+/* Each of these three functions moves the connection to a later state. It does nothing if the connection has already
+   reached or passed that state, because the client, a timeout and a failed write can end a connection in any order.
+   After connection_mark_closing, it takes a flush to close the socket. Call connection_mark_dead once it is closed. */
+void connection_mark_half_closed(struct client_connection *client);
+void connection_mark_closing(struct client_connection *client);
 void connection_mark_dead(struct client_connection *client);
 /* Resets the connection, and marks the client as dead. */
 void connection_drop(struct client_connection *client);

@@ -32,7 +32,7 @@ static void http1_on_piece_sent(void *user)
     struct client_connection *client = http1_connection_of(user);
     const struct api_call *call = &http1->call.api;
     struct buffer *piece = &http1->body.piece;
-    if (client->dead) {
+    if (connection_is_dead(client)) {
         buffer_free(piece);
         return;
     }
@@ -73,13 +73,15 @@ static void http1_on_submit(void *user, const struct awaited_request *request)
 
 static void http1_on_stream_result(void *user, uint64_t tag, const struct kv_result *result)
 {
-    if (!http1_connection_of(user)->dead) api_stream_result(&((struct client_http1 *)user)->call.api, tag, result);
+    if (!connection_is_dead(http1_connection_of(user)))
+        api_stream_result(&((struct client_http1 *)user)->call.api, tag, result);
 }
 
 static size_t http1_on_waiting_bytes(const void *user)
 {
     const struct client_connection *client = ((const struct client_http1 *)user)->call.client;
-    return client->dead ? 0 : client->out.size + net_queued_bytes(client->clients->ports->net, client->stream);
+    if (connection_is_dead(client)) return 0;
+    return client->out.size + net_queued_bytes(client->clients->ports->net, client->stream);
 }
 
 static void http1_on_await_drain(void *user, size_t bytes)
@@ -146,9 +148,9 @@ static void http1_on_response(struct http_call *call, struct buffer *out)
     connection_end_load(client, &call->load);
     call->api.awaited_request.caller.load = NULL;
     client->active = connection_now(client);
-    client->receiving = false;
+    client->has_partial_request = false;
     upload_end(&http1->upload);
-    if (!client->dead) connection_touch(client);
+    if (!connection_is_dead(client)) connection_touch(client);
 
     /* The response waits for the end of the body, as etcd's does. Go's client and nginx give up a connection on which a
        response comes earlier. And if the connection were closed, many clients would see a reset instead of the error. */
@@ -156,7 +158,7 @@ static void http1_on_response(struct http_call *call, struct buffer *out)
         http1->large_body = LARGE_BODY_DISCARDED;
         http1_parser_discard_body(http1->parser);
     } else if (!call->api.keep_alive) {
-        client->closing = true;
+        connection_mark_closing(client);
     }
     connection_notify_output(client);
 }
@@ -208,7 +210,7 @@ static void http1_on_result(struct pending *pending, const struct kv_result *res
 {
     struct client_http1 *http1 = CONTAINER_OF(pending, struct client_http1, pending);
     struct client_connection *client = http1->call.client;
-    if (client->dead) return;
+    if (connection_is_dead(client)) return;
     http_call_continue(&http1->call, result);
     connection_http1_process(client);
 }
@@ -219,7 +221,7 @@ void connection_http1_reject(struct client_connection *client, enum error error)
 {
     struct client_http1 *http1 = client->http1;
     upload_end(&http1->upload);
-    client->closing = true;
+    connection_mark_closing(client);
     connection_mark_dirty(client);
     if (http1->large_body == LARGE_BODY_DISCARDED) {
         http1_send_rejection(client); /* a second response would seem to be the next request's */
@@ -247,7 +249,7 @@ static void http1_respond_to_expectation(struct client_connection *client)
 static void http1_on_partial_request(struct client_connection *client)
 {
     struct client_http1 *http1 = client->http1;
-    if (!client->receiving) client->active = connection_now(client);
+    if (!client->has_partial_request) client->active = connection_now(client);
 
     struct http1_request head;
     if (http1_parser_large_head(http1->parser, SMALL_REQUEST_BYTES_MAX, &head)) {
@@ -259,12 +261,12 @@ static void http1_on_partial_request(struct client_connection *client)
 
         /* Reading makes the kernel's buffer grow. So a discarded body must not prepare a large one for the next body that
            waits. */
-        if (http1->upload.phase != UPLOAD_ARRIVING && !client->dead) {
+        if (http1->upload.phase != UPLOAD_ARRIVING && !connection_is_dead(client)) {
             net_limit_unread(client->clients->ports->net, client->stream, WAITING_UPLOAD_BYTES_MAX);
             connection_update_kernel_usage(client);
         }
     }
-    client->receiving = true;
+    client->has_partial_request = true;
 
     if (connection_http1_defers_body(client)) {
         connection_pause(client, true);
@@ -291,8 +293,8 @@ static void http1_on_complete_request(struct client_connection *client, const st
         http_call_add_body(&http1->call, request);
     } else {
         CHECK(large_body == LARGE_BODY_DISCARDED);
-        client->receiving = false;
-        client->closing = !http1->call.api.keep_alive;
+        client->has_partial_request = false;
+        if (!http1->call.api.keep_alive) connection_mark_closing(client);
         http1_send_rejection(client);
     }
 }
@@ -300,18 +302,18 @@ static void http1_on_complete_request(struct client_connection *client, const st
 /* Closes the connection if the client has half-closed it and all of its requests are done. */
 static void close_if_input_ended(struct client_connection *client)
 {
-    if (!client->ended || client->dead || client->closing || client->paused) return;
+    if (client->state != CONNECTION_HALF_CLOSED || client->is_reading_paused) return;
     if (connection_http1_is_waiting(client) || client->resume.number != 0) return;
     /* Buffered requests might remain; they run after the flush. */
     if (client->out.size > connection_window_bytes(client)) return;
-    client->closing = true;
+    connection_mark_closing(client);
     connection_mark_dirty(client);
 }
 
 void connection_http1_process(struct client_connection *client)
 {
     struct client_http1 *http1 = client->http1;
-    while (!client->dead && !client->closing && !connection_http1_is_waiting(client) && !client->paused) {
+    while (connection_takes_requests(client) && !connection_http1_is_waiting(client) && !client->is_reading_paused) {
         /* Too much output; parse further requests after the flush. */
         if (client->out.size > connection_window_bytes(client)) break;
         if (!http1_parser_idle(http1->parser) && connection_budget(client) == 0) break;
@@ -325,7 +327,7 @@ void connection_http1_process(struct client_connection *client)
         }
         http1_on_complete_request(client, &request);
     }
-    if (client->dead || client->closing) return;
+    if (!connection_takes_requests(client)) return;
     if (!connection_http1_is_waiting(client) && !http1_parser_idle(http1->parser)) http1_on_partial_request(client);
     close_if_input_ended(client);
 }
@@ -399,5 +401,5 @@ void connection_http1_stop(struct client_connection *client)
     struct http_call *call = &client->http1->call;
     connection_http1_resume_held(client);
     call->api.keep_alive = false; /* close the connection after the current response */
-    if (!client->dead && connection_http1_is_endless(client)) api_stream_stop(&call->api);
+    if (!connection_is_dead(client) && connection_http1_is_endless(client)) api_stream_stop(&call->api);
 }

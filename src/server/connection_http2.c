@@ -78,7 +78,7 @@ static struct http2 *http2_of(const struct client_connection *client)
 
 static void notify_output(struct client_connection *client)
 {
-    if (!client->dead) connection_notify_output(client);
+    if (!connection_is_dead(client)) connection_notify_output(client);
 }
 
 static struct buffer *scratch_buffer(struct connections *clients)
@@ -884,7 +884,7 @@ size_t connection_http2_receive(struct client_connection *client, struct bytes b
     if (client->http2->failover.phase != FAILOVER_IDLE || client->http2->parked.is_set)
         connection_review_shedding(client);
     notify_output(client); /* any input may cause output, such as window updates */
-    if (!client->dead && client->http2->had_request) connection_touch(client);
+    if (!connection_is_dead(client) && client->http2->had_request) connection_touch(client);
     return taken;
 }
 
@@ -900,9 +900,9 @@ void connection_http2_flush(struct client_connection *client)
     bool is_queued = net_queued_bytes(client->clients->ports->net, client->stream) > 0;
     size_t bytes_max = is_queued ? QUEUED_STEP_BYTES : connection_window_bytes(client) / 2;
     bool more = http2_out(http2_of(client), &client->out, bytes_max, connection_now(client));
-    if (client->dead) return;
+    if (connection_is_dead(client)) return;
     if (more && !is_queued) connection_mark_dirty(client);
-    if (http2_done(http2_of(client))) client->closing = true;
+    if (http2_done(http2_of(client))) connection_mark_closing(client);
 }
 
 /* If the wait of a deferred call is over, asks the scheduler for a turn in which to start it (http2_on_result). */
@@ -946,7 +946,7 @@ static void send_keepalive(struct client_connection *client, time_ns now)
 {
     const struct server_config *config = client->clients->config;
     struct client_http2 *http2 = client->http2;
-    bool could_respond = http2->preface_sent && !client->paused;
+    bool could_respond = http2->preface_sent && !client->is_reading_paused;
     if (!could_respond || config->keepalive_interval == 0 || config->keepalive_timeout == 0) {
         timer_stop(&http2->keepalive_timeout);
     } else if (timer_has_expired(http2->keepalive_timeout, now)) {

@@ -1,5 +1,5 @@
-/* connection_limits.c - enforces the limit on the number of client connections by evicting connections (connections.h has
-   the policy), and gives each connection its work budget (scheduler.h). */
+/* connection_limits.c - changes the state of a client connection, enforces the limit on their number by evicting
+   connections (connections.h has the policy), and gives each connection its work budget (scheduler.h). */
 #include "api/routes.h"
 #include "base/check.h"
 #include "base/mem.h"
@@ -38,11 +38,34 @@ void connection_touch(struct client_connection *client)
     TAILQ_INSERT_TAIL(connection_queue(client), client, in_queue);
 }
 
+/* ---- the life cycle ---- */
+
+static void set_connection_state(struct client_connection *client, enum connection_state next)
+{
+    static const bool is_allowed[CONNECTION_DEAD + 1][CONNECTION_DEAD + 1] = {
+        [CONNECTION_OPEN] = {[CONNECTION_HALF_CLOSED] = true, [CONNECTION_CLOSING] = true, [CONNECTION_DEAD] = true},
+        [CONNECTION_HALF_CLOSED] = {[CONNECTION_CLOSING] = true, [CONNECTION_DEAD] = true},
+        [CONNECTION_CLOSING] = {[CONNECTION_DEAD] = true},
+    };
+    CHECK(is_allowed[client->state][next]);
+    client->state = next;
+}
+
+void connection_mark_half_closed(struct client_connection *client)
+{
+    if (client->state == CONNECTION_OPEN) set_connection_state(client, CONNECTION_HALF_CLOSED);
+}
+
+void connection_mark_closing(struct client_connection *client)
+{
+    if (connection_takes_requests(client)) set_connection_state(client, CONNECTION_CLOSING);
+}
+
 void connection_mark_dead(struct client_connection *client)
 {
     struct connections *clients = client->clients;
-    if (client->dead) return;
-    client->dead = true;
+    if (connection_is_dead(client)) return;
+    set_connection_state(client, CONNECTION_DEAD);
     client->stream = NULL;
     connection_cancel_uploads(client);
     connection_update_usage(client);
@@ -57,7 +80,7 @@ void connection_mark_dead(struct client_connection *client)
 
 void connection_drop(struct client_connection *client)
 {
-    if (client->dead) return;
+    if (connection_is_dead(client)) return;
     net_abort(client->clients->ports->net, client->stream);
     connection_mark_dead(client);
 }
@@ -143,8 +166,8 @@ bool connections_evict_one(struct connections *clients)
 
 void connection_pause(struct client_connection *client, bool paused)
 {
-    if (client->dead || client->paused == paused) return;
-    client->paused = paused;
+    if (connection_is_dead(client) || client->is_reading_paused == paused) return;
+    client->is_reading_paused = paused;
     net_pause(client->clients->ports->net, client->stream, paused);
 }
 

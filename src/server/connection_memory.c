@@ -172,7 +172,7 @@ static struct client_connection *ranking_next(struct ranking *ranking)
 void connection_release(struct client_connection *client)
 {
     struct connections *clients = client->clients;
-    CHECK(client->dead);
+    CHECK(connection_is_dead(client));
     awaited_requests_cancel(&clients->awaited_requests, &client->resume);
     connection_http1_free(client);
     connection_http2_free(client);
@@ -196,7 +196,7 @@ static int64_t close_for_memory(struct client_connection *client)
 static int64_t free_unused_memory(struct connections *clients)
 {
     for (uint32_t i = 0; i < clients->dirty_count; i++) {
-        if (clients->dirty[i] != NULL && clients->dirty[i]->dead) connection_release(clients->dirty[i]);
+        if (clients->dirty[i] != NULL && connection_is_dead(clients->dirty[i])) connection_release(clients->dirty[i]);
     }
     connection_http2_free_spares(clients);
     return measure_excess(clients);

@@ -139,7 +139,7 @@ void connections_count_staying(struct connections *clients, time_ns now)
     const struct client_connection *client;
     LIST_FOREACH (client, &clients->all, in_all) {
         const struct client_http2 *http2 = client->http2;
-        if (client->dead || client->only_checks || (http2 != NULL && !http2->had_request)) continue;
+        if (connection_is_dead(client) || client->only_checks || (http2 != NULL && !http2->had_request)) continue;
         bool is_go = http2 != NULL && http2->is_go_client;
         staying->returned_count += is_go && http2->failover.verdict == FAILOVER_NONE;
         staying->unchecked_count += is_go && http2->failover.verdict == FAILOVER_UNKNOWN;

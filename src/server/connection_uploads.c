@@ -132,7 +132,7 @@ void upload_begin(struct upload *upload, struct client_connection *client, size_
 {
     const struct connections *clients = client->clients;
     CHECK(upload->phase == UPLOAD_NONE);
-    if (client->dead) return;
+    if (connection_is_dead(client)) return;
     *upload = (struct upload){.bytes = bytes, .client = client, .on_admitted = on_admitted};
 
     bool others_wait = !TAILQ_EMPTY(&clients->uploads.waiting_uploaders);

@@ -34,7 +34,7 @@ void connection_update_guest_status(struct client_connection *client)
 {
     const struct connections *clients = client->clients;
     bool has_owner = client->flow.owner != 0;
-    if (client->dead || client->is_established == has_owner) return;
+    if (connection_is_dead(client) || client->is_established == has_owner) return;
 
     uint32_t max = clients->config->connections_max;
     bool has_slot = clients->open_count - clients->guest_hosts.taken < max - max / GUESTS_SHARE;
@@ -70,7 +70,7 @@ void connection_update_usage(struct client_connection *client)
     connection_update_guest_status(client);
 
     struct connection_usage before = client->usage;
-    client->usage = client->dead ? (struct connection_usage){0} : estimate_usage(client);
+    client->usage = connection_is_dead(client) ? (struct connection_usage){0} : estimate_usage(client);
     memory->held_bytes += client->usage.held_bytes - before.held_bytes;
     memory->buffered_bytes += client->usage.buffered_bytes - before.buffered_bytes;
     clients->kernel_bytes += client->usage.kernel_bytes - before.kernel_bytes;
@@ -86,7 +86,7 @@ void connection_count_stream_memory(struct client_connection *client, int64_t ch
 
 void connection_update_kernel_usage(struct client_connection *client)
 {
-    if (client->dead) return;
+    if (connection_is_dead(client)) return;
     size_t bytes = net_kernel_bytes(client->clients->ports->net, client->stream);
 
     /* A deferred body counts before it has arrived. The node isn't told when it does, and a thousand bodies can fill its

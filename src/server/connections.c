@@ -108,7 +108,7 @@ static void receive_http2(struct client_connection *client, struct bytes bytes)
 {
     uint64_t budget = connection_budget(client);
     size_t taken = budget > 0 ? connection_http2_receive(client, bytes, work_done() + budget) : 0;
-    if (client->dead || taken == bytes.size) return;
+    if (connection_is_dead(client) || taken == bytes.size) return;
     buffer_append(&client->held, bytes.data + taken, bytes.size - taken);
     connection_yield(client);
     connection_pause(client, true);
@@ -135,7 +135,7 @@ static void receive_http1(struct client_connection *client, struct bytes bytes)
     }
 
     connection_http1_process(client);
-    if (client->dead) return;
+    if (connection_is_dead(client)) return;
     if (http1_parser_awaits_body(http1->parser)) client->active = connection_now(client);
     if (has_enough_http1_input(client)) connection_pause(client, true);
 }
@@ -143,10 +143,10 @@ static void receive_http1(struct client_connection *client, struct bytes bytes)
 static void process_received_bytes(struct client_connection *client, struct bytes bytes)
 {
     client->clients->bytes_received += bytes.size;
-    if (client->closing) return; /* further requests are ignored */
+    if (!connection_takes_requests(client)) return; /* further requests are ignored */
     if (client->http1 == NULL && client->http2 == NULL && !detect_protocol(client, &bytes)) {
-        if (!client->receiving) client->active = connection_now(client);
-        client->receiving = true;
+        if (!client->has_partial_request) client->active = connection_now(client);
+        client->has_partial_request = true;
         return;
     }
     if (client->http2 != NULL) {
@@ -170,7 +170,8 @@ static void connections_on_received(void *user, struct bytes bytes)
 static void resume_if_possible(struct client_connection *client)
 {
     const struct client_http1 *http1 = client->http1;
-    if (!client->paused || client->dead || client->held.size > 0 || client->resume.number != 0) return;
+    if (!client->is_reading_paused || connection_is_dead(client) || client->held.size > 0 || client->resume.number != 0)
+        return;
     if (http1 != NULL && connection_http1_defers_body(client)) return;
     if (net_queued_bytes(client->clients->ports->net, client->stream) > connection_window_bytes(client)) return;
     if (http1 != NULL && connection_http1_is_waiting(client) && http1_parser_full(http1->parser)) return;
@@ -179,7 +180,7 @@ static void resume_if_possible(struct client_connection *client)
     if (http1 == NULL) return;
     if (client->usage.kernel_bytes > 0) connection_update_kernel_usage(client); /* its input no longer waits there */
     connection_http1_process(client);
-    if (!client->dead && has_enough_http1_input(client)) connection_pause(client, true);
+    if (!connection_is_dead(client) && has_enough_http1_input(client)) connection_pause(client, true);
 }
 
 /* Resumes processing input after connection_yield. */
@@ -187,14 +188,14 @@ static void connections_on_resume(struct pending *pending, const struct kv_resul
 {
     (void)result;
     struct client_connection *client = CONTAINER_OF(pending, struct client_connection, resume);
-    if (client->dead || client->closing) return;
+    if (!connection_takes_requests(client)) return;
     client->quantum_end = scheduler_work(&client->clients->awaited_requests.scheduler) + QUANTUM_WORK;
     if (client->held.size > 0) {
         struct buffer held = client->held;
         client->held = (struct buffer){0};
         receive_http2(client, buffer_bytes(&held));
         buffer_free(&held);
-        if (client->ended && client->held.size == 0) client->closing = true;
+        if (client->state == CONNECTION_HALF_CLOSED && client->held.size == 0) connection_mark_closing(client);
     }
     /* Unpause before processing, because a paused connection doesn't parse its buffered requests. */
     resume_if_possible(client);
@@ -207,7 +208,7 @@ static void connections_on_drained(void *user)
 {
     struct client_connection *client = user;
     bool has_more = client->http2 != NULL || (client->http1 != NULL && client->http1->body.in_progress);
-    if ((has_more || client->closing) && !client->dead) connection_mark_dirty(client);
+    if ((has_more || client->state == CONNECTION_CLOSING) && !connection_is_dead(client)) connection_mark_dirty(client);
     resume_if_possible(client);
 }
 
@@ -224,7 +225,7 @@ static bool has_given_up_waiting(const struct client_connection *client)
 static void connections_on_ended(void *user)
 {
     struct client_connection *client = user;
-    client->ended = true;
+    connection_mark_half_closed(client);
     if (client->http1 != NULL && (connection_http1_is_endless(client) || has_given_up_waiting(client))) {
         /* If the response is an unbounded stream, such as a watch, assume that the client is gone. The stream might
            never send again, and then no failed write would reveal that the client has disconnected. */
@@ -234,8 +235,8 @@ static void connections_on_ended(void *user)
     /* Close the connection if its protocol isn't known yet, or if it uses HTTP/2: an HTTP/2 client that half-closes
        reads no further responses. If HTTP/2 input is still buffered, connections_on_resume executes it first and then
        closes. */
-    if (client->http1 == NULL && client->held.size == 0) client->closing = true;
-    if (client->closing) connection_mark_dirty(client);
+    if (client->http1 == NULL && client->held.size == 0) connection_mark_closing(client);
+    if (client->state == CONNECTION_CLOSING) connection_mark_dirty(client);
     /* Unpause the connection now. New input would normally trigger that, but no more input will arrive. */
     connection_pause(client, false);
     if (client->http1 != NULL) connection_http1_process(client);
@@ -407,12 +408,12 @@ static void flush_client(struct client_connection *client)
     struct connections *clients = client->clients;
     const struct client_http1 *http1 = client->http1;
     if (http1 != NULL) connection_http1_flush(client);
-    if (client->dead) return;
+    if (connection_is_dead(client)) return;
     size_t queued = net_queued_bytes(clients->ports->net, client->stream);
     if (client->http2 != NULL && queued <= connection_window_bytes(client)) connection_http2_flush(client);
-    if (client->dead) return;
+    if (connection_is_dead(client)) return;
     send_responses(client);
-    if (client->closing && (http1 == NULL || !connection_http1_is_waiting(client))) {
+    if (client->state == CONNECTION_CLOSING && (http1 == NULL || !connection_http1_is_waiting(client))) {
         close_when_sent(client);
         return;
     }
@@ -424,7 +425,7 @@ static void flush_client(struct client_connection *client)
     resume_if_possible(client);
     connection_update_usage(client);
     /* Process the buffered requests that had to wait because the output buffer was too large. */
-    if (http1 != NULL && !client->dead && !client->paused) connection_http1_process(client);
+    if (http1 != NULL && !connection_is_dead(client) && !client->is_reading_paused) connection_http1_process(client);
 }
 
 /* Returns true if flushing the connection must wait for the next iteration. There are two cases: it has already sent
@@ -455,7 +456,7 @@ void connections_flush(struct connections *clients)
     /* The list might grow during the loop, because a resumed connection might produce its next response immediately. */
     for (uint32_t i = 0; i < clients->dirty_count; i++) {
         struct client_connection *client = clients->dirty[i];
-        if (client->dead || must_defer_flush(client)) continue;
+        if (connection_is_dead(client) || must_defer_flush(client)) continue;
         client->dirty = false;
         clients->dirty[i] = NULL;
         uint64_t begun = scheduler_work(&clients->awaited_requests.scheduler);
@@ -469,7 +470,7 @@ void connections_flush(struct connections *clients)
     for (uint32_t i = 0; i < count; i++) {
         struct client_connection *client = clients->dirty[i];
         if (client == NULL) continue;
-        if (client->dead && clients->freed_stream_count < FREED_STREAMS_MAX) {
+        if (connection_is_dead(client) && clients->freed_stream_count < FREED_STREAMS_MAX) {
             if (client->http2 != NULL) clients->freed_stream_count += http2_stream_count(client->http2->grpc);
             free_connection(client);
         } else {
@@ -537,9 +538,9 @@ void connections_stop(struct connections *clients)
     if (clients->open_count > 0) timer_set(&clients->sweep, now + CLIENTS_STOP_INTERVAL);
     struct client_connection *client;
     LIST_FOREACH (client, &clients->all, in_all) {
-        if (client->dead) continue;
+        if (connection_is_dead(client)) continue;
         if (client->http2 != NULL && !client->http2->preface_sent) connection_drop(client);
-        if (client->http2 != NULL && !client->dead) connection_http2_stop(client);
+        if (client->http2 != NULL && !connection_is_dead(client)) connection_http2_stop(client);
         if (client->http1 != NULL) connection_http1_stop(client);
     }
 }
@@ -556,7 +557,7 @@ void connections_serve(struct connections *clients)
 {
     struct client_connection *client;
     LIST_FOREACH (client, &clients->all, in_all) {
-        if (client->dead) continue;
+        if (connection_is_dead(client)) continue;
         if (client->http1 != NULL) connection_http1_resume_held(client);
         if (client->http2 != NULL) connection_http2_resume_held(client);
     }
@@ -602,7 +603,7 @@ static void update_leader_absence(struct connections *clients, time_ns now)
 static bool is_idle_too_long(const struct client_connection *client, time_ns now)
 {
     const struct connections *clients = client->clients;
-    if (!client->receiving && timer_has_expired(clients->idle_grace, now)) return true;
+    if (!client->has_partial_request && timer_has_expired(clients->idle_grace, now)) return true;
     return now >= client->active + clients->config->idle_timeout;
 }
 
@@ -632,7 +633,7 @@ static time_ns request_time_max(const struct client_connection *client)
 static void sweep_client(struct client_connection *client, time_ns now)
 {
     const struct connections *clients = client->clients;
-    if (client->dead) return;
+    if (connection_is_dead(client)) return;
     client->flow.recent_work = 0;
     /* While authentication is off, a connection's owner is the client's host. Once authentication has been switched
        on, such a connection must count as unauthenticated again. */
@@ -649,24 +650,25 @@ static void sweep_client(struct client_connection *client, time_ns now)
     bool waits_for_scheduler = client->resume.number != 0;
 
     connection_review_uploads(client, now);
-    if (client->paused || client->usage.kernel_bytes > 0) connection_update_kernel_usage(client);
+    if (client->is_reading_paused || client->usage.kernel_bytes > 0) connection_update_kernel_usage(client);
     connection_update_usage(client);
     if (client->http1 != NULL) {
         connection_http1_sweep(client, now);
-        if (client->dead || connection_http1_is_waiting(client)) return;
+        if (connection_is_dead(client) || connection_http1_is_waiting(client)) return;
     }
-    if (client->http2 != NULL && !client->closing) {
+    if (client->http2 != NULL && client->state != CONNECTION_CLOSING) {
         connection_http2_sweep(client, now);
-    } else if (client->closing || client->paused) {
+    } else if (client->state == CONNECTION_CLOSING || client->is_reading_paused) {
         connection_mark_dirty(client); /* let the next flush check whether the send queue has drained */
         /* Reset the connection if the client has stopped reading its responses for idle_timeout. */
         if (now >= client->active + clients->config->idle_timeout) connection_drop(client);
-    } else if (client->receiving && !waits_for_scheduler && now >= client->active + request_time_max(client)) {
+    } else if (client->has_partial_request && !waits_for_scheduler &&
+               now >= client->active + request_time_max(client)) {
         if (client->http1 == NULL)
             connection_http1_open(client); /* the client sent only part of the HTTP/2 preface; respond in HTTP/1.1 */
         connection_http1_reject(client, ERR_SLOW_CLIENT);
     } else if (is_idle_too_long(client, now)) {
-        client->closing = true;
+        connection_mark_closing(client);
         connection_mark_dirty(client);
     }
 }
@@ -725,15 +727,15 @@ static void connection_check_invariants(const struct client_connection *client)
     const struct client_http2 *http2 = client->http2;
     CHECK(http1 == NULL || http2 == NULL);
     CHECK(client->quantum_end == 0); /* only set inside connections_on_resume */
-    CHECK(client->dead == (client->stream == NULL));
-    if (client->dead) CHECK(client->dirty); /* or no flush would free it */
+    CHECK(connection_is_dead(client) == (client->stream == NULL));
+    if (connection_is_dead(client)) CHECK(client->dirty); /* or no flush would free it */
     if (client->out.size > 0) CHECK(client->dirty != client->has_events);
-    if (client->dead) return;
+    if (connection_is_dead(client)) return;
 
     /* Input that had to wait will be resumed, and reading pauses until then. */
-    if (client->held.size > 0 && !client->closing) {
+    if (client->held.size > 0 && client->state != CONNECTION_CLOSING) {
         CHECK(http2 != NULL && client->resume.number != 0);
-        CHECK(client->paused || client->ended);
+        CHECK(client->is_reading_paused || client->state == CONNECTION_HALF_CLOSED);
     }
     if (http1 != NULL) {
         /* Its one call is deferred, awaits a result, or streams its response. */
@@ -763,7 +765,7 @@ void connections_check_invariants(const struct connections *clients)
         connection_check_invariants(client);
         dirty_count += client->dirty;
         upload_bytes += client->upload_bytes;
-        if (client->dead) continue;
+        if (connection_is_dead(client)) continue;
         open_count++;
         guest_count += !client->is_established;
         guest_bytes += client->is_established ? 0 : client->usage.held_bytes;

@@ -23,7 +23,7 @@
 /* etcd's default for --max-request-bytes. */
 #define API_VALUE_BYTES_MAX_DEFAULT (1536u * 1024)
 
-/* Per-method gRPC counters for /metrics, updated by server/connection_http2.c and etcd/json_gateway.c. */
+/* Per-method gRPC counters for /metrics, updated by server/http2_call.c and etcd/json_gateway.c. */
 #define API_METHODS_MAX 64u
 #define API_GRPC_STATUS_COUNT 17u /* the number of values of enum grpc_status */
 struct api_call_durations {

@@ -3,7 +3,8 @@
  *
  *     connections.c        listeners, network events, flushing, timeouts
  *     connection_http1.c   HTTP/1.1: one call at a time
- *     connection_http2.c   HTTP/2: concurrent gRPC calls and plain requests
+ *     connection_http2.c   HTTP/2: input, output, pings and shutdown
+ *     http2_call.c         the concurrent gRPC calls and plain requests of an HTTP/2 connection
  *     http_call.c          a plain (non-gRPC) request and its response, over either protocol
  *     host_header_check.c  the Host header check against DNS rebinding
  *     call_failover.c      which gRPC calls are rejected so that the client repeats them elsewhere
@@ -265,10 +266,10 @@ struct connections {
     uint64_t bytes_sent, bytes_received, requests_total, failed;
     struct timer slow_log_pause;
     uint64_t slow_unlogged;
-    /* `scratch` and the following fields are used only by connection_http2.c. */
+    /* `scratch` and the following fields are used only by http2_call.c. */
     struct buffer scratch;
     struct free_list spares; /* of struct http2_call */
-    /* The length of `spares`, and its minimum length since the last connection_http2_trim. */
+    /* The length of `spares`, and its minimum length since the last http2_calls_trim. */
     uint32_t spare_count, spare_low_water;
 };
 
@@ -527,15 +528,25 @@ void connection_http2_free(struct client_connection *client);
 size_t connection_http2_receive(struct client_connection *client, struct bytes bytes, uint64_t work_end);
 /* Called at each flush. Appends pending frames to client->out. */
 void connection_http2_flush(struct client_connection *client);
-/* Called about once a second. Enforces the deadlines of calls. */
+/* Called about once a second. Enforces the timeouts of the connection and its calls. */
 void connection_http2_sweep(struct client_connection *client, time_ns now);
-/* Like http_call_resume_held, for all calls of the connection. */
-void connection_http2_resume_held(struct client_connection *client);
 /* Starts shutdown: rejects new calls and aborts unbounded streams. Other calls run to completion. */
 void connection_http2_stop(struct client_connection *client);
+
+/* ---- http2_call.c ---- */
+/* Creates, runs and frees the calls. Its user pointer is the struct client_connection. */
+extern const struct grpc_handler http2_calls_handler;
+/* Call it at each sweep. Enforces the deadlines of the connection's calls, and gives each stream its tick. */
+void http2_calls_sweep(struct client_connection *client, time_ns now);
+/* Call it at each sweep while this member sheds clients. Ends the streams that should resume at another member. */
+void http2_calls_shed_streams(struct client_connection *client, time_ns now);
+/* Like http_call_resume_held, for all calls of the connection. */
+void http2_calls_resume_held(struct client_connection *client);
+/* Aborts the connection's unbounded streams, at shutdown. */
+void http2_calls_stop(struct client_connection *client);
 /* Called about once a second. Frees the pooled http2_call structs that have stayed unused since this function last
    ran. */
-void connection_http2_trim(struct connections *clients);
-void connection_http2_free_spares(struct connections *clients);
+void http2_calls_trim(struct connections *clients);
+void http2_calls_free_spares(struct connections *clients);
 
 #endif

@@ -188,7 +188,7 @@ static int64_t close_for_memory(struct client_connection *client)
     connection_count_rejection(client, LIMIT_MEMORY);
     connection_drop(client);
     connection_release(client);
-    connection_http2_free_spares(clients);
+    http2_calls_free_spares(clients);
     return measure_excess(clients);
 }
 
@@ -198,7 +198,7 @@ static int64_t free_unused_memory(struct connections *clients)
     for (uint32_t i = 0; i < clients->dirty_count; i++) {
         if (clients->dirty[i] != NULL && connection_is_dead(clients->dirty[i])) connection_release(clients->dirty[i]);
     }
-    connection_http2_free_spares(clients);
+    http2_calls_free_spares(clients);
     return measure_excess(clients);
 }
 

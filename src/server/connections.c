@@ -559,7 +559,7 @@ void connections_serve(struct connections *clients)
     LIST_FOREACH (client, &clients->all, in_all) {
         if (connection_is_dead(client)) continue;
         if (client->http1 != NULL) connection_http1_resume_held(client);
-        if (client->http2 != NULL) connection_http2_resume_held(client);
+        if (client->http2 != NULL) http2_calls_resume_held(client);
     }
 }
 
@@ -578,7 +578,7 @@ void connections_free(struct connections *clients)
         free_connection(client);
     }
     awaited_requests_free(&clients->awaited_requests);
-    connection_http2_free_spares(clients);
+    http2_calls_free_spares(clients);
     shares_free(&clients->guest_hosts);
     mem_free(clients->dirty);
     connections_forget_shed_rounds(clients, TIME_NS_NEVER);
@@ -699,7 +699,7 @@ void connections_tick(struct connections *clients, time_ns now)
     if (clients->unswept != NULL) return;
 
     connections_count_staying(clients, now);
-    connection_http2_trim(clients);
+    http2_calls_trim(clients);
     timer_stop(&clients->sweep);
     if (clients->open_count > 0) timer_set(&clients->sweep, now + sweep_interval(clients));
 }

@@ -13,6 +13,7 @@ server_sources = files(
     'connections.c',
     'failover_check.c',
     'host_header_check.c',
+    'http2_call.c',
     'http_call.c',
     'jwt.c',
     'known_clients.c',

@@ -1,7 +1,7 @@
 /*
  * etcd.h - the methods of the etcd v3 API: their table, and the dispatch of unary calls.
  *
- * A unary method takes one message and returns one. gRPC (server/connection_http2.c) and the JSON gateway
+ * A unary method takes one message and returns one. gRPC (server/http2_call.c) and the JSON gateway
  * (etcd/json_gateway.h) look up the method by its path, and start the call with the encoded request. The response is
  * ready either immediately or after an awaited request. etcd/stream.h is the interface of streaming methods. Each
  * service has a file named after it.

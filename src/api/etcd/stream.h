@@ -2,7 +2,7 @@
  * stream.h - streaming methods: those with several requests, several responses, or several awaited requests.
  *
  * Each method is a small state machine. It receives events, and acts through a transport (struct
- * api_transport, api.h): a gRPC call (server/connection_http2.c), or an HTTP response body (etcd/json_gateway.h). So
+ * api_transport, api.h): a gRPC call (server/http2_call.c), or an HTTP response body (etcd/json_gateway.h). So
  * one implementation serves both protocols.
  *
  *      client ── etcd_stream_message, _half_closed ──▶ ┌────────┐ ──▶ etcd_stream_begin, _sent, _finish ──▶ client

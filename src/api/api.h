@@ -377,8 +377,7 @@ struct api_transport {
        Each piece consists of complete protobuf fields, and the fields are in the order of their numbers. This function
        is NULL for an HTTP body, which has no message framing. */
     void (*announce)(void *user, uint64_t size_bytes);
-    /* Completes the response. An HTTP body ignores `status` and `text`. After etcd_stream_end_response, a gRPC transport
-       gets further pieces, which it discards, and may get a second `finish`. */
+    /* Completes the response. An HTTP body ignores `status` and `text`. It is called at most once. */
     void (*finish)(void *user, int status, struct bytes text);
     void (*submit)(void *user, const struct awaited_request *request);
     /* Returns the number of bytes queued for the client. */

@@ -179,10 +179,7 @@ static const char status_numbers[][3] = {"0", "1",  "2",  "3",  "4",  "5",  "6",
 static void finish_with_status(struct http2_stream *stream, int http_status, enum grpc_status status, struct bytes text)
 {
     CHECK((size_t)status < ARRAY_COUNT(status_numbers));
-    if (http2_stream_finished(stream)) {
-        http2_stream_stop_lingering(stream);
-        return;
-    }
+    if (http2_stream_finished(stream)) return;
     struct grpc_call *call = stream->grpc_state;
     size_t count = 0;
     call->trailers[count++] =
@@ -262,6 +259,16 @@ enum error grpc_rejection(const struct http2_stream *stream)
     return call != NULL ? call->rejection : ERR_OK;
 }
 
+/* Ends a call whose input can't be parsed any further. If the call lingers, its response has already ended. */
+static void fail_unparsable_call(struct grpc_call *call, enum grpc_status status, struct bytes text)
+{
+    if (http2_stream_finished(call->stream)) {
+        http2_stream_stop_lingering(call->stream);
+    } else {
+        grpc_finish(call->stream, status, text);
+    }
+}
+
 static void reject_grpc_frame(struct grpc_call *call, enum grpc_frame_result result)
 {
     struct buffer text = {0};
@@ -276,7 +283,7 @@ static void reject_grpc_frame(struct grpc_call *call, enum grpc_frame_result res
         buffer_append_format(&text, "grpc: received unexpected payload format %u", call->frame.flag);
     }
     call->rejection = result == GRPC_FRAME_TOO_LARGE ? ERR_TOO_LARGE : ERR_BAD_REQUEST;
-    grpc_finish(call->stream, status, buffer_bytes(&text));
+    fail_unparsable_call(call, status, buffer_bytes(&text));
     buffer_free(&text);
 }
 
@@ -325,7 +332,7 @@ static void deliver_grpc_messages(struct grpc_call *call, struct bytes bytes)
 
 static void half_close(struct grpc_call *call)
 {
-    if (call->frame.partial.size > 0) grpc_finish(call->stream, GRPC_INTERNAL, bytes_of_string("unexpected EOF"));
+    if (call->frame.partial.size > 0) fail_unparsable_call(call, GRPC_INTERNAL, bytes_of_string("unexpected EOF"));
     if (!call->stream->finished)
         call->stream->http2->grpc_handler->half_closed(call->stream->http2->user, call->stream);
 }

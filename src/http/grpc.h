@@ -114,8 +114,8 @@ bool grpc_message_end(struct http2_stream *stream);
 void grpc_begin_large_message(struct http2_stream *stream, uint32_t size);
 
 /* Ends the call. `text` is the error message in UTF-8, which is percent-encoded here. `text` may be "" or NULL.
-   After http2_stream_linger, `message` is still called for the messages that fit into the stream's window, until this
-   function is called a second time. */
+   Does nothing if the call is finished. After http2_stream_linger, `message` is still called for the messages that fit
+   into the stream's window, until http2_stream_stop_lingering. */
 void grpc_finish(struct http2_stream *stream, enum grpc_status status, struct bytes text);
 /* Returns ERR_TOO_LARGE or ERR_BAD_REQUEST if the RPC failed because of an invalid message frame, and otherwise ERR_OK. */
 enum error grpc_rejection(const struct http2_stream *stream);

@@ -169,7 +169,7 @@ void http2_finish(struct http2_stream *stream, const struct http2_field *trailer
 /* Call it just before http2_finish, to keep receiving the request after the response has ended. The stream then stays
    open until the client ends or resets it, or for stall_time_max. */
 void http2_stream_linger(struct http2_stream *stream);
-/* Takes that back. Does nothing if the stream doesn't linger. */
+/* Stops receiving, and resets the stream once its response is sent. Does nothing if the stream doesn't linger. */
 void http2_stream_stop_lingering(struct http2_stream *stream);
 /* Returns true if the handler still gets the request's data: the stream isn't finished, or it lingers. */
 bool http2_stream_receives(const struct http2_stream *stream);

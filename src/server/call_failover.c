@@ -180,32 +180,16 @@ bool call_failover_end_leaderless_stream(const struct call_failover *call, struc
     return true;
 }
 
-/*
- * On a full link, the end of a stream takes seconds to reach the client. That only delays a watch. But the client keeps
- * sending renewals to its keep-alive stream meanwhile, and its lease could expire if they were discarded. So only the
- * response ends. The method keeps running, and renews leases until the client closes the stream.
- */
-static void send_stream_away(const struct call_failover *call, struct etcd_stream *stream, struct http2_stream *http)
-{
-    if (etcd_is_keep_alive(call->method)) {
-        http2_stream_linger(http);
-        etcd_stream_end_response(stream, ETCD_ERROR_ELSEWHERE);
-    } else {
-        etcd_stream_send_away(stream, ETCD_ERROR_ELSEWHERE);
-    }
-}
-
 /* A Go client that has only streams can't be checked, so it is given a few chances to leave. One on this host, such as
    kubeadm's API server, is left alone. */
-bool call_failover_shed_stream(const struct call_failover *call, struct etcd_stream *stream, struct http2_stream *http,
-                               time_ns age)
+enum stream_shedding call_failover_judge_stream(const struct call_failover *call, time_ns age)
 {
-    if (http2_stream_finished(http) || !call->method->resumes) return false;
+    if (!call->method->resumes) return SHED_NOT;
 
     const struct client_http2 *http2 = call->client->http2;
     bool may_have_others = call->kind == FAILS_OVER_IF_POSSIBLE && http2->failover.verdict != FAILOVER_NONE &&
                            !call->client->is_on_loopback;
-    bool is_attempt = may_have_others && http2->stream_round_count < STREAM_ROUNDS_MAX && age >= STREAM_AGE_MIN;
-    if (is_attempt || call_has_alternative(call)) send_stream_away(call, stream, http);
-    return is_attempt;
+    if (may_have_others && http2->stream_round_count < STREAM_ROUNDS_MAX && age >= STREAM_AGE_MIN)
+        return SHED_AS_ATTEMPT;
+    return call_has_alternative(call) ? SHED_SURELY : SHED_NOT;
 }

@@ -48,11 +48,16 @@ void call_failover_adapt_error(struct call_failover *call, enum grpc_status *sta
 
 /* Ends the call's stream, and returns true, if it requires a leader that this member has lost. */
 bool call_failover_end_leaderless_stream(const struct call_failover *call, struct etcd_stream *stream);
-/* Call it at each sweep while this member sheds clients. Ends a watch or keep-alive stream that should resume at another
-   member. Returns true if that was only an attempt; the caller counts such sweeps in client_http2.stream_round_count.
-   `http` carries `stream`. A keep-alive stream lingers after its end, and still accepts renewals. */
-bool call_failover_shed_stream(const struct call_failover *call, struct etcd_stream *stream, struct http2_stream *http,
-                               time_ns age);
+
+/* Whether an open stream should be ended with ETCD_ERROR_ELSEWHERE, so that it resumes at another member. */
+enum stream_shedding {
+    SHED_NOT,
+    SHED_SURELY,     /* the client has another endpoint */
+    SHED_AS_ATTEMPT, /* it may have one; the caller counts such sweeps in client_http2.stream_round_count */
+};
+
+/* Call it for each open stream, at each sweep while this member sheds clients. */
+enum stream_shedding call_failover_judge_stream(const struct call_failover *call, time_ns age);
 /* Call it at each other sweep. Once this member is healthy, forgets what the checks have found about the client. */
 void call_failover_reset_if_healthy(struct client_connection *client);
 

@@ -28,6 +28,7 @@
 #include "http/grpc.h"
 #include "server/authenticator.h"
 #include "server/awaited_requests.h"
+#include "server/call_state.h"
 #include "server/failover_check.h"
 #include "server/server_config.h"
 #include "server/wait_for_ready.h"
@@ -75,10 +76,9 @@ struct http_call_functions {
 struct http_call {
     const struct http_call_functions *functions;
     struct client_connection *client;
+    enum call_state state;
     struct api_call api;
-    /* A request that is deferred until the node can serve it, or until it is authenticated. */
-    struct http1_request *held;
-    bool waits_for_node;
+    struct http1_request *held; /* the request, while the call is deferred or waits for its authentication */
     struct login login;
     time_ns began;
     struct load_call load;
@@ -351,8 +351,8 @@ static inline void connection_audit_unreadable(const struct client_connection *c
 /* Returns true if an HTTP/1.1 request is in progress, so that its response isn't complete yet. */
 static inline bool connection_http1_is_waiting(const struct client_connection *client)
 {
-    const struct client_http1 *http1 = client->http1;
-    return http1->pending.number != 0 || http1->body.in_progress || http1->call.held != NULL;
+    enum call_state state = client->http1->call.state;
+    return state == CALL_DEFERRED || call_state_is_pending(state) || state == CALL_STREAMING;
 }
 
 /* Returns true if a large body mustn't be read yet, because it waits for the check of its credentials or for admission. */
@@ -495,7 +495,7 @@ void http_call_add_body(struct http_call *call, const struct http1_request *requ
 /* Continues a call with the result of its awaited request. */
 void http_call_continue(struct http_call *call, const struct kv_result *result);
 /* If the call was deferred until the node is ready (connections_serve), and its wait is over, asks the scheduler for a
-   turn in which to start it. The call must not be awaiting a result. */
+   turn in which to start it. */
 void http_call_resume_held(struct http_call *call);
 void http_call_free(struct http_call *call);
 
@@ -511,8 +511,6 @@ bool connection_http1_is_endless(const struct client_connection *client);
 void connection_http1_flush(struct client_connection *client);
 /* Returns true if a streamed response has requested a `drained` event, and the queued output is now short enough. */
 bool connection_http1_is_drained(const struct client_connection *client);
-/* Like http_call_resume_held, for the call of the connection. */
-void connection_http1_resume_held(struct client_connection *client);
 /* Called about once a second. Enforces timeouts. */
 void connection_http1_sweep(struct client_connection *client, time_ns now);
 /* Starts shutdown: disables keep-alive, and aborts an unbounded streamed response. */

@@ -376,12 +376,8 @@ void connection_http1_flush(struct client_connection *client)
     }
     if (!http1->body.finished) return;
     http1_close_streamed_body(http1);
+    call_state_set(&http1->call.state, CALL_FINISHED);
     http1_on_response(&http1->call, &client->out);
-}
-
-void connection_http1_resume_held(struct client_connection *client)
-{
-    if (client->http1->pending.number == 0) http_call_resume_held(&client->http1->call);
 }
 
 void connection_http1_sweep(struct client_connection *client, time_ns now)
@@ -393,13 +389,13 @@ void connection_http1_sweep(struct client_connection *client, time_ns now)
         /* Reset the connection if the client has stopped reading the response for idle_timeout. */
         if (http1->body.wants_drain && now >= client->active + clients->config->idle_timeout) connection_drop(client);
     }
-    connection_http1_resume_held(client);
+    http_call_resume_held(&http1->call);
 }
 
 void connection_http1_stop(struct client_connection *client)
 {
     struct http_call *call = &client->http1->call;
-    connection_http1_resume_held(client);
+    http_call_resume_held(call);
     call->api.keep_alive = false; /* close the connection after the current response */
     if (!connection_is_dead(client) && connection_http1_is_endless(client)) api_stream_stop(&call->api);
 }

@@ -216,8 +216,8 @@ static void connections_on_drained(void *user)
 static bool has_given_up_waiting(const struct client_connection *client)
 {
     const struct client_http1 *http1 = client->http1;
-    bool awaits_login = http1->pending.number != 0 && http1->pending.is_password;
-    if (!awaits_login && !http1->call.waits_for_node) return false;
+    bool awaits_login = call_state_is_pending(http1->call.state) && http1->pending.is_password;
+    if (!awaits_login && !call_state_is_deferred(http1->call.state)) return false;
     return connection_now(client) > http1->call.began + TIME_NS_PER_S / 2;
 }
 
@@ -558,7 +558,7 @@ void connections_serve(struct connections *clients)
     struct client_connection *client;
     LIST_FOREACH (client, &clients->all, in_all) {
         if (connection_is_dead(client)) continue;
-        if (client->http1 != NULL) connection_http1_resume_held(client);
+        if (client->http1 != NULL) http_call_resume_held(&client->http1->call);
         if (client->http2 != NULL) http2_calls_resume_held(client);
     }
 }
@@ -738,9 +738,11 @@ static void connection_check_invariants(const struct client_connection *client)
         CHECK(client->is_reading_paused || client->state == CONNECTION_HALF_CLOSED);
     }
     if (http1 != NULL) {
-        /* Its one call is deferred, awaits a result, or streams its response. */
-        if (http1->call.waits_for_node) CHECK(http1->call.held != NULL);
-        if (http1->body.in_progress) CHECK(http1->call.held == NULL && http1->pending.number == 0);
+        /* Its one call holds what its state needs, and nothing else. */
+        enum call_state state = http1->call.state;
+        CHECK((http1->call.held != NULL) == (call_state_is_deferred(state) || state == CALL_AUTHENTICATING));
+        CHECK((http1->pending.number != 0) == call_state_is_pending(state));
+        CHECK(http1->body.in_progress == (state == CALL_STREAMING));
         if (http1->body.begun || http1->body.wants_drain) CHECK(http1->body.in_progress);
         if (http1->body.finished) CHECK(client->dirty); /* the flush closes the stream */
         if (http1->large_body == LARGE_BODY_UNDECIDED) CHECK(http1->call.held != NULL);

@@ -40,23 +40,22 @@ struct plain_request {
 
 /* A gRPC call or plain request in flight. */
 struct http2_call {
-    struct pending pending;        /* the operation that a unary call or a plain request waits for */
+    struct pending pending;        /* the one operation that the call waits for (call_state_is_pending) */
     struct request_group requests; /* the operations that a streamed response waits for */
     struct client_connection *client;
     LIST_ENTRY(http2_call) in_list; /* in client->http2->listed */
     bool is_listed;
     struct http2_stream *http;
     struct plain_request *plain; /* NULL for a gRPC call; most fields below are only for gRPC */
+    enum call_state state;       /* of a gRPC call; a plain request has its own, in plain->call */
     const struct etcd_method *method;
-    struct etcd_stream *stream; /* NULL for a unary call */
+    struct etcd_stream *stream; /* NULL until the call reaches CALL_STREAMING */
     struct etcd_call etcd;
     time_ns began, deadline;
     struct api_method_calls *calls; /* the metrics of its method */
     bool is_counted;                /* the metrics count the call as started, but not yet as handled */
     bool is_read_only_txn;          /* the metrics keep its duration apart */
     struct buffer token;            /* the auth token, kept until the call is authenticated */
-    bool waits_for_node;
-    bool identifying;
     struct login login;
     struct forwarded_client forwarded;
     struct caller caller;
@@ -101,11 +100,6 @@ static void call_submit_request(struct http2_call *call, struct awaited_request 
     awaited_requests_submit(&call->client->clients->awaited_requests, &call->pending, request);
 }
 
-static void forget_request(struct http2_call *call)
-{
-    awaited_requests_cancel(&call->client->clients->awaited_requests, &call->pending);
-}
-
 /* ---- metrics ---- */
 
 /* Counts the call as handled in the metrics, unless that was already done. */
@@ -141,10 +135,10 @@ static void unlist_call(struct http2_call *call)
     LIST_REMOVE(call, in_list);
 }
 
-static void http2_on_result(struct pending *pending, const struct kv_result *result);
 static void http2_on_stream_result(void *user, uint64_t tag, const struct kv_result *result);
 
-static struct http2_call *http2_call_new(struct client_connection *client)
+static struct http2_call *http2_call_new(struct client_connection *client,
+                                         void (*on_result)(struct pending *pending, const struct kv_result *result))
 {
     struct connections *clients = client->clients;
     client->http2->had_request = true;
@@ -156,7 +150,7 @@ static struct http2_call *http2_call_new(struct client_connection *client)
     }
     call->client = client;
     call->began = connection_now(client);
-    call->pending.on_result = http2_on_result;
+    call->pending.on_result = on_result;
     call->pending.flow = &client->flow;
     call->requests = (struct request_group){.requests = &clients->awaited_requests,
                                             .flow = &client->flow,
@@ -222,7 +216,7 @@ static void http2_call_free(struct http2_call *call)
     /* If the call has no status yet, the client canceled it or its deadline expired. */
     count_call_end(call, connection_now(call->client) >= call->deadline ? GRPC_DEADLINE_EXCEEDED : GRPC_CANCELLED);
     unlist_call(call);
-    forget_request(call);
+    awaited_requests_cancel(&call->client->clients->awaited_requests, &call->pending);
     /* Clear the deadline before freeing the stream. Freeing the stream of a Lock call might propose a command that
        deletes the lock's key, and that command must not inherit the call's deadline. */
     call->deadline = TIME_NS_NEVER;
@@ -328,22 +322,57 @@ static void http2_on_announce(void *user, uint64_t size_bytes)
     grpc_begin_large_message(((struct http2_call *)user)->http, (uint32_t)size_bytes);
 }
 
+/* Records how the call has ended, and releases its upload. May replace the error with one that the client retries. */
+static void record_grpc_status(struct http2_call *call, enum grpc_status *status, struct bytes *text)
+{
+    if (*status != GRPC_OK) {
+        call_failover_adapt_error(&call->failover, status, text);
+        call->client->clients->failed++;
+        audit_rejected_grpc(call->caller.audit, *status, *text);
+    }
+    count_call_end(call, *status);
+    upload_end(&call->upload);
+}
+
 static void finish_grpc_call(struct http2_call *call, enum grpc_status status, struct bytes text)
 {
-    if (status != GRPC_OK) {
-        call_failover_adapt_error(&call->failover, &status, &text);
-        call->client->clients->failed++;
-        audit_rejected_grpc(call->caller.audit, status, text);
-    }
-    count_call_end(call, status);
-    upload_end(&call->upload);
+    call_state_set(&call->state, CALL_FINISHED);
+    record_grpc_status(call, &status, &text);
     grpc_finish(call->http, status, text);
+    notify_output(call->client);
+}
+
+/* Ends the response with an error that sends the client to another member, but lets the stream continue. */
+static void begin_lingering(struct http2_call *call)
+{
+    enum grpc_status status = etcd_error_status(ETCD_ERROR_ELSEWHERE);
+    struct bytes text = bytes_of_string(etcd_error_text(ETCD_ERROR_ELSEWHERE));
+    call_state_set(&call->state, CALL_LINGERING);
+    record_grpc_status(call, &status, &text);
+    http2_stream_linger(call->http);
+    grpc_finish(call->http, status, text);
+    notify_output(call->client);
+
+    etcd_stream_drained(call->stream); /* in case it waits for space in a full connection */
+}
+
+/* The stream of a lingering call has finished. The client already has a status, so it gets only a reset. */
+static void end_lingering(struct http2_call *call, enum grpc_status status, struct bytes text)
+{
+    call_state_set(&call->state, CALL_FINISHED);
+    record_grpc_status(call, &status, &text);
+    http2_stream_stop_lingering(call->http);
     notify_output(call->client);
 }
 
 static void http2_on_finish(void *user, int status, struct bytes text)
 {
-    finish_grpc_call(user, (enum grpc_status)status, text);
+    struct http2_call *call = user;
+    if (call->state == CALL_LINGERING) {
+        end_lingering(call, (enum grpc_status)status, text);
+    } else {
+        finish_grpc_call(call, (enum grpc_status)status, text);
+    }
 }
 
 static size_t http2_on_waiting_bytes(const void *user)
@@ -428,6 +457,7 @@ static void send_unary_response(struct http2_call *call, struct buffer *out)
         finish_grpc_call(call, call->etcd.status, bytes_of_string(call->etcd.text));
         return;
     }
+    call_state_set(&call->state, CALL_FINISHED);
     audit_responded(call->caller.audit);
     call->calls->messages_sent++;
     count_call_end(call, GRPC_OK);
@@ -439,6 +469,7 @@ static void send_unary_response(struct http2_call *call, struct buffer *out)
 
 static void open_grpc_stream(struct http2_call *call)
 {
+    call_state_set(&call->state, CALL_STREAMING); /* first, because the stream may finish while it opens */
     etcd_stream_open(call->client->clients->api, call->method, &call->caller, &grpc_transport, call, &call->stream);
     list_call(call);
 }
@@ -468,11 +499,10 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     credentials.connection_password = &client->flow.password;
     struct awaited_request request = {.wait = API_DONE};
     struct load_step step = load_step_begin(client->clients->api->load);
-    call->identifying =
-        !authenticator_identify(client->clients->authenticator, &credentials, connection_common_name(client), result,
-                                &call->login, &call->caller, &request);
+    bool is_known = authenticator_identify(client->clients->authenticator, &credentials, connection_common_name(client),
+                                           result, &call->login, &call->caller, &request);
     load_step_end(&call->load, step);
-    if (call->identifying) {
+    if (!is_known) {
         request.caller.origin = connection_origin(client, &call->forwarded);
         request.caller.load = &call->load;
         connection_identify_user(client, &call->load, 0);
@@ -492,6 +522,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     if (call->method->stream != NULL) {
         open_grpc_stream(call);
     } else {
+        call_state_set(&call->state, CALL_AWAITS_REQUEST);
         update_call_owner(call);
     }
     return true;
@@ -510,6 +541,7 @@ static bool begin_grpc_call(struct http2_call *call, struct bytes token)
         return true;
     }
     if (call->method->stream != NULL && !call->method->one_response) grpc_begin(call->http);
+    call_state_set(&call->state, CALL_AUTHENTICATING);
     return authenticate_grpc_call(call, token, NULL);
 }
 
@@ -531,11 +563,13 @@ static bool should_hold_call(const struct http2_call *call, time_ns now)
     return (has_deadline && !clients->config->api_timeout_is_limit) || now < call->began + clients->config->api_timeout;
 }
 
+static void http2_on_grpc_result(struct pending *pending, const struct kv_result *result);
+
 static void http2_on_call(void *user, struct http2_stream *http, const struct grpc_request *request)
 {
     struct client_connection *client = user;
     struct connections *clients = client->clients;
-    struct http2_call *call = http2_call_new(client);
+    struct http2_call *call = http2_call_new(client, http2_on_grpc_result);
     clients->requests_total++;
     call->http = http;
     call->deadline = request->timeout > TIMEOUT_MAX ? TIME_NS_NEVER : call->began + request->timeout;
@@ -569,9 +603,15 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
         fail_grpc_call(call, call->traits & CLIENT_IS_OWN ? ETCD_ERROR_WITNESS : ETCD_ERROR_LEARNER);
         return;
     }
-    call->waits_for_node = should_hold_call(call, call->began);
-    if (!call->waits_for_node && begin_grpc_call(call, request->token)) return;
-    if (call->waits_for_node) list_call(call);
+
+    if (should_hold_call(call, call->began)) {
+        call_state_set(&call->state, CALL_DEFERRED);
+        list_call(call);
+    } else if (begin_grpc_call(call, request->token)) {
+        return;
+    }
+
+    /* The call's messages wait until it is authenticated. */
     count_request(call, request->token.size);
     buffer_append(&call->token, request->token.data, request->token.size);
     grpc_pause(http);
@@ -593,6 +633,7 @@ static void continue_unary_call(struct http2_call *call, enum api_wait wait, str
         open_grpc_stream(call);
         etcd_stream_message(call->stream, message);
     } else {
+        call_state_set(&call->state, CALL_AWAITS_RESULT);
         struct awaited_request request = api_take_awaited_request(&call->etcd.awaited_request, wait);
         call_submit_request(call, &request);
         return;
@@ -613,7 +654,7 @@ static void http2_on_large_message(void *user, struct http2_stream *http, size_t
 {
     struct client_connection *client = user;
     struct http2_call *call = http2_stream_user(http);
-    if (call->pending.number != 0) return; /* a unary call has only one message */
+    if (call->state == CALL_AWAITS_RESULT) return; /* a unary call has only one message */
     enum error error = api_check_request_size(client->clients->api, &call->caller, size_bytes);
     if (error == ERR_TOO_LARGE) api_count_rejection(client->clients->api, &call->load, LIMIT_REQUEST_SIZE);
 
@@ -632,7 +673,9 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
     struct client_connection *client = user;
     struct connections *clients = client->clients;
     struct http2_call *call = http2_stream_user(http);
-    if (!http2_stream_receives(http) || call->pending.number != 0) return; /* a unary call has only one message */
+    if (!http2_stream_receives(http)) return;
+    if (call->state == CALL_AWAITS_RESULT) return; /* a unary call has only one message */
+
     call->calls->messages_received++;
     call->load.is_open_ended = etcd_is_open_ended(call->method);
     load_count(&call->load, LOAD_BYTES_RECEIVED, message.size);
@@ -670,8 +713,7 @@ static void http2_on_half_closed(void *user, struct http2_stream *http)
         return;
     }
     /* The client half-closed a unary call without sending a request. */
-    if (call->pending.number == 0 && !http2_stream_finished(http))
-        finish_grpc_call(call, GRPC_INTERNAL, bytes_of_string("EOF"));
+    if (call->state == CALL_AWAITS_REQUEST) finish_grpc_call(call, GRPC_INTERNAL, bytes_of_string("EOF"));
 }
 
 static void http2_on_drained(void *user, struct http2_stream *http)
@@ -697,32 +739,45 @@ static void http2_on_closed(void *user, struct http2_stream *http, uint32_t erro
     http2_call_free(call);
 }
 
-static void http2_on_result(struct pending *pending, const struct kv_result *result)
+static void start_deferred_call(struct http2_call *call)
 {
-    struct http2_call *call = CONTAINER_OF(pending, struct http2_call, pending);
+    if (should_hold_call(call, connection_now(call->client))) {
+        call_state_set(&call->state, CALL_DEFERRED);
+    } else if (begin_grpc_call(call, buffer_bytes(&call->token))) {
+        resume_authenticated_call(call);
+    }
+}
+
+static void deliver_unary_result(struct http2_call *call, const struct kv_result *result)
+{
     struct connections *clients = call->client->clients;
-    forget_request(call);
-    if (call->failover.proposed && result->error != ERR_NO_LEADER && result->error != ERR_NOT_READY)
-        call->failover.has_effect = true;
-    if (call->plain != NULL) {
-        http_call_continue(&call->plain->call, result);
-        return;
-    }
-    if (call->waits_for_node) {
-        call->waits_for_node = should_hold_call(call, connection_now(call->client));
-        if (!call->waits_for_node && begin_grpc_call(call, buffer_bytes(&call->token))) resume_authenticated_call(call);
-        return;
-    }
-    if (call->identifying) {
-        if (authenticate_grpc_call(call, buffer_bytes(&call->token), result)) resume_authenticated_call(call);
-        return;
-    }
     struct buffer *out = scratch_buffer(clients);
     call->etcd.small_only = http2_is_full(http2_of(call->client));
     struct load_step step = load_step_begin(clients->api->load);
     enum api_wait wait = etcd_finish(&call->etcd, result, out);
     load_step_end(&call->load, step);
     continue_unary_call(call, wait, buffer_bytes(&call->etcd.message), out);
+}
+
+static void http2_on_grpc_result(struct pending *pending, const struct kv_result *result)
+{
+    struct http2_call *call = CONTAINER_OF(pending, struct http2_call, pending);
+    if (call->failover.proposed && result->error != ERR_NO_LEADER && result->error != ERR_NOT_READY)
+        call->failover.has_effect = true;
+
+    switch (call->state) {
+    case CALL_AWAITS_SCHEDULER:
+        start_deferred_call(call);
+        break;
+    case CALL_AUTHENTICATING:
+        if (authenticate_grpc_call(call, buffer_bytes(&call->token), result)) resume_authenticated_call(call);
+        break;
+    case CALL_AWAITS_RESULT:
+        deliver_unary_result(call, result);
+        break;
+    default:
+        CHECK(false);
+    }
 }
 
 /* ---- plain requests ---- */
@@ -793,11 +848,16 @@ static const struct http_call_functions plain_functions = {.out = http2_on_out,
                                                            .hold = http2_on_hold_request,
                                                            .receive_body = http2_on_receive_body};
 
+static void http2_on_plain_result(struct pending *pending, const struct kv_result *result)
+{
+    http_call_continue(&CONTAINER_OF(pending, struct http2_call, pending)->plain->call, result);
+}
+
 /* `request` is complete, or is the head of a request with a large body. */
 static void http2_begin_plain_request(void *user, struct http2_stream *stream, const struct http1_request *request)
 {
     struct client_connection *client = user;
-    struct http2_call *call = http2_call_new(client);
+    struct http2_call *call = http2_call_new(client, http2_on_plain_result);
     struct plain_request *plain = call->plain = mem_alloc_zero(sizeof *plain);
     plain->owner = call;
     plain->phase = request->pending_body_bytes > 0 ? PLAIN_AWAITS_BODY : PLAIN_COMPLETE;
@@ -852,13 +912,13 @@ const struct grpc_handler http2_calls_handler = {.call = http2_on_call,
                                                  .http_request = http2_on_http_request,
                                                  .rejected = http2_on_rejected};
 
-/* If the wait of a deferred call is over, asks the scheduler for a turn in which to start it (http2_on_result). */
+/* If the wait of a deferred call is over, asks the scheduler for a turn in which to start it. */
 static void resume_held_call(struct http2_call *call, time_ns now)
 {
-    if (call->pending.number != 0) return;
     if (call->plain != NULL) {
         http_call_resume_held(&call->plain->call);
-    } else if (call->waits_for_node && !should_hold_call(call, now)) {
+    } else if (call->state == CALL_DEFERRED && !should_hold_call(call, now)) {
+        call_state_set(&call->state, CALL_AWAITS_SCHEDULER);
         call_submit_request(call, &(struct awaited_request){.wait = API_YIELD});
     }
 }
@@ -888,8 +948,16 @@ void http2_calls_shed_streams(struct client_connection *client, time_ns now)
     bool has_tried = false;
     struct http2_call *call;
     LIST_FOREACH (call, &client->http2->listed, in_list) {
-        if (call->stream != NULL)
-            has_tried |= call_failover_shed_stream(&call->failover, call->stream, call->http, now - call->began);
+        if (call->state != CALL_STREAMING || http2_stream_finished(call->http)) continue;
+        enum stream_shedding shedding = call_failover_judge_stream(&call->failover, now - call->began);
+        if (shedding == SHED_NOT) continue;
+
+        has_tried |= shedding == SHED_AS_ATTEMPT;
+        if (call->method->lingers) {
+            begin_lingering(call);
+        } else {
+            etcd_stream_send_away(call->stream, ETCD_ERROR_ELSEWHERE);
+        }
     }
     client->http2->stream_round_count += has_tried;
 }

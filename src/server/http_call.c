@@ -19,10 +19,13 @@ static void http_call_dispatch(struct http_call *call, enum api_wait wait, struc
     if (wait == API_DONE) {
         audit_responded(call->api.awaited_request.caller.audit);
         end_audit(call);
+        call_state_set(&call->state, CALL_FINISHED);
         call->functions->response(call, out);
     } else if (wait == API_STREAM) {
+        call_state_set(&call->state, CALL_STREAMING);
         call->functions->open_stream(call);
     } else {
+        call_state_set(&call->state, CALL_AWAITS_RESULT);
         struct awaited_request request = api_take_awaited_request(&call->api.awaited_request, wait);
         call->functions->submit(call, &request);
     }
@@ -91,6 +94,7 @@ static void authenticate_and_begin(struct http_call *call, const struct http1_re
         /* The complete request is authenticated and audited again, since its credentials may expire meanwhile. */
         audit_call_discard(call->api.awaited_request.caller.audit);
         call->api.awaited_request.caller.audit = NULL;
+        call_state_set(&call->state, CALL_AWAITS_REQUEST);
         call->functions->receive_body(call, request->pending_body_bytes);
     } else {
         CHECK(wait == API_DONE || request->pending_body_bytes == 0);
@@ -121,10 +125,11 @@ static time_ns hold_time(const struct connections *clients, const struct http1_r
 static void begin_or_defer(struct http_call *call, const struct http1_request *request)
 {
     call->began = connection_now(call->client);
-    call->waits_for_node = hold_time(call->client->clients, request) > 0;
-    if (call->waits_for_node) {
+    if (hold_time(call->client->clients, request) > 0) {
+        call_state_set(&call->state, CALL_DEFERRED);
         call->functions->hold(call, request);
     } else {
+        call_state_set(&call->state, CALL_AUTHENTICATING);
         authenticate_and_begin(call, request, NULL);
     }
 }
@@ -132,6 +137,7 @@ static void begin_or_defer(struct http_call *call, const struct http1_request *r
 void http_call_begin(struct http_call *call, const struct http1_request *request)
 {
     struct connections *clients = call->client->clients;
+    if (call->state != CALL_NEW) call_state_set(&call->state, CALL_NEW);
     clients->requests_total++;
     end_audit(call); /* an earlier streamed response on this connection might have left its audit record open */
 
@@ -149,7 +155,8 @@ void http_call_add_body(struct http_call *call, const struct http1_request *requ
     load_count(&call->load, LOAD_BYTES_RECEIVED, request->body.size);
 
     /* A new HTTP/2 connection may send 64 KiB without a grant, so the body can arrive while the head still waits. */
-    if (call->held != NULL) {
+    if (call->state != CALL_AWAITS_REQUEST) {
+        CHECK(call->held != NULL);
         mem_free(call->held);
         call->functions->hold(call, request);
         return;
@@ -159,29 +166,35 @@ void http_call_add_body(struct http_call *call, const struct http1_request *requ
     begin_or_defer(call, request);
 }
 
-/* Returns true if the call is deferred, and the node is ready, the call has timed out, or the node is shutting down. */
+/* For a deferred call. Returns true if the node is ready, the call has timed out, or the node is shutting down. */
 static bool wait_is_over(const struct http_call *call)
 {
     const struct connections *clients = call->client->clients;
-    if (!call->waits_for_node) return false;
     return clients->stopped || connection_now(call->client) - call->began >= hold_time(clients, call->held);
 }
 
-void http_call_continue(struct http_call *call, const struct kv_result *result)
+static void start_deferred_request(struct http_call *call)
+{
+    if (!wait_is_over(call)) {
+        call_state_set(&call->state, CALL_DEFERRED);
+        return;
+    }
+    call_state_set(&call->state, CALL_AUTHENTICATING);
+    begin_held(call, NULL);
+}
+
+static void continue_http_authentication(struct http_call *call, const struct kv_result *result)
 {
     struct connections *clients = call->client->clients;
-    if (call->waits_for_node) { /* this is the turn that http_call_resume_held has asked for */
-        call->waits_for_node = !wait_is_over(call);
-        if (!call->waits_for_node) begin_held(call, NULL);
-        return;
-    }
-    if (call->held != NULL) {
-        time_ns took = connection_now(call->client) - call->began;
-        const struct kv_result *checked = authenticator_check_deadline(result, took, clients->config->api_timeout);
-        if (checked != result) api_count_rejection(clients->api, &call->load, LIMIT_LOGINS);
-        begin_held(call, checked);
-        return;
-    }
+    time_ns took = connection_now(call->client) - call->began;
+    const struct kv_result *checked = authenticator_check_deadline(result, took, clients->config->api_timeout);
+    if (checked != result) api_count_rejection(clients->api, &call->load, LIMIT_LOGINS);
+    begin_held(call, checked);
+}
+
+static void deliver_http_result(struct http_call *call, const struct kv_result *result)
+{
+    struct connections *clients = call->client->clients;
     struct buffer *out = call->functions->out(call);
     struct load_step step = load_step_begin(clients->api->load);
     enum api_wait wait = api_finish(&call->api, result, out);
@@ -190,9 +203,28 @@ void http_call_continue(struct http_call *call, const struct kv_result *result)
     http_call_dispatch(call, wait, out);
 }
 
+void http_call_continue(struct http_call *call, const struct kv_result *result)
+{
+    switch (call->state) {
+    case CALL_AWAITS_SCHEDULER:
+        start_deferred_request(call);
+        break;
+    case CALL_AUTHENTICATING:
+        continue_http_authentication(call, result);
+        break;
+    case CALL_AWAITS_RESULT:
+        deliver_http_result(call, result);
+        break;
+    default:
+        CHECK(false);
+    }
+}
+
 void http_call_resume_held(struct http_call *call)
 {
-    if (wait_is_over(call)) call->functions->submit(call, &(struct awaited_request){.wait = API_YIELD});
+    if (call->state != CALL_DEFERRED || !wait_is_over(call)) return;
+    call_state_set(&call->state, CALL_AWAITS_SCHEDULER);
+    call->functions->submit(call, &(struct awaited_request){.wait = API_YIELD});
 }
 
 void http_call_free(struct http_call *call)

@@ -2,6 +2,7 @@ server_sources = files(
     'authenticator.c',
     'awaited_requests.c',
     'call_failover.c',
+    'call_state.c',
     'connection_http1.c',
     'connection_http2.c',
     'connection_limits.c',

@@ -53,6 +53,7 @@ static void react(struct fuzz_owner *owner, struct http2_stream *call, struct by
         http2_reset(call, NGHTTP2_CANCEL);
         break;
     case 3:
+        http2_stream_stop_lingering(call);
         grpc_finish(call, GRPC_ABORTED, message);
         break;
     case 4:

@@ -34,6 +34,11 @@ struct etcd_method {
     /* The stream is endless, and a client can resume it at another member. A Lock isn't such a stream: ending it must
        delete its key, which an unavailable member can't do. */
     bool resumes;
+    /* When a slow member sends the stream away, only its response ends, and it still executes requests until the client
+       closes it. On a full link, the end of a stream takes seconds to reach the client. That only delays a watch. But a
+       client keeps sending renewals to its keep-alive stream meanwhile, and its lease could expire if they were
+       discarded. */
+    bool lingers;
     /* For a unary method: streams a response that is too large to build at once. */
     const struct etcd_stream_kind *large;
     bool finish_missing_lease; /* call `finish` for ERR_LEASE_NOT_FOUND, too, instead of failing the call */
@@ -65,8 +70,7 @@ bool etcd_is_sheddable(const struct etcd_method *method);
 bool etcd_is_open_ended(const struct etcd_method *method);
 /* Returns true if the method belongs to the gRPC health service. */
 bool etcd_is_check(const struct etcd_method *method);
-/* Each of these returns true for one method: LeaseKeepAlive, Authenticate and Watch. */
-bool etcd_is_keep_alive(const struct etcd_method *method);
+/* Each of these returns true for one method: Authenticate and Watch. */
 bool etcd_is_login(const struct etcd_method *method);
 bool etcd_is_watch(const struct etcd_method *method);
 /* Returns the method's index, which is below API_METHODS_MAX. etcd_method_at is the inverse, and returns NULL past the

@@ -305,7 +305,7 @@ static const struct etcd_method methods[] = {
     {ETCD_METHOD(etcdserverpb, "Lease/LeaseRevoke", "lease/revoke", lease_revoke), .callers = ETCD_FOR_USERS,
      .begin = lease_revoke_begin, .finish = etcd_finish_with_header},
     {ETCD_METHOD(etcdserverpb, "Lease/LeaseKeepAlive", "lease/keepalive", lease_keep_alive), .stream = &etcd_keep_alive,
-     .resumes = true},
+     .resumes = true, .lingers = true},
     {ETCD_METHOD(etcdserverpb, "Lease/LeaseTimeToLive", "lease/timetolive", lease_time_to_live),
      .callers = ETCD_FOR_USERS, .begin = lease_time_to_live_begin, .finish = lease_time_to_live_finish,
      .large = &etcd_large_lease, .one_request = true, .finish_missing_lease = true},

@@ -22,11 +22,6 @@ size_t etcd_method_number(const struct etcd_method *method)
     CHECK(false);
 }
 
-bool etcd_is_keep_alive(const struct etcd_method *method)
-{
-    return strcmp(method->path, "/etcdserverpb.Lease/LeaseKeepAlive") == 0;
-}
-
 bool etcd_is_login(const struct etcd_method *method)
 {
     return strcmp(method->path, "/etcdserverpb.Auth/Authenticate") == 0;

@@ -142,14 +142,6 @@ void etcd_stream_send_away(struct etcd_stream *stream, enum etcd_error error)
     etcd_stream_fail(stream, error);
 }
 
-void etcd_stream_end_response(struct etcd_stream *stream, enum etcd_error error)
-{
-    CHECK(!stream->finished);
-    struct bytes text = bytes_of_string(etcd_error_text(error));
-    stream->transport->finish(stream->transport_user, (int)etcd_error_status(error), text);
-    etcd_stream_drained(stream); /* in case it waits for space in a full connection */
-}
-
 void etcd_stream_stop(struct etcd_stream *stream)
 {
     etcd_stream_send_away(stream, ETCD_ERROR_STOPPED);

@@ -79,9 +79,6 @@ bool etcd_stream_ends(const struct etcd_stream *stream);
 
 /* Ends a stream whose method `resumes` with the error, which should be UNAVAILABLE. Does nothing to other streams. */
 void etcd_stream_send_away(struct etcd_stream *stream, enum etcd_error error);
-/* Sends the error to the client, but lets the method continue. The transport must discard the method's later responses,
-   so these need no backpressure: it must not call etcd_stream_full any more. Its `finish` may be called once more. */
-void etcd_stream_end_response(struct etcd_stream *stream, enum etcd_error error);
 /* Called at shutdown. Ends the stream unless it would end by itself. */
 void etcd_stream_stop(struct etcd_stream *stream);
 

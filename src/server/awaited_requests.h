@@ -9,8 +9,8 @@
  *
  * Results that exceed the loop iteration's work budget are postponed (scheduler.h).
  */
-#ifndef CORACLE_SERVER_LOG_REQUESTS_H
-#define CORACLE_SERVER_LOG_REQUESTS_H
+#ifndef CORACLE_SERVER_AWAITED_REQUESTS_H
+#define CORACLE_SERVER_AWAITED_REQUESTS_H
 
 #include <sys/queue.h>
 

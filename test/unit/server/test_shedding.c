@@ -232,6 +232,33 @@ TEST_WITH(a_bad_message_ends_the_renewals_of_a_client_that_was_sent_away, begin,
     assert_true(has_received(socket, "RST_STREAM 3 0"));
 }
 
+/* Here the frame is valid, so it is the method that fails, after its response has already ended. */
+TEST_WITH(a_lingering_stream_is_reset_when_its_method_fails, begin, close_fixture)
+{
+    struct client_socket *socket = connect_by_http2();
+    open_streams(socket, GO_CLIENT);
+    renew_while_the_link_is_full(socket);
+
+    struct buffer frames = {0};
+    frame_append_message(&frames, KEEP_ALIVE_STREAM, bytes_of_string("\xff"), false);
+    frame_append_message(&frames, KEEP_ALIVE_STREAM, bytes_of_string("\xff"), false);
+    socket_send(socket, buffer_bytes(&frames));
+    buffer_free(&frames);
+    assert_false(renews(socket));
+    assert_true(has_received(socket, "RST_STREAM 3 0"));
+}
+
+TEST_WITH(a_lingering_stream_does_not_delay_a_shutdown, begin, close_fixture)
+{
+    struct client_socket *socket = connect_by_http2();
+    open_streams(socket, GO_CLIENT);
+    renew_while_the_link_is_full(socket);
+
+    connections_stop(fixture.clients);
+    clients_settle(&fixture);
+    assert_true(has_received(socket, "RST_STREAM 3 0"));
+}
+
 /* ---- pauses ---- */
 
 /* Shedding allows for the pauses of a member, and so does the judgment of its disk. */

@@ -29,7 +29,8 @@ enum call_state {
     /* Only for gRPC: the response has ended, but the stream still executes the client's messages. Whatever it sends is
        discarded. See `lingers` in struct etcd_method. */
     CALL_LINGERING,
-    /* The response is complete, although it may not have been sent yet. */
+    /* The response is complete, although it may not have been sent yet. A plain request over HTTP/2 with a streamed
+       response doesn't get here, since its stream may end before it has even entered CALL_STREAMING. */
     CALL_FINISHED,
 };
 

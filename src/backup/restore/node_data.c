@@ -16,7 +16,6 @@
 #include "replog/core/replog.h"
 #include "replog/files/disk_tools.h"
 #include "replog/log/wal_format.h"
-#include "replog/log/wal_release_0_8.h"
 #include "replog/log/wal_salvage.h"
 #include "replog/log/wal_survey.h"
 #include "store/store_snapshot.h"
@@ -435,6 +434,7 @@ static const char placeholder_key[] = "\0coracle lost\0\x9d\xe1\x1f\x52\xc4\x07\
 struct segment_file {
     struct wal_file name;
     char *path;
+    bool is_misplaced; /* a survey has found the header of another segment in it */
 };
 
 struct node_data_reader {
@@ -535,39 +535,45 @@ static enum error read_segment(struct disk *disk, const char *path, struct buffe
     return error;
 }
 
-/* Takes the spares off the list of segments, as startup recovery does (SEGMENTS IN USE in wal.h). */
+static uint64_t segment_file_number(void *user, uint32_t index)
+{
+    const struct node_data_reader *reading = user;
+    return reading->segments[index].name.number;
+}
+
+static enum error survey_segment_file(void *user, uint32_t index, struct wal_survey *out)
+{
+    struct node_data_reader *reading = user;
+    struct segment_file *segment = &reading->segments[index];
+    struct buffer file = {0};
+    enum error error = read_segment(reading->disk, segment->path, &file);
+
+    *out = (struct wal_survey){0};
+    wal_survey_feed(out, reading->log_id, segment->name, file.data, file.size);
+    segment->is_misplaced = out->misplaced_number != 0;
+    mem_free(file.data);
+    return error;
+}
+
+/* Sets `last_listed`, and takes the spares off the list of segments. */
 static void drop_spares(struct node_data_reader *reading, const struct wal_metadata *metadata)
 {
-    struct wal_spares spares = {0};
-    uint64_t last_written = 0;
-    reading->last_listed = metadata->last_segment;
-    for (size_t i = reading->segment_count; i-- > 0;) {
-        struct segment_file *segment = &reading->segments[i];
-        uint64_t number = segment->name.number;
-        if (number < reading->last_listed) break;
-
-        struct buffer file = {0};
-        struct wal_survey survey = {0};
-        enum error error = read_segment(reading->disk, segment->path, &file);
-        wal_survey_feed(&survey, reading->log_id, segment->name, file.data, file.size);
-        mem_free(file.data);
-        if (error != ERR_OK) return;
-
-        if (number == reading->last_listed && wal_release_0_8_listed_early(metadata, number, &survey))
-            reading->last_listed = number > metadata->first_segment ? number - 1 : 0;
-        if (number == reading->last_listed) break;
-        if (survey.content == WAL_CONTENT_WRITTEN) last_written = MAX(last_written, number);
-        if (last_written != 0) continue;
-
-        wal_spares_add(&spares, number, &survey);
-        bool is_newest = i + 1 == reading->segment_count;
-        if (!is_newest || survey.misplaced_number != 0) continue;
-        mem_free(segment->path);
-        reading->segment_count--;
+    struct wal_listing listing = {.metadata = metadata,
+                                  .file_count = (uint32_t)reading->segment_count,
+                                  .number_of = segment_file_number,
+                                  .survey = survey_segment_file,
+                                  .user = reading};
+    struct wal_segments_in_use in_use;
+    if (wal_find_segments_in_use(&listing, &in_use) != ERR_OK) {
+        /* Keep all files, so that salvage_log reports the one that can't be read. */
+        reading->last_listed = metadata->last_segment;
+        return;
     }
+    reading->last_listed = in_use.last_listed;
 
-    uint64_t lost = wal_spares_find_lost_segment(&spares, MAX(reading->last_listed, last_written));
-    if (lost != 0 && !metadata->may_list_spare) reading->last_listed = lost;
+    /* A misplaced file stays, because it may have the only copy of another segment's entries. */
+    while (reading->segment_count > in_use.file_count && !reading->segments[reading->segment_count - 1].is_misplaced)
+        mem_free(reading->segments[--reading->segment_count].path);
 }
 
 /* Lists the WAL segments, and reports gaps in their numbers as losses. Segments before the oldest existing one aren't

@@ -292,8 +292,8 @@ enum error wal_batch_decode(const struct wal_batch_location *location, const uin
  *          24     …  a copy of the raft state's payload (raft_state.h). If the raft state file is lost, this preserves
  *                    the member's identity. Its term and vote are stale, so it never simply replaces the raft state.
  *
- * Flag 1 of the slot says that the last segment is in use and has a header. Release 0.8 ignores the flag and never sets
- * it, because it also lists its spare (wal_release_0_8.h).
+ * Flag 1 of the slot says that the last segment is in use and has a header. Release 0.8 never set it, because it also
+ * listed its spare (wal_survey.c).
  */
 
 #define WAL_METADATA_MAGIC 0x444d4c43u /* "CLMD" */

@@ -7,7 +7,6 @@
 #include "base/probe.h"
 #include "replog/files/disk_tools.h"
 #include "replog/log/wal_internal.h"
-#include "replog/log/wal_release_0_8.h"
 #include "replog/log/wal_survey.h"
 
 /* Bytes per read. Reads can be large because nothing else uses the disk during startup. */
@@ -367,71 +366,37 @@ static enum error survey_file(struct wal_recovery *recovery, struct found_file *
     return found->survey.size_bytes > 0 ? ERR_OK : read_segment_file(recovery, found, survey_buffer);
 }
 
-/* A live copy's metadata may be newer than its segments. It can then list files that didn't exist yet when copying
-   began, and one that was still the spare when it was copied. */
-static enum error unlist_segments_newer_than_copy(struct wal_recovery *recovery)
+static uint64_t listed_file_number(void *user, uint32_t index)
 {
-    struct found_file *newest = &recovery->files[recovery->file_count - 1];
-    enum error error = survey_file(recovery, newest);
-    bool was_spare = !newest->survey.has_header;
-    if (was_spare) recovery->used_count--;
-    recovery->last_listed = MIN(recovery->last_listed, newest->file.number - was_spare);
+    const struct wal_recovery *recovery = user;
+    return recovery->files[index].file.number;
+}
+
+static enum error survey_listed_file(void *user, uint32_t index, struct wal_survey *out)
+{
+    struct wal_recovery *recovery = user;
+    enum error error = survey_file(recovery, &recovery->files[index]);
+    *out = recovery->files[index].survey;
     return error;
-}
-
-static enum error unlist_spares_of_release_0_8(struct wal_recovery *recovery)
-{
-    const struct wal_metadata *metadata = &recovery->wal->metadata;
-    for (uint32_t i = recovery->used_count; i-- > 0;) {
-        struct found_file *found = &recovery->files[i];
-        if (found->file.number != recovery->last_listed) continue;
-        enum error error = survey_file(recovery, found);
-        if (error != ERR_OK || !wal_release_0_8_listed_early(metadata, found->file.number, &found->survey))
-            return error;
-        recovery->last_listed = found->file.number > metadata->first_segment ? found->file.number - 1 : 0;
-    }
-    return ERR_OK;
-}
-
-/* Somebody may have put back outdated metadata, and harmed a segment that it doesn't list yet. */
-static void list_lost_segment(struct wal_recovery *recovery)
-{
-    struct wal_spares spares = {0};
-    for (uint32_t i = recovery->used_count; i < recovery->file_count; i++)
-        wal_spares_add(&spares, recovery->files[i].file.number, &recovery->files[i].survey);
-
-    uint64_t last_file = recovery->used_count > 0 ? recovery->files[recovery->used_count - 1].file.number : 0;
-    uint64_t lost = wal_spares_find_lost_segment(&spares, MAX(recovery->last_listed, last_file));
-    if (lost == 0) return;
-
-    recovery->last_listed = lost;
-    while (recovery->used_count < recovery->file_count && recovery->files[recovery->used_count].file.number <= lost)
-        recovery->used_count++;
 }
 
 /* Sets last_listed and used_count. */
 static enum error find_segments_in_use(struct wal_recovery *recovery)
 {
-    const struct wal *wal = recovery->wal;
-    recovery->last_listed = wal->metadata.last_segment;
-    recovery->used_count = recovery->file_count;
-    enum error error = ERR_OK;
-    if (wal->expects_gap && recovery->file_count > 0) error = unlist_segments_newer_than_copy(recovery);
-    if (error == ERR_OK && wal->metadata.may_list_spare) error = unlist_spares_of_release_0_8(recovery);
+    struct wal_listing listing = {.metadata = &recovery->wal->metadata,
+                                  .is_metadata_lost = recovery->metadata_lost,
+                                  .is_live_copy = recovery->wal->expects_gap,
+                                  .file_count = recovery->file_count,
+                                  .number_of = listed_file_number,
+                                  .survey = survey_listed_file,
+                                  .user = recovery};
+    struct wal_segments_in_use in_use;
+    enum error error = wal_find_segments_in_use(&listing, &in_use);
+    if (error != ERR_OK) return error;
 
-    for (; error == ERR_OK && recovery->used_count > 0; recovery->used_count--) {
-        struct found_file *found = &recovery->files[recovery->used_count - 1];
-        if (found->file.number <= recovery->last_listed) break;
-        error = survey_file(recovery, found);
-        if (found->survey.content == WAL_CONTENT_WRITTEN) break;
-        /* Without the metadata, any file with data may be a segment that is corrupt, or of another format version. */
-        if (recovery->metadata_lost && found->survey.content != WAL_CONTENT_BLANK) break;
-    }
-
-    /* A live copy may lack any new file, and a crash of release 0.8 may have left two unused ones. */
-    bool has_one_spare_at_most = !wal->expects_gap && !wal->metadata.may_list_spare;
-    if (error == ERR_OK && has_one_spare_at_most && !recovery->metadata_lost) list_lost_segment(recovery);
-    return error;
+    recovery->used_count = in_use.file_count;
+    recovery->last_listed = in_use.last_listed;
+    return ERR_OK;
 }
 
 static enum error reject_duplicate_segments(struct wal_recovery *recovery)

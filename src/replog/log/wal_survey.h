@@ -1,8 +1,9 @@
 /*
- * wal_survey.h - finds out what a segment file holds, without decoding its entries.
+ * wal_survey.h - tells the WAL's segments in use from its spare files, without decoding any entries.
  *
- * Startup recovery and `coracle backup --allow-corrupt` use this for files that the WAL metadata doesn't list. Such a
- * file is a spare, unless the WAL has written to it (SEGMENTS IN USE in wal.h). This module has no I/O.
+ * A file that the WAL metadata doesn't list is a spare, unless the WAL has written to it (SEGMENTS IN USE in wal.h).
+ * Startup recovery and `coracle backup --data-dir` both decide that here, so they agree on whether entries are lost.
+ * This module has no I/O: the caller reads the files.
  */
 #ifndef CORACLE_REPLOG_LOG_WAL_SURVEY_H
 #define CORACLE_REPLOG_LOG_WAL_SURVEY_H
@@ -32,18 +33,25 @@ struct wal_survey {
 void wal_survey_feed(struct wal_survey *survey, uint64_t log_id, struct wal_file file, const uint8_t *data,
                      size_t size);
 
-/* Sums up the files that follow the segments in use. Start with a zeroed struct. */
-struct wal_spares {
-    uint64_t newest_number, oldest_blank_number, misplaced_number_max;
+/* The segment files in a WAL's directory, in ascending order of their numbers. All pointers are borrowed. */
+struct wal_listing {
+    const struct wal_metadata *metadata;
+    bool is_metadata_lost; /* `metadata` is only a guess from the names of the files */
+    bool is_live_copy;     /* see LIVE COPIES in wal.h */
+    uint32_t file_count;
+    uint64_t (*number_of)(void *user, uint32_t index);
+    /* Surveys a complete file. It is called only for the newest files, possibly more than once for each. */
+    enum error (*survey)(void *user, uint32_t index, struct wal_survey *out);
+    void *user;
 };
 
-void wal_spares_add(struct wal_spares *spares, uint64_t number, const struct wal_survey *survey);
+struct wal_segments_in_use {
+    uint32_t file_count;  /* this many of the first files are obsolete or in use, and the others are spares */
+    uint64_t last_listed; /* this segment must exist, with its header; 0 if there is none */
+};
 
-/*
- * Returns the number of a segment after `last_used` that these files show to have been in use, or 0. The metadata is then
- * outdated, and that segment is lost or misplaced. There are two kinds of evidence: a header of such a segment, and a
- * later file while the expected spare is gone. A spare is created only once its predecessor is in use.
- */
-uint64_t wal_spares_find_lost_segment(const struct wal_spares *spares, uint64_t last_used);
+/* Finds out where the spares begin. On success, each spare has been surveyed. Errors: those of listing->survey, after
+   which *out is undefined. */
+enum error wal_find_segments_in_use(const struct wal_listing *listing, struct wal_segments_in_use *out);
 
 #endif

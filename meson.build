@@ -30,7 +30,7 @@ add_project_arguments(
 # The oldest releases from which a cluster can be upgraded to this one: with all nodes stopped, and while it serves. See
 # docs/reference/compatibility.md.
 oldest_release = '0.8'
-oldest_rolling_release = '0.8'
+oldest_rolling_release = '0.9'
 
 if get_option('simulation')
     add_project_arguments('-DCORACLE_SIMULATION', language: 'c')

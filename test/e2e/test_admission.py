@@ -135,13 +135,13 @@ class OldClusterTest(AdmissionCase):
             link.send(link.authenticate(self.attacker.key, secret_key), peer.hello(1, old.name, old.rpc_port, 7, version))
             link.send(forged_members([(1, old, self.attacker.key.public)], release=5))
             self.assertEqual(new.wait(), 1)
-        self.assertRegex(new.log(), f"fatal error.*{message} is at release 0.5, .* first run release")
+        self.assertRegex(new.log(), f"fatal error.*{message}, .* first run release")
 
-    def test_it_runs_0_5(self):
-        self.assert_exits(b"0.5.0", "nobody")
+    def test_it_runs_a_release_before_the_baseline(self):
+        self.assert_exits(b"0.8.0", "nobody runs release 0.8")
 
     def test_its_upgrade_from_0_5_is_not_finished(self):
-        self.assert_exits(peer.VERSION, "the cluster")
+        self.assert_exits(peer.VERSION, "the cluster is at release 0.5")
 
 
 class AttackTest(AdmissionCase):

@@ -86,7 +86,7 @@ def hello(member, name, port, cluster_id=None, version=VERSION):
     cluster_state = field(8, field(1, 1)) if cluster_id is None else field(9, fixed(3, cluster_id) + field(4, 2**40))
     url = field(1, b"127.0.0.1") + field(2, port)
     body = fixed(1, member) + field(2, name.encode()) + field(3, 1) + field(4, version) + field(5, url) + cluster_state
-    return handshake("hello", body) + (b"" if version == b"0.5.0" else handshake("located", b""))
+    return handshake("hello", body) + handshake("located", b"")
 
 
 # ---- connections ----

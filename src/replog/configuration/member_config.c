@@ -35,29 +35,34 @@ uint32_t member_config_release(const struct member_config *config)
     return release_of(config->version);
 }
 
-bool member_config_upgrades_from(const struct member_config *config, const char *subject, uint32_t release,
-                                 char text[static ERROR_TEXT_BYTES])
+bool member_config_accepts_peer(const struct member_config *config, const char *node_id, const char *version,
+                                char text[static ERROR_TEXT_BYTES])
 {
-    if (release == 0 || release >= release_of(config->oldest_release)) return true;
+    uint32_t release = release_of(version);
+    if (release == 0 || release >= release_of(config->oldest_peer_release)) return true;
+
     char name[RELEASE_TEXT_BYTES];
     release_format(release, name);
     snprintf(text, ERROR_TEXT_BYTES,
-             "%s is at release %s, but version %s only upgrades clusters at %s or later: first run "
-             "release %s on all nodes, and then `coracle upgrade finish`",
-             subject, name, config->version, config->oldest_release, config->oldest_release);
+             "%.100s runs release %s, but version %s only works with members of %s or later: first run release %s on "
+             "all nodes, and then `coracle upgrade finish`",
+             node_id, name, config->version, config->oldest_peer_release, config->oldest_peer_release);
     return false;
 }
 
 bool member_config_is_compatible(const struct member_config *config, const struct configuration *members,
                                  member_id self, char text[static ERROR_TEXT_BYTES])
 {
-    if (!member_config_upgrades_from(config, "the cluster", members->release, text)) return false;
-
     char release[RELEASE_TEXT_BYTES];
     const struct configured_member *listed = configuration_find(members, self);
     bool is_witness = member_config_self(config)->witness;
     release_format(members->release, release);
-    if (members->release > member_config_release(config)) {
+    if (members->release != 0 && members->release < release_of(config->oldest_release)) {
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "the cluster is at release %s, but version %s only upgrades clusters at %s or later: first run "
+                 "release %s on all nodes, and then `coracle upgrade finish`",
+                 release, config->version, config->oldest_release, config->oldest_release);
+    } else if (members->release > member_config_release(config)) {
         snprintf(text, ERROR_TEXT_BYTES,
                  "the cluster was upgraded to release %s, but this binary is version %s and cannot read all of its "
                  "data: start %s or a later release",
@@ -112,5 +117,6 @@ void member_config_defaults(struct member_config *config)
         .recover_flag = "",
         .version = "0",
         .oldest_release = "0",
+        .oldest_peer_release = "0",
     };
 }

@@ -73,8 +73,9 @@ struct member_config {
     bool lenient;
     bool names_initial_members; /* `members` comes from a file that an operator wrote for all nodes */
     time_ns steady_time;
-    const char *version;        /* of this binary, such as "0.6.1" */
-    const char *oldest_release; /* the oldest cluster release that this binary supports, such as "0.5" */
+    const char *version;             /* of this binary, such as "1.2.3" */
+    const char *oldest_release;      /* the oldest cluster release that this binary supports, such as "1.1" */
+    const char *oldest_peer_release; /* the oldest release that a peer's binary may have */
 };
 
 /* Returns this node's entry in config->members. */
@@ -92,9 +93,10 @@ void member_config_set_initial_policy(const struct member_config *config, const 
 
 /* Returns the newest cluster release that this binary supports (configuration.h). */
 uint32_t member_config_release(const struct member_config *config);
-/* Returns false if `release` is too old for this binary. `text` then begins with `subject`, and says what to run. */
-bool member_config_upgrades_from(const struct member_config *config, const char *subject, uint32_t release,
-                                 char text[static ERROR_TEXT_BYTES]);
+/* Returns true if this binary can work with the peer `node_id`, whose binary has this version. Otherwise writes the
+   reason and the remedy to `text`. */
+bool member_config_accepts_peer(const struct member_config *config, const char *node_id, const char *version,
+                                char text[static ERROR_TEXT_BYTES]);
 /* Checks that this node can run with the configuration `members`. Returns false, with an explanation in `text`, if:
    - this binary is too old or too new for the cluster's release;
    - the configuration and the settings disagree on whether `self` is a witness. */

@@ -147,8 +147,7 @@ bool member_was_removed(const struct member *member)
 static void member_check_fork_of_hello(struct member *member, const struct peer_identity *peer)
 {
     const struct peer_hello *hello = &peer->hello;
-    if (member->replog != NULL && peer_hello_cluster_id(hello) == member->state.cluster_id &&
-        hello->cluster.has_fork_id)
+    if (member->replog != NULL && peer_hello_cluster_id(hello) == member->state.cluster_id)
         member_meet_fork(member, peer, hello->cluster.fork_id);
 }
 
@@ -383,7 +382,7 @@ static enum handshake_state member_evaluate_peer(void *user, const struct peer_i
 {
     struct member *member = user;
     enum handshake_state state = membership_evaluate_peer(&member->membership, peer, rejection);
-    member_check_fork_of_hello(member, peer);
+    if (rejection->reason != ERR_OLD_MEMBERS) member_check_fork_of_hello(member, peer);
     /* An empty node gets no configuration from a cluster that is too old, so it goes by its contact's Hello. */
     bool is_contact =
         member->replog == NULL && peer->hello.cluster_state == PEER_IN_CLUSTER && peer->found_at.host[0] != 0;

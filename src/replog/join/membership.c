@@ -144,7 +144,6 @@ struct peer_hello membership_hello(const struct membership *membership)
         hello.cluster.cluster_token = state->cluster_token;
         hello.cluster.id = state->cluster_id;
         hello.cluster.members_index = membership_committed(membership)->index;
-        hello.cluster.has_fork_id = true;
         hello.cluster.fork_id = membership_committed(membership)->fork_id;
     } else if (membership_is_joining(membership)) {
         hello.cluster_state = PEER_JOINING;
@@ -180,10 +179,9 @@ struct admission_rules membership_rules(const struct membership *membership)
                                     .now_s = (uint64_t)(loop_wall_clock(loop) / TIME_NS_PER_S)};
 }
 
-/* A member of release 0.7 sends no fork ID, and so matches any. */
 static bool is_of_other_fork(const struct membership *membership, const struct peer_hello *hello)
 {
-    return hello->cluster.has_fork_id && hello->cluster.fork_id != membership_committed(membership)->fork_id;
+    return hello->cluster.fork_id != membership_committed(membership)->fork_id;
 }
 
 /* Returns true if the peer was removed from this cluster. Only the last few removals are on record. An older one shows
@@ -312,7 +310,7 @@ static enum handshake_state choose_handshake_state(const struct membership *memb
                                                    const struct peer_identity *peer, struct peer_reject *rejection)
 {
     const struct peer_hello *hello = &peer->hello;
-    if (!member_config_upgrades_from(membership->config, hello->node_id, release_of(hello->version), rejection->detail))
+    if (!member_config_accepts_peer(membership->config, hello->node_id, hello->version, rejection->detail))
         return reject_for(ERR_OLD_MEMBERS, rejection);
     if (!membership_has_log(membership)) return evaluate_peer_without_log(membership, peer, rejection);
 

@@ -56,7 +56,6 @@ struct peer_hello {
             /* The log index of the sender's committed configuration when it sent this Hello. */
             raft_index members_index;
             uint32_t fork_id; /* see recovery/fork.h */
-            bool has_fork_id; /* false if the sender runs release 0.7 */
         } cluster;
     };
 };

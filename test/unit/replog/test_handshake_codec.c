@@ -110,9 +110,6 @@ TEST(test_hello)
     assert_round_trip();
     assert_true(peer_hello_nonce(hello) == 5 && peer_hello_cluster_id(hello) == 7);
 
-    /* A cluster that has never forked has the fork ID 0, which differs from having none. */
-    hello->cluster.has_fork_id = true;
-    assert_round_trip();
     hello->cluster.fork_id = 9;
     assert_round_trip();
 }

@@ -456,14 +456,28 @@ TEST(test_forks_reject_each_other)
     end_with_log();
 }
 
-/* A cluster that was recovered under release 0.7 has a fork ID, which its members don't send until they are upgraded. */
-TEST(test_a_hello_without_a_fork_id_matches_any)
+/* The cluster's data may be older than the oldest binary that can be a peer. */
+TEST(test_a_peer_that_is_too_old_for_a_rolling_upgrade_is_rejected)
+{
+    begin_with_log(0);
+    config.oldest_release = "0.8";
+    config.oldest_peer_release = "0.9";
+    struct peer_identity peer = peer_of(2, CLUSTER);
+    peer.hello.member = 2;
+    strcpy(peer.hello.version, "0.8.0");
+    assert_verdict_with(&peer, HANDSHAKE_CLOSED, ERR_OLD_MEMBERS);
+    strcpy(peer.hello.version, "0.9.0");
+    assert_verdict_with(&peer, HANDSHAKE_COMPARING, ERR_OK);
+    end_with_log();
+}
+
+TEST(test_a_peer_of_another_fork_is_rejected)
 {
     begin_with_log(7);
     struct peer_identity peer = peer_of(2, CLUSTER);
     peer.hello.member = 2;
     assert_verdict_with(&peer, HANDSHAKE_CLOSED, ERR_WRONG_CLUSTER);
-    peer.hello.cluster.has_fork_id = false;
+    peer.hello.cluster.fork_id = 7;
     assert_verdict_with(&peer, HANDSHAKE_COMPARING, ERR_OK);
     end_with_log();
 }

@@ -364,7 +364,7 @@ uint64_t apply_entry(void *machine, struct replog_entry *entry)
     const struct command *command = entry->command;
     if (command != NULL) apply_command(kv, command, entry->awaited, &result);
 
-    /* The hash covers the store's result of a compaction, and not the client's, which differs in release 0.8. */
+    /* The hash covers the store's result of a compaction, and not the client's, which is derived from it below. */
     uint64_t hash = apply_hash_fold(entry->hash, entry->chain, &result);
     if (command != NULL) {
         if (command->kind == COMMAND_COMPACT)

@@ -119,7 +119,7 @@ void kv_snapshot_begin(void *machine, struct snapshot_header *header)
     kv->writes_snapshot = true;
     kv_snapshot_capture(kv, &kv->snapshot, header);
 
-    /* Backups omit this, so that an archiver of release 0.8 can still read them. */
+    /* Only a member's own snapshot has this chunk. A backup omits it. */
     if (kv->requested_compaction < header->floor && retention_tells_own_compactions_apart(kv))
         buffer_append_u64(&kv->snapshot.requested_compaction, (uint64_t)kv->requested_compaction);
 }

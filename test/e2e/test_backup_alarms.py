@@ -4,6 +4,7 @@ in test/unit/api/test_backup_status.c."""
 import json
 import subprocess
 
+from support import calls
 from support import cluster as e2e
 from support.archiver import Archiver, call
 from support.backup_reports import DRILL_FAILED, DRILL_PASSED, SAFE, UNRESTORABLE, report, send
@@ -115,6 +116,12 @@ class BackupAlarmsTest(e2e.TestCase):
         self.assertTrue(report(first, SAFE, "s3://a", age_s=1000))
         self.assertTrue(report(first, SAFE, "s3://a", age_s=980))
         e2e.wait_until(lambda: self.listed(second)["archives"][0]["safe_age_seconds"] < 1000, "the newer report is known")
+
+    def test_auth_status_records_no_report(self):
+        (node,) = self.started(1).nodes
+        response, _ = calls.first_grpc_response(node, "/etcdserverpb.Auth/AuthStatus", field(1003, field(1, SAFE) + field(2, b"s3://a") + field(4, 1)), {})
+        self.assertIsNotNone(response)
+        self.assertEqual(self.listed(node)["archives"], [])
 
     def test_who_may_report(self):
         (node,) = self.started(1, {"bcrypt-cost": 4}).nodes

@@ -157,10 +157,6 @@ def json_values(kind, new):
     return lambda name, value: new if type(value) is kind else value
 
 
-def json_field(field, new):
-    return lambda name, value: new if name == field else value
-
-
 PROTOBUF_LIES = {
     "no header": without(1),
     "no second field": without(2),
@@ -243,18 +239,6 @@ class HostileServerTest(e2e.TestCase):
         for (name, lie), command in itertools.product(REST_LIES.items(), REST_COMMANDS):
             with self.subTest(lie=name, command=command):
                 self.assert_harmless(self.run_through(command, rest=lie)[1])
-
-    def test_a_node_without_a_fork_id_is_on_no_side(self):
-        """A node of release 0.8 reports none, also while its cluster is being upgraded."""
-
-        def status(*fork_ids):
-            with contextlib.ExitStack() as stack:
-                proxies = [stack.enter_context(contextlib.closing(Proxy(self.node, rest=json_field("fork_id", one)))) for one in fork_ids]
-                done = e2e.coracle("status", "--endpoints=" + ",".join(proxy.endpoint for proxy in proxies))
-            return done.returncode, "different forks" in done.stdout
-
-        self.assertEqual(status(7, None), (0, False))
-        self.assertEqual(status(None, 7, 8), (1, True))
 
     def test_a_bundle_has_no_prefix_from_the_metrics_of_release_0_8(self):
         bundle = self.directory() / "report.tar"

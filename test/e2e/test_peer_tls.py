@@ -118,7 +118,7 @@ class Test(e2e.TestCase):
         (node,) = cluster.nodes
         self.assertIn(b"clients must use api_port", self.send_plaintext(node, b"GET / HTTP/1.1\r\n\r\n"))
         e2e.wait_until(lambda: "this is the peer port" in node.log(), "the log mentions the HTTP client")
-        e2e.wait_until(lambda: self.send_plaintext(node, bytes(64)) == b"" and "release 0.4" in node.log(), "the log mentions old nodes")
+        e2e.wait_until(lambda: self.send_plaintext(node, bytes(64)) == b"" and "must forward TCP" in node.log(), "the log mentions proxies")
         self.assert_rejected(node, peer_tls.context(certificate=False), "presented no certificate")
         self.assert_rejected(node, peer_tls.context(protocols=("h2",)), "didn't negotiate ALPN coracle-peer")
         done = e2e.coracle("get", "k", f"--endpoints=https://{node.rpc_host}:{node.rpc_port}", "--insecure-skip-verify")

@@ -220,8 +220,8 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
 /* ---- reading ---- */
 
 /*
- * Records the backup report that an AuthStatusRequest may carry (backup_status.h). Runs after the read barrier, and
- * again after the proposal, if any. Returns false if the call has failed or awaits a proposal.
+ * Records the backup report in the request, if it has one (backup_status.h). Runs after the read barrier, and again
+ * after the proposal, if any. Returns false if the call has failed or awaits a proposal.
  *
  * An archiver repeats its report, and needs a response even if the cluster can't accept writes. A restore drill reports
  * only once, so its call succeeds only if the report is committed.
@@ -262,20 +262,24 @@ static bool record_backup_report(struct etcd_call *call, enum error proposal_err
 
 static void auth_status_finish(struct etcd_call *call, const struct kv_result *result)
 {
-    const struct users *users = kv_users(call->api->kv);
-    enum error problem = call->awaited_request.caller.problem;
-    if (problem != ERR_OK) { /* anonymous callers are allowed, but invalid credentials aren't */
-        etcd_fail(call, etcd_error_of(problem));
-        return;
-    }
-    if (!record_backup_report(call, result->error)) return;
+    (void)result;
+    /* Anonymous callers are allowed, but invalid credentials aren't. */
+    if (etcd_fail_if(call, call->awaited_request.caller.problem)) return;
 
+    const struct users *users = kv_users(call->api->kv);
     Etcdserverpb__AuthStatusResponse response = ETCDSERVERPB__AUTH_STATUS_RESPONSE__INIT;
     response.enabled = users->enabled;
     response.authrevision = users->revision;
     etcd_append_header_now(call);
     protobuf_pack(&response.base, call->out);
     backup_quota_revision_encode(kv_prefix_quotas(call->api->kv)->revision, call->out);
+}
+
+/* The response is that of AuthStatus, from which an archiver learns that users or quotas have changed. */
+static void backup_report_finish(struct etcd_call *call, const struct kv_result *result)
+{
+    if (etcd_fail_if(call, call->awaited_request.caller.problem)) return;
+    if (record_backup_report(call, result->error)) auth_status_finish(call, result);
 }
 
 static void respond_with_names(struct etcd_call *call, const struct users_names *names)
@@ -387,11 +391,10 @@ static const struct etcd_method methods[] = {
     {ETCD_METHOD(etcdserverpb, "Auth/Authenticate", "auth/authenticate", authenticate), .begin = etcd_begin_read,
      .finish = authenticate_finish},
     READ("AuthStatus", "status", auth_status, auth_status_finish),
-    /* AuthStatus under a name that etcd doesn't know (backup_status.h). Release 0.8 sends its reports to AuthStatus. */
     {.path = "/coracle.Backups/Report",
      ETCD_MESSAGES(etcdserverpb, auth_status),
      .begin = etcd_begin_read,
-     .finish = auth_status_finish},
+     .finish = backup_report_finish},
     READ("UserGet", "user/get", auth_user_get, user_get_finish),
     READ("UserList", "user/list", auth_user_list, user_list_finish),
     READ("RoleGet", "role/get", auth_role_get, role_get_finish),

@@ -342,7 +342,7 @@ static void merge_members(struct cluster_load *load, const struct load_report *r
         bool has_responded = report != NULL && load_summary_decode(proto_bytes(report->summary), i, summary);
         json_append_format(load->out, ",{'node_id':%s,'responded':%hhd", reports[i].node_id, has_responded);
         if (has_responded) {
-            /* Release 0.7 reports no CPU time. */
+            /* If the CPU time isn't known, the estimated work stands in for it. */
             uint64_t busy_ns = summary->cpu_ns > 0 ? summary->cpu_ns : summary->totals[LOAD_WORK];
             json_append_format(load->out, ",'seconds':%u,'busy':%.3g", report->seconds,
                                ratio(busy_ns, (uint64_t)report->seconds * TIME_NS_PER_S));

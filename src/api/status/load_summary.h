@@ -44,7 +44,7 @@ enum load_shape {
     LOAD_DELETE_RANGE,
     LOAD_TXN,
     LOAD_WATCH,
-    /* These two are measured CPU time, and no requests. They have a method too, which release 0.7 shows. */
+    /* These two are measured CPU time, and no requests. */
     LOAD_PASSWORD,
     LOAD_HANDSHAKE,
     LOAD_SHAPE_COUNT

@@ -9,8 +9,7 @@
  *     cluster 1f at revision 90 checked=57; phase=2 from=90 to=90 last=6d1e newest=88:a3f0 newest=71:5c02
  *
  * Release 0.4 wrote only the first five words, where revision 0 means that a full sync is in progress. Such a
- * position outlives an upgrade until the mirror next writes. Release 0.5 ignores what follows these words up to the
- * semicolon.
+ * position outlives an upgrade until the mirror next writes.
  */
 #ifndef CORACLE_BACKUP_MIRROR_POSITION_H
 #define CORACLE_BACKUP_MIRROR_POSITION_H

@@ -163,7 +163,6 @@ bool node_view_read(const char *text, struct node_view *out)
     const json_t *root = node_view_parse(text, &arena);
     *out = (struct node_view){0};
     view_copy_text(root, "cluster_id", out->cluster_id, sizeof out->cluster_id);
-    out->has_fork_id = json_is_integer(json_object_get(root, "fork_id"));
     out->fork_id = (uint32_t)json_get_integer(root, "fork_id");
     view_copy_text(root, "version", out->version, sizeof out->version);
     view_copy_text(root, "cluster_release", out->cluster_release, sizeof out->cluster_release);
@@ -207,7 +206,7 @@ const char *node_view_query(struct session *session)
 
 bool node_views_are_divided(const struct node_view *a, const struct node_view *b)
 {
-    return strcmp(a->cluster_id, b->cluster_id) != 0 || (a->has_fork_id && b->has_fork_id && a->fork_id != b->fork_id);
+    return strcmp(a->cluster_id, b->cluster_id) != 0 || a->fork_id != b->fork_id;
 }
 
 bool node_view_json(const char *text, const char *endpoint, struct buffer *out)

@@ -27,7 +27,6 @@ struct member_view {
 
 struct node_view {
     char cluster_id[32];
-    bool has_fork_id; /* false if the node runs release 0.8 */
     uint32_t fork_id; /* a fork keeps the cluster ID, and draws a new fork ID */
     char version[32]; /* the version of the node's binary; "" if not reported */
     char cluster_release[32];

@@ -83,8 +83,8 @@ static void print_status_table(const struct node_view *view, const struct node_v
         if (member->behind_known) {
             snprintf(behind, sizeof behind, "%" PRIu64, member->entries_behind);
         } else if (member->match_known && view->leader[0] != '\0') {
-            /* entries_behind is unknown if the node runs an older release, or if the leader hasn't reported it yet.
-               Compute the lag from the match index instead. Without a leader, the commit index may be far too low. */
+            /* The leader hasn't reported entries_behind yet, so compute the lag from the match index. Without a leader,
+               the commit index may be far too low. */
             uint64_t entries = view->commit_index > member->match_index ? view->commit_index - member->match_index : 0;
             snprintf(behind, sizeof behind, "%" PRIu64, entries);
         }

@@ -139,8 +139,8 @@ static bool are_copies_of_one_member(const struct node_view *a, const struct nod
            strcmp(in_a->api_address, in_b->api_address) != 0;
 }
 
-/* The IDs don't always tell: two restores of one backup share them, and release 0.8 reports no fork ID. But two nodes
-   that both serve are up to date, so in one cluster they would agree on the leader, and on where a member runs. */
+/* The IDs don't always tell, because two restores of one backup share them. But two nodes that both serve are up to
+   date, so in one cluster they would agree on the leader, and on where a member runs. */
 static bool serve_separately(const struct surveyed_endpoint *a, const struct surveyed_endpoint *b)
 {
     return a->serves && b->serves &&
@@ -150,8 +150,7 @@ static bool serve_separately(const struct surveyed_endpoint *a, const struct sur
 
 static bool is_on_same_side(const struct surveyed_endpoint *a, const struct surveyed_endpoint *b)
 {
-    return strcmp(a->view.cluster_id, b->view.cluster_id) == 0 && a->view.has_fork_id == b->view.has_fork_id &&
-           a->view.fork_id == b->view.fork_id && !serve_separately(a, b);
+    return !node_views_are_divided(&a->view, &b->view) && !serve_separately(a, b);
 }
 
 /* Appends a sentence with endpoints[first] and the later endpoints on its side, unless they are listed already. */
@@ -160,12 +159,7 @@ static void append_side(const struct survey *survey, uint32_t first, bool is_lis
     const struct surveyed_endpoint *side = &survey->endpoints[first];
     if (is_listed[first]) return;
 
-    buffer_append_format(out, "Cluster %s, ", side->view.cluster_id);
-    if (side->view.has_fork_id) {
-        buffer_append_format(out, "fork %u", side->view.fork_id);
-    } else {
-        buffer_append_string(out, "unknown fork");
-    }
+    buffer_append_format(out, "Cluster %s, fork %u", side->view.cluster_id, side->view.fork_id);
     for (uint32_t i = first; i < survey->endpoint_count; i++) {
         const struct surveyed_endpoint *endpoint = &survey->endpoints[i];
         if (i != first && (is_listed[i] || !is_on_same_side(endpoint, side))) continue;

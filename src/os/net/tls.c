@@ -24,9 +24,7 @@
 #define RECORDS_PER_KEY (1u << 23) /* TLS records sent between key updates; AES-GCM allows 2^24.5 (RFC 8446 §5.5) */
 
 #define NO_TLS_TEXT "the server doesn't use TLS; connect without TLS, or give the server a certificate"
-#define NO_PEER_TLS_TEXT                                                                                               \
-    "the peer doesn't use TLS; a proxy between members must forward TCP, not HTTP, and a node of release 0.4 "         \
-    "or older must be upgraded"
+#define NO_PEER_TLS_TEXT "the peer doesn't use TLS; a proxy between members must forward TCP, not HTTP"
 #define NO_PEER_PROTOCOL_TEXT                                                                                          \
     "the peer isn't a member: it didn't negotiate ALPN " OS_TLS_PEER_PROTOCOL                                          \
     "; members use rpc_port, clients use api_port"

@@ -52,8 +52,7 @@ enum memory_level {
     MEMORY_OK = 0,
     MEMORY_TIGHT = 1, /* the member shouldn't be given leadership */
     MEMORY_FULL = 2,  /* a leader transfers leadership if a quorum is at MEMORY_OK */
-    /* Like MEMORY_FULL for the log. A leader reads a level that it doesn't know as the highest that it knows, so release
-       0.7 takes this one for MEMORY_FULL. */
+    /* Like MEMORY_FULL for the log. A leader reads a level that it doesn't know as the highest that it knows. */
     MEMORY_EXCEEDED = 3,
 };
 

@@ -4,7 +4,7 @@
     CORACLE_BINARY=PATH ./dev python test/e2e/data/make.py
 
 Run it once for each release, and add to the story whatever the release stores in a new way. Never change the fixtures of a published release.
-Those of 0.4 come from commit 359bd893.
+Those of older releases were made by this script as it was in commit 6dbbdd9c; those of 0.4 with the binary of commit 359bd893.
 
 RELEASE/open.tar.xz is from a cluster without protection, and RELEASE/protected.tar.xz from one with users and a cluster secret. Each has:
 
@@ -36,9 +36,6 @@ from support.archiver import Archiver, next_second
 from support.upgrades import THIS_RELEASE
 
 HERE = pathlib.Path(__file__).resolve().parent
-IS_0_4 = THIS_RELEASE == "0.4"
-IS_BEFORE_0_9 = THIS_RELEASE in ("0.4", "0.5", "0.6", "0.7", "0.8")
-BASE_BACKUPS = "full_copies" if IS_BEFORE_0_9 else "base_backups"  # a field of `archive check`
 HISTORY_BYTES = 1 << 20
 CLOCK_OFFSET_S = calendar.timegm((2020, 2, 2, 12, 0, 0)) - int(time.time())
 # The cluster records the archive's absolute path and, outside of containers, its host. Neither belongs in the repository.
@@ -109,8 +106,8 @@ class Maker(e2e.TestCase):
     def wait_until_archived(self, archiver, base_backup_count):
         def is_archived():
             done = e2e.coracle("archive", "check", TARGET, "--json", *self.encryption)
-            report = json.loads(done.stdout) if done.returncode == 0 else {BASE_BACKUPS: 0}
-            return report[BASE_BACKUPS] == base_backup_count and report["spans"][-1]["last_revision"] == self.revision()
+            report = json.loads(done.stdout) if done.returncode == 0 else {"base_backups": 0}
+            return report["base_backups"] == base_backup_count and report["spans"][-1]["last_revision"] == self.revision()
 
         archiver.wait_until(is_archived, "the archive has everything")
 
@@ -123,7 +120,7 @@ class Maker(e2e.TestCase):
             "time": second,
             "kvs": self.json("get", "", "--prefix", "-w", "json")["kvs"],
             "leases": dict(self.leases),
-            "quotas": [] if IS_0_4 else self.json("quota", "list", "--json")["quotas"],
+            "quotas": self.json("quota", "list", "--json")["quotas"],
         }
 
     def archiver(self, *flags):
@@ -155,8 +152,7 @@ class Maker(e2e.TestCase):
         out = self.directory()
         os.chdir(out)
         self.settings, self.login, self.encryption, self.leases, contents = {"bcrypt-cost": 4}, [], [], {}, {}
-        if not IS_BEFORE_0_9:
-            self.settings["history-bytes"] = HISTORY_BYTES
+        self.settings["history-bytes"] = HISTORY_BYTES
         if is_protected:
             self.settings["cluster-secret-file"] = e2e.write_secret(out / "secret")
             self.encryption = [f"--key-file={e2e.write_secret(out / 'archive.key')}"]
@@ -169,25 +165,22 @@ class Maker(e2e.TestCase):
 
         self.write("first", 10**8)
         self.coracle("compact", self.revision() - 3)
-        if not IS_0_4:
-            contents["abandoned"] = self.write_first_timeline()
-        base_backup_count = 1 if IS_0_4 else 2
-        archiver = self.archiver(*([] if IS_0_4 else ["--new-timeline=2"]))
+        contents["abandoned"] = self.write_first_timeline()
+        base_backup_count = 2
+        archiver = self.archiver("--new-timeline=2")
         self.wait_until_archived(archiver, base_backup_count)
-        if not IS_BEFORE_0_9:
-            self.exceed_history_limit()
+        self.exceed_history_limit()
         self.write("early", 3 * 10**8)
         self.wait_until_archived(archiver, base_backup_count)
         contents["earlier"] = self.state()
 
         for node in self.members.nodes:
             self.assertEqual(node.request("POST", "/v1/snapshot").status, 200)
-        if not IS_0_4:
-            self.coracle("put", "changing", "before the quota")  # a quota has no revision, and would count as part of the state `earlier`
-            self.coracle("quota", "set", "late/*/", "--bytes=1MiB")
-            base_backup_count += 1
-            self.wait_until_archived(archiver, base_backup_count)
-            self.assertEqual([archive["target"] for archive in self.json("archive", "list", "--json")["archives"]], [TARGET])
+        self.coracle("put", "changing", "before the quota")  # a quota has no revision, and would count as part of the state `earlier`
+        self.coracle("quota", "set", "late/*/", "--bytes=1MiB")
+        base_backup_count += 1
+        self.wait_until_archived(archiver, base_backup_count)
+        self.assertEqual([archive["target"] for archive in self.json("archive", "list", "--json")["archives"]], [TARGET])
         self.write("late", 4 * 10**8)
         self.wait_until_archived(archiver, base_backup_count)
         contents["now"] = self.state()

@@ -123,7 +123,7 @@ annotations:
 {{- end }}
 {{- end }}
 
-{{/* ==== Values that the chart of 0.5 lacked. `helm upgrade --reuse-values` leaves them without their defaults ==== */}}
+{{/* ==== Values that may lack their defaults, after `helm upgrade --reuse-values` from a chart that didn't have them ==== */}}
 
 {{/* Takes (list $ NAME). Returns the JSON of {"value": global.NAME}, or of {} if the release ignores it. */}}
 {{- define "coracle.global" -}}

@@ -46,8 +46,7 @@
 {{- fail (printf "the Secret %s lacks root's password, and the release's data wouldn't accept a new one. Set auth.existingSecret or auth.rootPassword; any password will do if there is no data. If it is lost, and a pod still runs, first choose another: kubectl -n %s exec -it %s-0 -- coracle user passwd root" $name .Release.Namespace $name) }}
 {{- end }}
 {{- end }}
-{{- /* The chart of 0.6 has the file in NAME-provision. */}}
-{{- $declared := or (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-users")) (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-provision")) }}
+{{- $declared := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-users") }}
 {{- $provisioned := dig "data" "provision.json" "" $declared }}
 {{- range .Values.users }}
 {{- $secret := include "coracle.userSecret" (list $ .) }}

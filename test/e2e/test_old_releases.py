@@ -293,7 +293,7 @@ class Inventory(unittest.TestCase):
     def test_every_release_since_0_4_has_fixtures(self):
         headings = [line.split()[1].strip("[]") for line in (e2e.REPOSITORY / "CHANGELOG.md").read_text().splitlines() if line.startswith("## ")]
         published = {heading.rpartition(".")[0] for heading in headings if heading != "Unreleased"}
-        expected = {release for release in published if numbers(release) >= (0, 4)} | {"0.4", THIS_RELEASE}
+        expected = {"0.4", "0.5", "0.6", "0.7", "0.8", *published, THIS_RELEASE}  # the changelog begins with 0.9
         self.assertEqual(set(RELEASES), expected, "run test/e2e/data/make.py")
 
 

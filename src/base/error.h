@@ -85,7 +85,7 @@
     /* alarms */ \
     X(ERR_QUOTA,                  "quota_exceeded",          "the storage quota is exceeded; puts are rejected",                    507,  8, false, SCOPE_REQUEST) \
     /* releases */ \
-    X(ERR_OLD_MEMBERS,            "old_members",             "a member is unreachable or runs an older release; see `coracle status`", 409,  9, false, SCOPE_REQUEST) \
+    X(ERR_OLD_MEMBERS,            "old_members",             "a member is unreachable or runs an older release",                       409,  9, false, SCOPE_REQUEST) \
     /* users */ \
     X(ERR_ANONYMOUS,              "no_user",                 "authentication is enabled, but the request has no credentials",       401,  3, false, SCOPE_REQUEST) \
     X(ERR_BAD_AUTH_TOKEN,         "bad_token",               "the auth token is invalid or has expired",                            401, 16, false, SCOPE_REQUEST) \

@@ -171,17 +171,15 @@ static struct os_tls_settings tls_settings(const struct remote_tls *given, const
     };
 }
 
-/* Prints why a client can't be set up. If that is about a file that a variable names, says so: the user may have
-   forgotten the variable. */
+/* Prints why a client can't be set up, and which files come from variables: the user may have forgotten a variable. */
 static void report_setup_failure(const struct remote_tls *tls, const char *text)
 {
+    cli_error("%s", text);
     const char *names[] = {"CACERT", "CERT", "KEY"}, *paths[] = {tls->ca_file, tls->certificate, tls->key};
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
-        if (paths[i] == NULL || paths[i] != getenv_connection_setting(names[i]) || !strstr(text, paths[i])) continue;
-        cli_fail(CLI_USAGE, "%s (the path is from CORACLE_%s or ETCDCTL_%s)", text, names[i], names[i]);
-        return;
+        if (paths[i] != NULL && paths[i] == getenv_connection_setting(names[i]))
+            cli_error("the path %s is from CORACLE_%s or ETCDCTL_%s", paths[i], names[i], names[i]);
     }
-    cli_fail(CLI_USAGE, "%s", text);
 }
 
 bool remote_tls_new(const struct remote_options *options, const char *protocol, struct os_tls **out)
@@ -251,32 +249,19 @@ void remote_append_etcdctl_flags(const struct remote_options *options, const cha
     buffer_free(&problem);
 }
 
-bool remote_flags_apply_to(const char *command)
+/* Appends the clause that ends an error message. */
+static void append_suggestion(const struct remote_options *options, const struct suggestion *suggestion,
+                              struct buffer *out)
 {
-    static const char program[] = "coracle ";
-    static const char *const without_flags[] = {"cert",    "cluster", "debug",   "etcd",    "etcdctl",
-                                                "etcdutl", "help",    "recover", "restore", "serve"};
-    if (strncmp(command, program, strlen(program)) != 0) return false;
-    const char *name = command + strlen(program);
-    for (size_t i = 0; i < ARRAY_COUNT(without_flags); i++) {
-        if (bytes_equal(bytes_of(name, strcspn(name, " `")), bytes_of_string(without_flags[i]))) return false;
+    buffer_append_format(out, "; %s`coracle %s", suggestion->effect == NULL ? "see " : "", suggestion->command);
+    if (suggestion->argument[0] != '\0') {
+        buffer_append_byte(out, ' ');
+        terminal_append_shell_word(out, suggestion->argument);
     }
-    return true;
-}
-
-char *remote_complete_commands(const struct remote_options *options, const char *message)
-{
-    struct buffer out = {0};
-    const char *opening, *closing;
-    while ((opening = strchr(message, '`')) != NULL && (closing = strchr(opening + 1, '`')) != NULL) {
-        buffer_append(&out, message, (size_t)(closing - message));
-        if (remote_flags_apply_to(opening + 1)) remote_append_flags(options, &out);
-        buffer_append_byte(&out, '`');
-        message = closing + 1;
-    }
-    char *completed = mem_format("%s%s", buffer_string(&out), message);
-    buffer_free(&out);
-    return completed;
+    if (suggestion->flag != NULL) buffer_append_format(out, " %s", suggestion->flag);
+    remote_append_flags(options, out);
+    buffer_append_byte(out, '`');
+    if (suggestion->effect != NULL) buffer_append_format(out, " %s", suggestion->effect);
 }
 
 /* ---- sessions ---- */
@@ -326,21 +311,25 @@ static void print_endpoints_origin(const struct remote_options *options)
     }
 }
 
-int remote_print_failure(const struct remote_options *options, enum error error, const char *endpoint, const char *text)
+int remote_print_failure(const struct remote_options *options, enum error error, const char *endpoint, const char *text,
+                         const struct suggestion *suggestion)
 {
     /* Omit the endpoint for a network error, whose message already names each endpoint that was tried. */
     const char *where = error != ERR_NETWORK && endpoint[0] != '\0' ? endpoint : NULL;
     bool json = remote_format(options) != REMOTE_TEXT;
-    char *message = remote_complete_commands(options, text != NULL ? text : error_text(error));
-    int exit_code = cli_print_failure(json, error, where, message);
-    mem_free(message);
+    struct buffer message = {0};
+    buffer_append_string(&message, text != NULL ? text : error_text(error));
+    if (suggestion != NULL && suggestion->command != NULL) append_suggestion(options, suggestion, &message);
+    int exit_code = cli_print_failure(json, error, where, buffer_string(&message));
+    buffer_free(&message);
     if (error == ERR_NETWORK && !json) print_endpoints_origin(options);
     return exit_code;
 }
 
 int remote_fail_with(const struct session *session, enum error error, const char *text)
 {
-    return remote_print_failure(session_options_of(session)->context, error, session_endpoint(session), text);
+    return remote_print_failure(session_options_of(session)->context, error, session_endpoint(session), text,
+                                error == session_error(session) ? session_suggestion(session) : NULL);
 }
 
 int remote_fail(const struct session *session, const char *what)

@@ -132,10 +132,6 @@ void remote_append_flags(const struct remote_options *options, struct buffer *ou
 /* Appends the flags with which `coracle etcdctl` reaches this one endpoint. It doesn't read Coracle's variables, so these
    include what came from them. */
 void remote_append_etcdctl_flags(const struct remote_options *options, const char *endpoint, struct buffer *out);
-/* Returns true if `command` is a `coracle` command that takes the connection flags. */
-bool remote_flags_apply_to(const char *command);
-/* Returns a copy of `message` in which each such command between backticks has the flags; owned by the caller. */
-char *remote_complete_commands(const struct remote_options *options, const char *message);
 
 /* Parses the endpoints into `out`, which must hold CLIENT_ENDPOINTS_MAX, and returns their count. On failure, prints
    the error and returns 0; the command then exits with CLI_USAGE. */
@@ -153,8 +149,8 @@ struct session *remote_connect(const struct remote_options *options, bool signal
 int remote_fail(const struct session *session, const char *what);
 /* Like remote_fail, for an error that the caller found in a response. `text` defaults to error_text(error). */
 int remote_fail_with(const struct session *session, enum error error, const char *text);
-/* Like remote_fail_with, without a session. `endpoint` has reported the error, or is "". */
-int remote_print_failure(const struct remote_options *options, enum error error, const char *endpoint,
-                         const char *text);
+/* Like remote_fail_with, without a session. `endpoint` has reported the error, or is "". `suggestion` may be NULL. */
+int remote_print_failure(const struct remote_options *options, enum error error, const char *endpoint, const char *text,
+                         const struct suggestion *suggestion);
 
 #endif

@@ -195,8 +195,7 @@ void client_endpoints_explain(const struct client_endpoints *endpoints, struct b
         [CLIENT_CONNECTION_REFUSED] =
             "connection refused; check that a node is running there, and that this is its client port",
         [CLIENT_UNREACHABLE] = "unreachable; the host is down, or a firewall or route blocks the connection",
-        [CLIENT_SILENT] = "connected, but no response; the node is waiting for a leader (see `coracle status`), is "
-                          "hung, or isn't Coracle",
+        [CLIENT_SILENT] = "connected, but no response; the node is waiting for a leader, is hung, or isn't Coracle",
         [CLIENT_CLOSED_BY_PEER] =
             "connection closed without a response; the node may be shutting down, or isn't Coracle",
         [CLIENT_PEER_PORT] = "this is the peer port (rpc_port); clients must use api_port",

@@ -138,6 +138,13 @@ class Commands(CommandLine):
             return re.search(pattern, done.stdout + done.stderr)[1]
 
         self.assertEqual(self.paste(suggested(r"`(coracle .*?)`", "user", "get", "nobody")), "root\n")
+        self.paste(suggested(r"`(coracle quota list.*?)`", "quota", "remove", "nothing/"))
+        self.paste(suggested(r"`(coracle archive list.*?)`", "archive", "forget", "--last-backup"))
+        e2e.coracle("role", "add", "head cook", *flags)
+        self.paste(suggested(r"`(coracle role get.*?)`", "role", "revoke-permission", "head cook", "menu"))
+
+        # A name that looks like a command is only a name.
+        self.assertIn('user "`coracle status`" not found', e2e.coracle("user", "get", "`coracle status`", *flags).stderr)
 
         revision = json.loads(e2e.coracle("put", "menu/soup", "tomato", "--json", *flags).stdout)["revision"]
         e2e.coracle("put", "menu/soup", "onion", *flags)

@@ -56,7 +56,7 @@ class Selection(Case):
         # The variable selects the cluster in any directory, and a TLS flag replaces the cluster's file.
         self.assertEqual(self.coracle("get", "boat", PATIENT, cwd="/", CORACLE_CLUSTER_DIR=str(self.cluster_dir)), "coracle\n")
         self.assertIn("absent.crt", self.coracle("get", "boat", "--cacert=absent.crt", code=2))
-        self.assertRegex(self.coracle("get", "boat", code=2, CORACLE_CERT="absent.crt"), "absent.crt .*the path is from CORACLE_CERT")
+        self.assertRegex(self.coracle("get", "boat", code=2, CORACLE_CERT="absent.crt"), "absent.crt .*\n.*the path absent.crt is from CORACLE_CERT")
 
         # Another cluster gets none of these files: it is reached without TLS.
         other = self.cluster(1).start()

@@ -22,7 +22,6 @@
 #include "cli/cluster/survey.h"
 #include "cli/run/local_cluster.h"
 #include "cli/terminal.h"
-#include "client/blocking/response_check.h"
 #include "codec/json.h"
 #include "node/config.h"
 
@@ -298,8 +297,8 @@ static int write_report(void *user, struct new_file *tar)
 #define TEXT_INDENT 9
 #define TEXT_END 100
 
-/* Prints the text indented and word-wrapped. */
-static void print_wrapped(const char *text)
+/* Appends the text indented and word-wrapped. */
+static void append_wrapped(const char *text, struct buffer *out)
 {
     size_t width = TEXT_END - TEXT_INDENT;
     while (text[0] != '\0') {
@@ -309,41 +308,54 @@ static void print_wrapped(const char *text)
             while (size > 0 && text[size] != ' ') size--;
             if (size == 0) size = width;
         }
-        printf("%*s%.*s\n", TEXT_INDENT, "", (int)size, text);
+        buffer_append_format(out, "%*s%.*s\n", TEXT_INDENT, "", (int)size, text);
         text += size;
         text += strspn(text, " ");
     }
 }
 
-/* Prints the shell command that a node suggests. The node is untrusted, so a command that has any shell syntax besides
-   single quotes is quoted as a whole. The operator can still read it, but a shell treats it as a single word, so
-   pasting it is harmless. */
-static void print_suggested_command(const struct remote_options *options, const char *command)
+/* A node also suggests other programs, and three commands that work on local files. */
+static bool takes_connection_flags(const char *command)
 {
-    struct buffer text = {0};
-    if (terminal_is_plain_for_shell(command, " '")) {
-        buffer_append_string(&text, command);
-        if (remote_flags_apply_to(command)) remote_append_flags(options, &text);
-    } else {
-        terminal_append_shell_word(&text, command);
-    }
-    printf("%*s$ %.*s\n", TEXT_INDENT, "", (int)text.size, (const char *)text.data);
-    buffer_free(&text);
+    char name[16];
+    if (sscanf(command, "coracle %15s", name) != 1) return false;
+    return strcmp(name, "cert") != 0 && strcmp(name, "cluster") != 0 && strcmp(name, "recover") != 0;
 }
 
-static void print_diagnostics(const struct remote_options *options, const json_t *response)
+/* Appends the shell command that a node suggests. The node is untrusted, so a command that has any shell syntax besides
+   single quotes is quoted as a whole. The operator can still read it, but a shell treats it as a single word, so
+   pasting it is harmless. */
+static void append_suggested_command(const struct remote_options *options, const char *command, struct buffer *out)
 {
-    printf("%s\n", json_get_text(response, "sentence"));
-    size_t index;
-    const json_t *diagnostic;
-    json_array_foreach (json_object_get(response, "findings"), index, diagnostic) {
-        printf("\n%-*s%s\n", TEXT_INDENT, json_get_text(diagnostic, "level"), json_get_text(diagnostic, "what"));
-        print_wrapped(json_get_text(diagnostic, "why"));
-        const char *command = json_get_text(diagnostic, "command");
-        /* A node of release 0.8 suggests a fork even if it is only cut off. The dry run explains the risk. */
-        if (strstr(command, "recover --run") != NULL) command = "coracle recover";
-        if (command[0] != '\0') print_suggested_command(options, command);
+    buffer_append_format(out, "%*s$ ", TEXT_INDENT, "");
+    if (terminal_is_plain_for_shell(command, " '")) {
+        buffer_append_string(out, command);
+        if (takes_connection_flags(command)) remote_append_flags(options, out);
+    } else {
+        terminal_append_shell_word(out, command);
     }
+    buffer_append_byte(out, '\n');
+}
+
+static void append_diagnostic_text(const char *level, const char *what, const char *why, struct buffer *out)
+{
+    buffer_append_format(out, "\n%-*s%s\n", TEXT_INDENT, level, what);
+    append_wrapped(why, out);
+}
+
+/* Appends a diagnostic from a node's report, as text or to a JSON array. */
+static void append_reported(const struct remote_options *options, const json_t *reported, struct buffer *out)
+{
+    if (options->json) {
+        json_append_format(out, ",");
+        json_append_value(out, reported, "");
+        return;
+    }
+
+    append_diagnostic_text(json_get_text(reported, "level"), json_get_text(reported, "what"),
+                           json_get_text(reported, "why"), out);
+    const char *command = json_get_text(reported, "command");
+    if (command[0] != '\0') append_suggested_command(options, command, out);
 }
 
 /* ---- the verdict: the best endpoint's report, merged with the survey's diagnostics ---- */
@@ -391,26 +403,28 @@ static int append_verdict_diagnostics(const struct survey *survey, struct buffer
         size_t index;
         const json_t *reported;
         json_array_foreach (json_object_get(report, "findings"), index, reported) {
-            if (level_of(json_get_text(reported, "level")) != level) continue;
-            json_append_format(out, ",");
-            json_append_value(out, reported, "");
+            if (level_of(json_get_text(reported, "level")) == level) append_reported(survey->options, reported, out);
         }
         for (uint32_t i = 0; i < survey->diagnostic_count; i++) {
             const struct survey_diagnostic *own = &survey->diagnostics[i];
             if (level_of(own->level) != level || (explained != NULL && own->endpoint == explained)) continue;
-            survey_append_json(own, out);
+            if (survey->options->json) {
+                survey_append_json(own, out);
+            } else {
+                append_diagnostic_text(own->level, own->what, own->why, out);
+            }
             worst = MAX(worst, level);
         }
     }
     return worst;
 }
 
-/* Appends the verdict in the format of GET /v1/findings. Returns its level. */
-static int append_verdict(const struct survey *survey, struct buffer *out)
+/* With --json, prints the verdict in the format of GET /v1/findings. Returns the exit code. */
+static int print_verdict(const struct survey *survey)
 {
     const json_t *report = verdict_report(survey), *obstacle = json_object_get(report, "obstacle");
-    struct buffer sentence = {0}, diagnostics = {0};
-    buffer_append_byte(&diagnostics, '[');
+    struct buffer sentence = {0}, diagnostics = {0}, out = {0};
+    if (survey->options->json) buffer_append_byte(&diagnostics, '[');
     int own_level = append_verdict_diagnostics(survey, &diagnostics);
     int reported_level = report != NULL ? level_of(json_get_text(report, "level")) : LEVEL_WARNING;
     int level = survey->best->serves ? MAX(own_level, reported_level) : LEVEL_BAD;
@@ -418,32 +432,25 @@ static int append_verdict(const struct survey *survey, struct buffer *out)
     if (level == LEVEL_WARNING && reported_level == LEVEL_NOTE)
         buffer_append_string(&sentence, " But an endpoint needs attention.");
 
-    json_append_format(out, "{'sentence':%s,'level':%s", buffer_string(&sentence), levels[level]);
-    if (obstacle != NULL) {
-        json_append_format(out, ",'obstacle':");
-        json_append_value(out, obstacle, "");
+    if (survey->options->json) {
+        json_append_format(&out, "{'sentence':%s,'level':%s", buffer_string(&sentence), levels[level]);
+        if (obstacle != NULL) {
+            json_append_format(&out, ",'obstacle':");
+            json_append_value(&out, obstacle, "");
+        }
+        buffer_append_format(&out, ",\"findings\":%s]}\n", buffer_string(&diagnostics));
+    } else {
+        buffer_append_format(&out, "%s\n%s", buffer_string(&sentence), buffer_string(&diagnostics));
+        if (report != NULL) {
+            buffer_append_format(
+                &out, "\nReported by %s.%s\n", survey->best->address,
+                survey->best->serves ? "" : " If other nodes are running, check them too, with --endpoints.");
+        }
     }
-    buffer_append_format(out, ",\"findings\":%s]}\n", buffer_string(&diagnostics));
+    cli_print_and_free(&out);
     buffer_free(&sentence);
     buffer_free(&diagnostics);
-    return level;
-}
-
-static int print_verdict(const struct survey *survey, struct arena *arena)
-{
-    struct buffer verdict = {0};
-    int exit_code = append_verdict(survey, &verdict) == LEVEL_NOTE ? CLI_OK : CLI_FAILED;
-    if (survey->options->json) {
-        cli_print_and_free(&verdict);
-        return exit_code;
-    }
-
-    print_diagnostics(survey->options, response_parse_json(buffer_string(&verdict), arena));
-    buffer_free(&verdict);
-    if (verdict_report(survey) == NULL) return exit_code;
-    printf("\nReported by %s.%s\n", survey->best->address,
-           survey->best->serves ? "" : " If other nodes are running, check them too, with --endpoints.");
-    return exit_code;
+    return level == LEVEL_NOTE ? CLI_OK : CLI_FAILED;
 }
 
 /* ---- if no node sends a report ---- */
@@ -473,7 +480,7 @@ static int diagnose(struct call_run *run)
     if (survey == NULL) return CLI_USAGE;
     bool has_verdict = survey->is_divided;
     for (uint32_t i = 0; i < survey->endpoint_count; i++) has_verdict |= survey->endpoints[i].report != NULL;
-    if (has_verdict) return print_verdict(survey, &run->arena);
+    if (has_verdict) return print_verdict(survey);
 
     int exit_code = survey_fail(survey);
     if (exit_code == CLI_UNAVAILABLE && !run->remote.json) {

@@ -40,8 +40,9 @@ static void query_nodes_on_close(void *user, const struct client_outcome *outcom
     response->error = outcome->error;
     if (response->text == NULL) {
         struct buffer advice = {0};
+        struct suggestion ignored;
         const struct client_credentials *who = &session_options_of(call->session)->credentials;
-        bool has_advice = rejection_explain_rest(outcome->error, who, "GET", call->path, &advice);
+        bool has_advice = rejection_explain_rest(outcome->error, who, "GET", call->path, &advice, &ignored);
         response->text = copy_as_string(has_advice ? buffer_bytes(&advice) : outcome->text);
         buffer_free(&advice);
     }

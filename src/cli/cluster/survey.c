@@ -301,7 +301,7 @@ int survey_fail(const struct survey *survey)
             const struct survey_diagnostic *diagnostic = &survey->diagnostics[i];
             if (diagnostic->endpoint != best) cli_error("%s. %s", diagnostic->what, diagnostic->why);
         }
-        return remote_print_failure(survey->options, best->error, best->address, best->error_text);
+        return remote_print_failure(survey->options, best->error, best->address, best->error_text, NULL);
     }
 
     /* The text of a network error names its endpoint. */
@@ -309,7 +309,7 @@ int survey_fail(const struct survey *survey)
     buffer_append_string(&text, SESSION_UNREACHABLE_TEXT);
     for (uint32_t i = 0; i < survey->endpoint_count; i++)
         buffer_append_format(&text, "%s%s", i == 0 ? ": " : " | ", survey->endpoints[i].error_text);
-    int exit_code = remote_print_failure(survey->options, ERR_NETWORK, "", buffer_string(&text));
+    int exit_code = remote_print_failure(survey->options, ERR_NETWORK, "", buffer_string(&text), NULL);
     buffer_free(&text);
     return exit_code;
 }

@@ -35,8 +35,9 @@ static int run_auth_enable(struct call_run *run)
     }
     bool lacks_root = response == NULL && strstr(session_error_text(run->session), "root user does not exist") != NULL;
     if (lacks_root && !run->as_etcdctl) {
-        return remote_fail_with(run->session, ERR_USER_NOT_FOUND,
-                                "the root user doesn't exist; create it with `coracle user add root`");
+        const struct suggestion add_root = {.command = "user add root", .effect = "creates it"};
+        return remote_print_failure(&run->remote, ERR_USER_NOT_FOUND, session_endpoint(run->session),
+                                    "the root user doesn't exist", &add_root);
     }
     if (response == NULL) return call_fail(run);
     run->format = CALL_SIMPLE; /* etcdctl ignores -w for this response */

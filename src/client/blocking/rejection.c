@@ -120,8 +120,16 @@ static const char *rest_read_operation(const char *path)
     return NULL;
 }
 
+static struct suggestion suggest(const char *command, const char *argument, const char *effect)
+{
+    struct suggestion suggestion = {.command = command, .effect = effect};
+    text_format(suggestion.argument, sizeof suggestion.argument, "%s", argument);
+    return suggestion;
+}
+
 /* `operation` is NULL if only the root role permits the request. */
-static void append_denial(const struct client_credentials *who, const char *operation, struct buffer *out)
+static void append_denial(const struct client_credentials *who, const char *operation, struct buffer *out,
+                          struct suggestion *suggestion)
 {
     if (who->user != NULL) {
         buffer_append_format(out, "user \"%s\" may not ", who->user);
@@ -130,7 +138,8 @@ static void append_denial(const struct client_credentials *who, const char *oper
     }
     buffer_append_string(out, operation != NULL ? operation : "do this; it requires the root role");
     if (operation != NULL && who->user != NULL) {
-        buffer_append_format(out, "; `coracle user get %s --detail` shows the user's permissions", who->user);
+        *suggestion = suggest("user get", who->user, "shows the user's permissions");
+        suggestion->flag = "--detail";
     }
 }
 
@@ -147,14 +156,16 @@ static const char *request_string_field(const ProtobufCMessage *request, const c
 }
 
 bool rejection_explain(enum error error, const struct client_credentials *who, enum client_method method,
-                       const ProtobufCMessage *request, struct buffer *out)
+                       const ProtobufCMessage *request, struct buffer *out, struct suggestion *suggestion)
 {
+    *suggestion = (struct suggestion){0};
     const char *user = request_string_field(request, "user", "name"),
                *role = request_string_field(request, "role", "name");
     switch (error) {
     case ERR_DENIED: {
         struct buffer operation = {0};
-        append_denial(who, append_operation(method, request, &operation) ? buffer_string(&operation) : NULL, out);
+        append_denial(who, append_operation(method, request, &operation) ? buffer_string(&operation) : NULL, out,
+                      suggestion);
         buffer_free(&operation);
         return true;
     }
@@ -172,48 +183,63 @@ bool rejection_explain(enum error error, const struct client_credentials *who, e
         buffer_append_string(out, "users or roles have changed since the auth token was issued; request a new one");
         return true;
     case ERR_USER_NOT_FOUND:
-        buffer_append_format(out, "user \"%s\" not found; see `coracle user list`", user);
+        buffer_append_format(out, "user \"%s\" not found", user);
+        *suggestion = suggest("user list", "", NULL);
         return true;
     case ERR_ROLE_NOT_FOUND:
-        buffer_append_format(out, "role \"%s\" not found; see `coracle role list`", role);
+        buffer_append_format(out, "role \"%s\" not found", role);
+        *suggestion = suggest("role list", "", NULL);
         return true;
     case ERR_USER_EXISTS:
-        buffer_append_format(out, "user \"%s\" already exists; `coracle user passwd` changes the password", user);
+        buffer_append_format(out, "user \"%s\" already exists", user);
+        *suggestion = suggest("user passwd", user, "changes the password");
         return true;
     case ERR_ROLE_EXISTS:
         buffer_append_format(out, "role \"%s\" already exists", role);
         return true;
     case ERR_ROLE_NOT_GRANTED:
-        buffer_append_format(out, "user \"%s\" doesn't have the role \"%s\"; `coracle user get` lists the user's roles",
-                             user, role);
+        buffer_append_format(out, "user \"%s\" doesn't have the role \"%s\"", user, role);
+        *suggestion = suggest("user get", user, "lists the user's roles");
         return true;
     case ERR_PERMISSION_NOT_GRANTED:
-        buffer_append_format(
-            out, "role \"%s\" has no permission for exactly these keys; `coracle role get` lists its permissions",
-            role);
+        buffer_append_format(out, "role \"%s\" has no permission for exactly these keys", role);
+        *suggestion = suggest("role get", role, "lists its permissions");
         return true;
     case ERR_INVALID_AUTH_CHANGE:
         if (method == ETCD_ROLE_GRANT_PERMISSION) {
             buffer_append_string(out, "the key range is empty; its end must sort after its first key");
             return true;
         }
-        buffer_append_string(out, "the root user and its role are required while authentication is on; "
-                                  "`coracle auth disable` turns it off");
+        buffer_append_string(out, "the root user and its role are required while authentication is on");
+        *suggestion = suggest("auth disable", "", "turns it off");
         return true;
     case ERR_UNHEALTHY:
         buffer_append_string(
             out, "too few members have been connected for at least 5 s; if they have just started, retry in "
                  "a few seconds, otherwise start the members that are down");
         return true;
+    case ERR_OLD_MEMBERS:
+        *suggestion = suggest("status", "", NULL);
+        return false;
     default:
         return false;
     }
 }
 
 bool rejection_explain_rest(enum error error, const struct client_credentials *who, const char *method,
-                            const char *path, struct buffer *out)
+                            const char *path, struct buffer *out, struct suggestion *suggestion)
 {
-    if (error != ERR_DENIED) return rejection_explain(error, who, ETCD_METHOD_COUNT, NULL, out);
-    append_denial(who, strcmp(method, "GET") == 0 ? rest_read_operation(path) : NULL, out);
+    *suggestion = (struct suggestion){0};
+    if (error == ERR_DENIED) {
+        append_denial(who, strcmp(method, "GET") == 0 ? rest_read_operation(path) : NULL, out, suggestion);
+    } else if (error == ERR_NOT_FOUND && bytes_has_prefix(bytes_of_string(path), bytes_of_string("/v1/quotas"))) {
+        buffer_append_string(out, "no quota has exactly this prefix");
+        *suggestion = suggest("quota list", "", NULL);
+    } else if (error == ERR_NOT_FOUND && bytes_has_prefix(bytes_of_string(path), bytes_of_string("/v1/backups"))) {
+        buffer_append_string(out, "no such archive or backup is registered");
+        *suggestion = suggest("archive list", "", NULL);
+    } else {
+        return rejection_explain(error, who, ETCD_METHOD_COUNT, NULL, out, suggestion);
+    }
     return true;
 }

@@ -23,6 +23,7 @@ struct session_result {
     char server_text[1024]; /* the server's error message */
     char text[1024];        /* the user-facing error message */
     bool explained;         /* `text` is more specific than error_text(error) */
+    struct suggestion suggestion;
     char endpoint[CLIENT_ENDPOINT_TEXT_BYTES];
 };
 
@@ -225,6 +226,7 @@ static void copy_sanitized_text(struct bytes text, char out[1024])
 static void record_error_text(struct session *session, struct bytes text)
 {
     session->last.explained = false;
+    session->last.suggestion.command = NULL;
     static const char prefix[] = "etcdserver: ";
     if (text.size >= sizeof prefix - 1 && memcmp(text.data, prefix, sizeof prefix - 1) == 0) {
         text = bytes_of(text.data + sizeof prefix - 1, text.size - (sizeof prefix - 1));
@@ -267,10 +269,13 @@ static void explain_session_rejection(struct session *session, enum client_metho
                                       const ProtobufCMessage *request)
 {
     struct buffer sentence = {0};
-    if (rejection_explain(session->last.error, &session->options.credentials, method, request, &sentence)) {
+    struct suggestion suggestion;
+    if (rejection_explain(session->last.error, &session->options.credentials, method, request, &sentence,
+                          &suggestion)) {
         record_error_text(session, buffer_bytes(&sentence));
         session->last.explained = true;
     }
+    session->last.suggestion = suggestion;
     buffer_free(&sentence);
 }
 
@@ -382,6 +387,11 @@ const char *session_explain_error(const struct session *session, const char *wha
              is_unreachable && session->last.text[0] != '\0' ? ": " : "",
              is_unreachable ? session->last.text : choose_error_text(session));
     return out;
+}
+
+const struct suggestion *session_suggestion(const struct session *session)
+{
+    return &session->last.suggestion;
 }
 
 /* ---- calls ---- */
@@ -498,9 +508,12 @@ const char *session_call_rest(struct session *session, const char *method, const
         return buffer_string(&session->response);
     }
     struct buffer sentence = {0};
-    if (rejection_explain_rest(session->last.error, &session->options.credentials, method, path, &sentence)) {
+    struct suggestion suggestion;
+    if (rejection_explain_rest(session->last.error, &session->options.credentials, method, path, &sentence,
+                               &suggestion)) {
         record_error_text(session, buffer_bytes(&sentence));
     }
+    session->last.suggestion = suggestion;
     buffer_free(&sentence);
     /* Except after a timeout, report this message or the node's own instead of the generic error_text(). */
     session->last.explained = session->last.error != ERR_TIMEOUT;
@@ -670,6 +683,7 @@ static void *wait_for_stream_message(struct session_stream *stream, time_ns unti
         if (message != NULL || stream->grpc == NULL || session->signal_count != 0) return message;
         if (session_now(session) >= until) {
             session->last.error = ERR_TIMEOUT;
+            session->last.suggestion.command = NULL;
             abort_stream(stream);
             return NULL;
         }

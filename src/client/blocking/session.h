@@ -13,6 +13,7 @@
 #ifndef CORACLE_CLIENT_BLOCKING_SESSION_H
 #define CORACLE_CLIENT_BLOCKING_SESSION_H
 
+#include "client/blocking/rejection.h"
 #include "client/client.h"
 #include "client/endpoints.h"
 #include "client/methods.h"
@@ -129,6 +130,8 @@ bool session_failed_permanently(const struct session *session);
    operation. Returns `out`. */
 const char *session_explain_error(const struct session *session, const char *what,
                                   char out[static SESSION_EXPLANATION_BYTES]);
+/* Returns the command that helps after the last error. It is valid until the session's next request. */
+const struct suggestion *session_suggestion(const struct session *session);
 
 /* Returns the session's current auth token, which is empty if there is none. It is valid until the session's next
    request. */

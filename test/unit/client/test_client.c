@@ -234,8 +234,8 @@ TEST(a_read_is_sent_before_the_servers_preface)
         sent[i] = fixture->written.size;
         advance_time(fixture, 5 * TIME_NS_PER_S);
         expect_trace(fixture, "connect 0 a:1\n"
-                              "A: network from a, a:1: connected, but no response; the node is waiting for a leader "
-                              "(see `coracle status`), is hung, or isn't Coracle\n");
+                              "A: network from a, a:1: connected, but no response; the node is waiting for a leader, "
+                              "is hung, or isn't Coracle\n");
         client_fixture_free(fixture);
     }
     assert_true(sent[1] > sent[0]);

@@ -31,12 +31,14 @@ TEST(ranges_are_named_as_people_mean_them)
     }
 }
 
-/* `expected` is NULL if the server's message should be shown unchanged. */
+/* `expected` is NULL if the server's message should be shown unchanged. A suggested command follows after " | ". */
 static void expect(const struct client_credentials *who, enum client_method method, const ProtobufCMessage *request,
                    enum error error, const char *expected)
 {
     struct buffer said = {0};
-    bool known = rejection_explain(error, who, method, request, &said);
+    struct suggestion suggestion;
+    bool known = rejection_explain(error, who, method, request, &said, &suggestion);
+    if (suggestion.command != NULL) buffer_append_format(&said, " | %s(%s)", suggestion.command, suggestion.argument);
     buffer_append_byte(&said, '\0');
     assert_int_equal(known, expected != NULL);
     assert_string_equal((const char *)said.data, expected != NULL ? expected : "");
@@ -48,8 +50,7 @@ TEST(a_denial_names_the_user_and_the_permission)
     struct client_credentials alice = {.user = "alice", .password = ""}, token = {.token = "T"}, anonymous = {0};
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = proto_binary(bytes_of_string("a"));
-    expect(&alice, ETCD_RANGE, &range.base, ERR_DENIED,
-           "user \"alice\" may not read \"a\"; `coracle user get alice --detail` shows the user's permissions");
+    expect(&alice, ETCD_RANGE, &range.base, ERR_DENIED, "user \"alice\" may not read \"a\" | user get(alice)");
     expect(&token, ETCD_RANGE, &range.base, ERR_DENIED, "the user of this token may not read \"a\"");
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     put.key = range.key;
@@ -61,8 +62,7 @@ TEST(a_denial_names_the_user_and_the_permission)
            "the user of this token may not read and write keys with prefix \"a/\"");
     /* All other requests need the role root. */
     expect(&alice, ETCD_SNAPSHOT, NULL, ERR_DENIED,
-           "user \"alice\" may not read all keys (etcd requires the root role for this request); `coracle user get "
-           "alice --detail` shows the user's permissions");
+           "user \"alice\" may not read all keys (etcd requires the root role for this request) | user get(alice)");
     expect(&alice, ETCD_MEMBER_ADD, NULL, ERR_DENIED, "user \"alice\" may not do this; it requires the root role");
 }
 
@@ -72,10 +72,8 @@ TEST(users_and_roles_are_named)
     Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
     grant.user = (char *)"alice";
     grant.role = (char *)"reader";
-    expect(&root, ETCD_USER_GRANT_ROLE, &grant.base, ERR_USER_NOT_FOUND,
-           "user \"alice\" not found; see `coracle user list`");
-    expect(&root, ETCD_USER_GRANT_ROLE, &grant.base, ERR_ROLE_NOT_FOUND,
-           "role \"reader\" not found; see `coracle role list`");
+    expect(&root, ETCD_USER_GRANT_ROLE, &grant.base, ERR_USER_NOT_FOUND, "user \"alice\" not found | user list()");
+    expect(&root, ETCD_USER_GRANT_ROLE, &grant.base, ERR_ROLE_NOT_FOUND, "role \"reader\" not found | role list()");
     /* For a request about a single object, the message contains its name. */
     Etcdserverpb__AuthRoleAddRequest add = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
     add.name = (char *)"reader";

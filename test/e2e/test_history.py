@@ -203,6 +203,25 @@ class HistoryTest(HistoryCase):
         keys = [line.split("  ")[-1] for line in self.out("history", "a", "--prefix").splitlines()[1:]]
         self.assertEqual(keys, ["Yf8= (base64)", '"a\\nb"', "YQBi (base64)"])
 
+    def test_an_archive_and_a_snapshot_list_the_same_changes_as_the_cluster(self):
+        self.begin()
+        target, snapshot = self.directory() / "archive", self.directory() / "saved.snap"
+        archiver = Archiver(self, target, self.all.endpoints()).wait_for_base_backups(1)
+        for key in ("a%00b", "a%0Ab", "a%FF", "a", "a"):
+            self.node.request("PUT", f"/v1/data/{key}", b"value")
+        self.out("del", "a")
+        self.out("put", "a", "leased", "--lease=" + self.out("lease", "grant", "600").strip())
+        archiver.wait_until_safe()
+        self.out("backup", snapshot)
+
+        def without_times(*flags):
+            times = "time", "made_after", "made_before"
+            return [{name: value for name, value in change.items() if name not in times} for change in self.changes("a", "--prefix", *flags)]
+
+        self.assertEqual(len(without_times()), 7)
+        self.assertEqual(without_times(f"--archive={target}"), without_times())
+        self.assertEqual(without_times(f"--archive={snapshot}"), without_times())
+
     def test_history_needs_read_permission(self):
         self.begin()
         self.out("put", "app/a", "1")

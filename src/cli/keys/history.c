@@ -16,6 +16,7 @@
 #include "cli/keys/history.h"
 #include "cli/remote.h"
 #include "cli/terminal.h"
+#include "codec/base64.h"
 #include "codec/json.h"
 #include "kv/retention.h"
 #include "os/overflow.h"
@@ -141,6 +142,39 @@ void history_append_extent(const json_t *page, struct buffer *out)
  * With --archive, changes come from the archive's change files, converted to the page format of GET /v1/history.
  */
 
+static void page_release(void *page)
+{
+    json_decref(page);
+}
+
+/* Returns a last page without changes, which belongs to `arena`. */
+static json_t *page_new(struct arena *arena)
+{
+    json_t *page = json_pack("{s:[]}", "changes");
+    arena_adopt(arena, page, page_release);
+    return page;
+}
+
+/* Returns a change without a time. */
+static json_t *change_new(struct bytes key, int64_t revision, bool is_deletion, int64_t version, size_t value_bytes,
+                          int64_t lease)
+{
+    json_t *change = json_object();
+    if (json_string_bytes(key) > 0 && key.size > 0 && memchr(key.data, '\0', key.size) == NULL) {
+        json_object_set_new(change, "k", json_stringn((const char *)key.data, key.size));
+    } else {
+        struct buffer encoded = {0};
+        base64_encode(key, &encoded);
+        json_object_set_new(change, "k_base64", json_string(buffer_string(&encoded)));
+        buffer_free(&encoded);
+    }
+    json_object_set_new(change, "revision", json_integer(revision));
+    json_object_set_new(change, "op", json_string(is_deletion ? "delete" : version == 1 ? "create" : "change"));
+    if (!is_deletion) json_object_set_new(change, "size", json_integer((json_int_t)value_bytes));
+    if (lease != 0) json_object_set_new(change, "lease", json_sprintf("%" PRId64, lease));
+    return change;
+}
+
 /* Appends the command that lists what the archive contains. */
 static void append_archive_check(const struct history_archive *archive, struct buffer *out)
 {
@@ -171,27 +205,27 @@ struct archived_changes {
     const struct store_record *version; /* for a key: its next older version, or NULL */
 };
 
-static void append_archived_change(const struct archive_change *change, struct buffer *out)
+static void change_set_time(json_t *change, const char *name, uint64_t time_ms)
 {
-    char after[CALENDAR_TEXT_BYTES], seen[CALENDAR_TEXT_BYTES];
-    calendar_format((int64_t)(change->after_ms / 1000), after);
-    calendar_format((int64_t)(change->seen_ms / 1000), seen);
-    json_append_format(out, ",{");
-    json_append_data(out, "k", change->key);
-    json_append_format(out, ",'revision':%lu", change->revision);
-    if (change->seen_ms - change->after_ms <= ARCHIVE_EXACT_MS) {
-        json_append_format(out, ",'time':%s", seen);
+    char text[CALENDAR_TEXT_BYTES];
+    json_object_set_new(change, name, json_string(calendar_format((int64_t)(time_ms / 1000), text)));
+}
+
+static json_t *change_from_archive(const struct archive_change *archived)
+{
+    json_t *change = change_new(archived->key, (int64_t)archived->revision, archived->is_deletion,
+                                (int64_t)archived->version, archived->value.size, (int64_t)archived->lease);
+    if (archived->seen_ms - archived->after_ms <= ARCHIVE_EXACT_MS) {
+        change_set_time(change, "time", archived->seen_ms);
     } else {
-        json_append_format(out, ",'made_after':%s,'made_before':%s", after, seen);
+        change_set_time(change, "made_after", archived->after_ms);
+        change_set_time(change, "made_before", archived->seen_ms);
     }
-    json_append_format(out, ",'op':%s", change->is_deletion ? "delete" : change->version == 1 ? "create" : "change");
-    if (!change->is_deletion) json_append_format(out, ",'size':%zu", change->value.size);
-    if (change->lease != 0) json_append_format(out, ",'lease':'%ld'", (int64_t)change->lease);
-    json_append_format(out, "}");
+    return change;
 }
 
 /* Appends the matching changes of the current change file, newest first. Returns false if there are none. */
-static bool append_changes_of_file(const struct archived_changes *query, struct buffer *out)
+static bool append_changes_of_file(const struct archived_changes *query, json_t *changes)
 {
     struct reader reader = reader_of(query->archive->file.records);
     struct archive_change change = {0}, *found = NULL;
@@ -200,7 +234,7 @@ static bool append_changes_of_file(const struct archived_changes *query, struct 
         if (!(query->is_prefix ? bytes_has_prefix : bytes_equal)(change.key, query->key)) continue;
         MEM_APPEND(found, count, capacity, change);
     }
-    for (size_t i = count; i > 0; i--) append_archived_change(&found[i - 1], out);
+    for (size_t i = count; i > 0; i--) json_array_append_new(changes, change_from_archive(&found[i - 1]));
     mem_free(found);
     return count > 0;
 }
@@ -238,8 +272,7 @@ static const json_t *archived_changes_next(struct call_run *run, struct archived
 {
     if (query->archive == NULL && !archived_changes_open(run, query)) return NULL;
     struct archive *archive = query->archive;
-    struct buffer out = {0};
-    json_append_format(&out, "{'changes':[");
+    json_t *page = page_new(arena), *changes = json_object_get(page, "changes");
     for (bool found = false; !found && query->number != 0;) {
         enum error error = archive_read(archive, query->number, NULL);
         query->number = catalog_previous_kept(&archive->catalog, query->number - 1);
@@ -248,10 +281,8 @@ static const json_t *archived_changes_next(struct call_run *run, struct archived
             break;
         }
         if (error != ERR_OK) run->exit_code = cli_fail(CLI_FAILED, "%s", archive->text);
-        if (error != ERR_OK && (error != ERR_CORRUPT_FILE || ++query->corrupt_count > ARCHIVE_CORRUPT_FILES_MAX)) {
-            buffer_free(&out);
+        if (error != ERR_OK && (error != ERR_CORRUPT_FILE || ++query->corrupt_count > ARCHIVE_CORRUPT_FILES_MAX))
             return NULL;
-        }
         if (error != ERR_OK) continue;
 
         /* Skip the files of timelines after the selected one. A timeline holds the changes of one cluster, and a
@@ -259,7 +290,7 @@ static const json_t *archived_changes_next(struct call_run *run, struct archived
            of the selected one. */
         const struct change_header *head = &archive->file.head;
         if (query->from->timeline != 0 && head->timeline > query->from->timeline) continue;
-        found = append_changes_of_file(query, &out);
+        found = append_changes_of_file(query, changes);
         query->has_reached_time |= found || head->position.cutoff_ms < query->before_ms;
         if (head->chain != head->number || !query->has_reached_time || query->number == 0) continue;
         if (head->cause == CHAIN_OTHER_CLUSTER) query->number = 0;
@@ -269,9 +300,7 @@ static const json_t *archived_changes_next(struct call_run *run, struct archived
                           chain_cause_text((enum chain_cause)head->cause));
         }
     }
-    json_append_format(&out, "],'next':%s}", query->number != 0 ? "more" : "");
-    const json_t *page = json_parse(buffer_bytes(&out), arena, NULL);
-    buffer_free(&out);
+    if (query->number != 0) json_object_set_new(page, "next", json_string("more"));
     return page;
 }
 
@@ -310,24 +339,14 @@ static const json_t *snapshot_changes_next(struct call_run *run, struct archived
         if (!query->is_prefix) query->version = store_last_change(store, query->key, store_current_revision(store));
     }
 
-    struct buffer out = {0};
-    json_append_format(&out, "{'changes':[");
+    json_t *page = page_new(arena), *changes = json_object_get(page, "changes");
     const struct store_record *record = NULL;
     for (uint32_t count = 0; count < PAGE_CHANGES && (record = snapshot_changes_take(query)) != NULL; count++) {
-        int64_t version = store_record_version(record), lease = (int64_t)store_record_lease(record);
-        json_append_format(&out, ",{");
-        json_append_data(&out, "k", store_record_key(record));
-        json_append_format(&out, ",'revision':%ld,'op':%s", record->mod_revision,
-                           version == 0   ? "delete"
-                           : version == 1 ? "create"
-                                          : "change");
-        if (version > 0) json_append_format(&out, ",'size':%u", record->value_bytes);
-        if (lease != 0) json_append_format(&out, ",'lease':'%ld'", lease);
-        json_append_format(&out, "}");
+        json_array_append_new(changes, change_new(store_record_key(record), record->mod_revision,
+                                                  store_record_is_tombstone(record), store_record_version(record),
+                                                  record->value_bytes, (int64_t)store_record_lease(record)));
     }
-    json_append_format(&out, "],'next':%s}", record != NULL ? "more" : "");
-    const json_t *page = json_parse(buffer_bytes(&out), arena, NULL);
-    buffer_free(&out);
+    if (record != NULL) json_object_set_new(page, "next", json_string("more"));
     return page;
 }
 

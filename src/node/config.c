@@ -715,9 +715,14 @@ void config_problem(const struct config *config, struct buffer *problems, const 
     if (value->text == NULL) {
         config_add_problem(problems, "%s: %s (not set); %s", setting->field, what, remedy);
     } else {
+        struct buffer origin = {0};
+        if (value->source == CONFIG_FLAG && config->front_end.append_origin != NULL) {
+            config->front_end.append_origin(config->front_end.user, setting->flag, &origin);
+        }
         const char *quote = setting_kind_is_string(setting->kind) || value->text[0] == '\0' ? "\"" : "";
         config_add_problem(problems, "%s: %s (%s%s%s, from %s); %s", setting->field, what, quote, value->text, quote,
-                           value->origin, remedy);
+                           origin.size > 0 ? buffer_string(&origin) : value->origin, remedy);
+        buffer_free(&origin);
     }
 }
 

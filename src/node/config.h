@@ -132,6 +132,13 @@ struct tls_port_config {
     bool is_optional, skips_client_san;
 };
 
+/* A command that translates its own flags into those of `coracle serve`. */
+struct config_front_end {
+    /* Appends what the operator wrote to set `flag`, which has no dashes. A problem names that instead of the flag. */
+    void (*append_origin)(const void *user, const char *flag, struct buffer *out);
+    const void *user;
+};
+
 /* The rows of settings_table describe the destinations. A string belongs to `values`, and is NULL if it isn't set. An
    invalid number is 0. */
 struct config {
@@ -176,6 +183,7 @@ struct config {
     char *lock_file;                         /* located next to the Raft state file, which holds this node's identity */
     struct buffer warnings;                  /* one line for each valid but unusual setting */
     struct buffer given;                     /* lines of name=value pairs for all non-default settings, to be logged */
+    struct config_front_end front_end;       /* all zero for `coracle serve` */
     bool runs_as_etcd;                       /* the settings come from the flags of `coracle etcd` */
     bool print_config, check, help, version; /* flags that select an action other than serving */
 };
@@ -249,6 +257,9 @@ json_t *settings_file_parse(enum settings_file file, const char *path, struct by
  */
 bool config_load(struct config *config, int argument_count, char **arguments, char *const *environment,
                  struct buffer *problems);
+/* Like config_load, for arguments that a front end has built. Its `user` is borrowed for the config's lifetime. */
+bool config_load_for(struct config_front_end front_end, struct config *config, int argument_count, char **arguments,
+                     char *const *environment, struct buffer *problems);
 
 /* Appends the effective configuration as JSON: {"field": {"value": …, "from": "…"}, …}, followed by '\n'. */
 void config_print(const struct config *config, struct buffer *out);

@@ -479,8 +479,15 @@ static void config_apply_sources(struct config *config, const struct flag_values
 bool config_load(struct config *config, int argument_count, char **arguments, char *const *environment,
                  struct buffer *problems)
 {
+    return config_load_for((struct config_front_end){0}, config, argument_count, arguments, environment, problems);
+}
+
+bool config_load_for(struct config_front_end front_end, struct config *config, int argument_count, char **arguments,
+                     char *const *environment, struct buffer *problems)
+{
     size_t problems_before = problems->size;
     config_init(config);
+    config->front_end = front_end;
 
     struct flag_values flags = {.values = mem_alloc_zero(settings_count * sizeof *flags.values)};
     config_parse_flags(config, argument_count, arguments, &flags, problems);

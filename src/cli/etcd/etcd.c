@@ -646,36 +646,16 @@ static void check_features(struct etcd_given *given)
     }
 }
 
-/* Returns the etcd flag that is forwarded to this flag of `coracle serve`, or ETCD_FLAG_COUNT if there is none. */
-static unsigned find_forwarded_flag(struct bytes serve_flag)
+/* Appends the etcd flag, variable or config file key that was forwarded to this flag of `coracle serve`, if any. */
+static void append_forwarded_origin(const void *given, const char *serve_flag, struct buffer *out)
 {
-    unsigned flag = 0;
-    for (; flag < ETCD_FLAG_COUNT; flag++) {
+    for (unsigned flag = 0; flag < ETCD_FLAG_COUNT && out->size == 0; flag++) {
         const char *name = flag == FLAG_NAME                      ? "id"
                            : flag == FLAG_DATA_DIR                ? "data-dir"
                            : etcd_flags[flag].effect == FORWARDED ? etcd_flags[flag].text
                                                                   : "";
-        if (bytes_equal(bytes_of_string(name), serve_flag)) break;
+        if (strcmp(name, serve_flag) == 0) etcd_append_origin(given, flag, out);
     }
-    return flag;
-}
-
-/* Appends the configuration errors in `lines`, rewritten to use etcd's names. Each error contains "(VALUE, from
-   --FLAG)", where FLAG is a flag of `coracle serve`. That flag is replaced by the etcd flag or config file key that the
-   operator used. */
-static void append_with_origins(const struct etcd_given *given, const char *lines, struct buffer *out)
-{
-    static const char before[] = "from --";
-    const char *found;
-    while ((found = strstr(lines, before)) != NULL) {
-        const char *name = found + strlen(before), *end = strchrnul(name, ')');
-        unsigned flag = find_forwarded_flag(bytes_of(name, (size_t)(end - name)));
-        buffer_append(out, lines, (size_t)(found - lines) + strlen("from "));
-        if (flag < ETCD_FLAG_COUNT) etcd_append_origin(given, flag, out);
-        if (flag == ETCD_FLAG_COUNT) buffer_append(out, name - 2, (size_t)(end - name) + 2);
-        lines = end;
-    }
-    buffer_append_string(out, lines);
 }
 
 /* Redirects stderr, and thus the log, to the first destination in --log-outputs. Unlike etcd, Coracle ignores any
@@ -715,7 +695,8 @@ static int etcd_run_or_restore(struct etcd_given *given, const char *backup, uin
     struct config config;
     etcd_cluster_read(given, &members, &listen);
     build_serve_arguments(given, &listen, &arguments);
-    config_load(&config, arguments.count, arguments.items, environ, &problems);
+    config_load_for((struct config_front_end){append_forwarded_origin, given}, &config, arguments.count,
+                    arguments.items, environ, &problems);
     config.runs_as_etcd = true;
     if (config_is_default(&config, &config.server.has_console)) {
         config_derive_number(&config, &config.server.has_console, false, "etcd has no web console");
@@ -727,7 +708,7 @@ static int etcd_run_or_restore(struct etcd_given *given, const char *backup, uin
         check_https_flags(given, &config, &members, &listen);
     }
     if (given->problems.size + problems.size == 0) config_check_paths(&config, &problems);
-    append_with_origins(given, buffer_string(&problems), &given->problems);
+    buffer_append_string(&given->problems, buffer_string(&problems));
     int exit_code = CLI_USAGE;
     if (given->problems.size > 0 || (backup == NULL && !redirect_log(given))) {
         cli_print_error(buffer_bytes(&given->problems));

@@ -609,8 +609,9 @@ static enum error context_start_net(void *user, char text[static ERROR_TEXT_BYTE
 static void context_on_server_exit(void *user, int exit_code, const char *text)
 {
     struct context *context = user;
-    context->was_removed = strcmp(text, SERVER_REMOVED_TEXT) == 0; /* the server has already logged the reason */
-    context->wants_fork = strcmp(text, SERVER_FORKS_TEXT) == 0;
+    (void)text; /* the server has already logged it */
+    context->wants_fork = exit_code == 0 && server_wants_fork(context->server);
+    context->was_removed = exit_code == 0 && !context->wants_fork && server_was_removed(context->server);
     context->has_exited = true;
     context->exit_code = exit_code;
     loop_stop(os_loop_port(context->loop));

@@ -594,8 +594,8 @@ static bool continue_shutdown(struct server *server)
         member_close(server->member);
     }
     if (server->phase != SERVER_CLOSING || !member_is_closed(server->member)) return false;
-    const char *text = member_was_removed(server->member) ? SERVER_REMOVED_TEXT : "stopped";
-    server_exit(server, 0, member_wants_fork(server->member) ? SERVER_FORKS_TEXT : text);
+    const char *text = member_was_removed(server->member) ? "removed from the cluster" : "stopped";
+    server_exit(server, 0, member_wants_fork(server->member) ? "restarting as a fork" : text);
     return true;
 }
 
@@ -834,6 +834,16 @@ void server_free(struct server *server)
     peer_questions_free(&server->questions);
     kv_free(server->kv);
     mem_free(server);
+}
+
+bool server_was_removed(const struct server *server)
+{
+    return member_was_removed(server->member);
+}
+
+bool server_wants_fork(const struct server *server)
+{
+    return member_wants_fork(server->member);
 }
 
 const struct replog *server_replog(const struct server *server)

@@ -22,11 +22,6 @@
 
 struct server;
 
-/* The `text` of server_handler.ended if the node stops because its member was removed. */
-#define SERVER_REMOVED_TEXT "removed from the cluster"
-/* Likewise, if it must be started again with member_config.fork_requested. */
-#define SERVER_FORKS_TEXT "restarting as a fork"
-
 struct server_handler {
     /* Called when the node has stopped; no further callbacks follow. `exit_code` is 0 after server_stop. After a
        failure, `text` has the cause, which was also logged. Free the server only after this callback has returned. */
@@ -49,6 +44,11 @@ enum error server_start(struct server *server, char text[static ERROR_TEXT_BYTES
 /* Starts a graceful shutdown: transfers leadership, finishes the requests in flight, notifies the peers, syncs the
    disk, and finally calls `ended`. */
 void server_stop(struct server *server);
+
+/* Returns true if the node stops by itself, because its member was removed. */
+bool server_was_removed(const struct server *server);
+/* Likewise, because it must be started again with member_config.fork_requested. */
+bool server_wants_fork(const struct server *server);
 
 /* Frees the server at any time, like a crash: nothing is synced. None of its disk jobs may be running. */
 void server_free(struct server *server);

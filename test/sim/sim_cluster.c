@@ -147,7 +147,7 @@ static void sim_cluster_server_ended(void *user, int exit_code, const char *text
     struct sim_cluster *cluster = node->cluster;
     sim_world_note(cluster->world, node->number, "exited with code %d: %s", exit_code, text);
     if (node->state == SIM_NODE_EXITING) return;
-    if (exit_code == 0 && strcmp(text, SERVER_FORKS_TEXT) == 0) {
+    if (exit_code == 0 && server_wants_fork(node->server)) {
         node->fork_requested = node->may_fork = true;
         node_schedule_exit(node, false, 0);
         return;

@@ -90,11 +90,8 @@ function reachesMembers(cluster) {
   return ROOT === "/" && location.port === port && isLoopback(location.hostname) === isLoopback(host);
 }
 
-/** Shows the parts of a text that are in backticks as code. */
-const withCode = (text) => text.split(/`([^`]+)`/).map((part, i) => (i % 2 === 1 ? h("code", {}, part) : part));
-
 function diagnosticView({ level, what, why, command }) {
-  return h("div", { class: `diagnostic ${level}` }, h("strong", {}, what), command && h("code", {}, command), h("p", {}, withCode(why)));
+  return h("div", { class: `diagnostic ${level}` }, h("strong", {}, what), command && h("code", {}, command), h("p", {}, why));
 }
 
 function memberRow(member, cluster) {

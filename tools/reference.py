@@ -246,11 +246,12 @@ def allowed_values(remedy):
 
 
 SETTINGS_INTRODUCTION = """These are the settings of a node, which `coracle serve` runs. Each has a flag, an environment variable, and a field in the JSON
-file that `--config-file` names. The first of these that is given wins. The variable is the flag in capitals, after `CORACLE_`. So `--id`,
+file that `--config-file` names. A flag overrides the variable, which overrides the file. The variable's name is `CORACLE_` and the flag in capitals.
+So `--id`,
 `CORACLE_ID` and `node_id` are one setting. A switch is turned on as in `--witness`, and off as in `--console=false`."""
 
 SETTINGS_UNITS = """Times are milliseconds, unless a setting says otherwise. A size is a number of bytes, or ends with `KiB`, `MiB` or `GiB`. Where the table
-has no default, the setting is off, or its description gives the rule. [Configuration](configuration.md) shows how to check the settings."""
+has no default, the setting is off, or its description gives the rule. To check the settings, see [Configuration](configuration.md)."""
 
 
 def settings_page(program):
@@ -271,14 +272,14 @@ def settings_page(program):
 # ---- metrics ----
 
 METRICS_INTRODUCTION = """A node serves its metrics at `/metrics` on its client port, and on `--listen-metrics-urls`, in Prometheus's text format.
-[Monitoring](../guides/monitoring.md) sets up Prometheus, with alerts and a dashboard."""
+To set up Prometheus, with alerts and a dashboard, see [Monitoring](../guides/monitoring.md)."""
 
 CONDITIONAL_METRICS = [
     "A witness has no metrics about keys, leases, watches, quotas or backups. A node that hasn't joined a cluster yet also lacks those about Raft.",
     "`coracle_audit_…` needs `--audit-log`, and `coracle_certificate_days_left` needs a certificate.",
     "`coracle_archive_target_…`, `coracle_archive_drill_…` and `coracle_backup_…` appear after the first archive, restore drill or backup.",
     """Metrics with the label `prefix` reveal parts of keys, so they aren't served on `--listen-metrics-urls`. With authentication, request
-    `/metrics?prefixes` as a user who may read all keys. Those among them that begin with `coracle_prefix_quota_` need a [quota](../guides/quotas.md).""",
+    `/metrics?prefixes` as a user who may read all keys. The metrics `coracle_prefix_quota_…` also need a [quota](../guides/quotas.md).""",
 ]
 
 ETCD_METRICS = """These have etcd's names, types and labels, so alerts and dashboards made for etcd work unchanged.
@@ -288,7 +289,8 @@ for etcd look for `etcd`. Some metrics differ a little from etcd's:"""
 ETCD_DIFFERENCES = [
     """Database sizes are in-memory sizes. History is compacted to free space for live keys, so only `etcd_mvcc_db_total_size_in_bytes` minus
     `coracle_store_history_bytes` can reach the quota. There is nothing to defragment.""",
-    "etcd has two durations for its two kinds of disk writes. Here, both are the duration of writing and syncing the log.",
+    """`etcd_disk_wal_fsync_duration_seconds` and `etcd_disk_backend_commit_duration_seconds` measure two kinds of disk writes in etcd. In Coracle, both
+    measure the time to write and sync the log.""",
     "`grpc_server_handled_total` also counts calls of the JSON gateway, but neither REST requests nor the gateway's streams and locks.",
     """`grpc_server_handling_seconds` has only gRPC calls, so no alert notices slow requests to the JSON gateway. The metric is always on, where etcd needs
     `--metrics=extensive`. If your clients wait in `Lock` or `Campaign`, exclude these methods from the alert `etcdGRPCRequestsSlow`.""",
@@ -299,8 +301,8 @@ ETCD_DIFFERENCES = [
     "Round-trip times are single samples, and only between voters. etcd smooths them. `etcd_network_known_peers` has no row for the member itself.",
     "Most counts of bytes on the network are rounded up to whole MiB, so the traffic of a quiet cluster appears in steps.",
     "`etcd_mvcc_delete_total` counts deleted keys. `etcd_mvcc_range_total` and `etcd_mvcc_txn_total` count the calls that this member has received.",
-    """`etcd_server_slow_apply_total` and `etcd_server_heartbeat_send_failures_total` don't rise because of a slow disk, which delays neither of them here.
-    Watch `etcd_disk_wal_fsync_duration_seconds` for that.""",
+    """`etcd_server_slow_apply_total` and `etcd_server_heartbeat_send_failures_total` don't reveal a slow disk, because in Coracle a slow disk delays
+    neither applying entries nor sending heartbeats. To detect a slow disk, watch `etcd_disk_wal_fsync_duration_seconds`.""",
 ]
 
 ARCHIVER_METRICS = """`coracle archive --metrics-file=PATH` writes these to a file, for the textfile collector of Prometheus's node exporter. `coracle mirror`
@@ -344,7 +346,7 @@ RETRY_COLUMN = [
 
 SCOPES = {
     "request": ("Errors of a request", "The connection stays open."),
-    "connection": ("Errors that close a connection", "Those that speak of a peer or a join token appear in the log of a node."),
+    "connection": ("Errors that close a connection", "Errors about a peer or a join token appear in the node's log."),
     "node": ("Errors of a node", "These concern a node or its files rather than one request. Most appear in its log, or come from commands that read files."),
 }
 
@@ -368,7 +370,8 @@ def errors_page():
         "## Exit codes",
         table(["code", "meaning"], codes),
         paragraph("""After code 4, stderr says whether the request may have taken effect. A command that runs another program, such as `coracle lock`, exits
-            with that program's code. `coracle etcdctl` has etcdctl's codes. The [commands](commands.md) that check something say what 1 means for them."""),
+            with that program's code. `coracle etcdctl` has etcdctl's codes. If a command checks something, such as `coracle doctor`,
+            its [description](commands.md) says what exit code 1 means."""),
         "## When to retry",
         "In the tables below, the column *retry* has three values:",
         bullets(RETRY_COLUMN),

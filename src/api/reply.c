@@ -50,7 +50,7 @@ static const char *advice_of(enum error error)
         [ERR_UNSUPPORTED] = "; the only supported transfer coding is chunked",
         [ERR_NOT_READY] = "; see the node's log for details",
         [ERR_OVERLOADED] = " (this node's queue of requests that wait for the cluster is full)",
-        [ERR_NO_LEADER] = "; retry shortly, or try another node",
+        [ERR_NO_LEADER] = ", or try another node",
         [ERR_SHUTTING_DOWN] = "; try another node",
         [ERR_TIMEOUT] = "; read the key to check whether the write was applied",
         [ERR_LEADER_CHANGED] = "; read the key to check whether the write was applied",

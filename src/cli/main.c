@@ -143,9 +143,10 @@ static int version_command(int argument_count, char **arguments)
     };
     const struct option_table table = {
         .usage = "coracle version [flags]",
-        .description = "Prints Coracle's version, and the oldest releases from which a cluster can be upgraded to it:\n"
-                       "node by node while it serves, and with all nodes stopped. `coracle --version` prints only the\n"
-                       "first line.\n",
+        .description =
+            "Prints Coracle's version, and the oldest release that you can upgrade from: one for a rolling\n"
+            "upgrade, and one for an upgrade with all nodes stopped. `coracle --version` prints only the first\n"
+            "line.\n",
         OPTION_ROWS(rows),
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);

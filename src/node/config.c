@@ -82,12 +82,14 @@ const struct setting settings_table[] = {
 
     {.flag = "trusted-proxies", .field = "trusted_proxies",
      TEXT(trusted_proxies), .placeholder = "CIDR,…",
-     .help = "Comma-separated list of the IP addresses or CIDR ranges of reverse proxies. For their requests, the "
-             "audit log and the budgets use the client that the proxy names. List no address that a client can have."},
+     .help = "Comma-separated list of the IP addresses or CIDR ranges of reverse proxies. For a request from one "
+"of these proxies, the audit log and the per-client limits use the client address in the proxy's "
+"header. Don't list an address that a client could have."},
 
     {.flag = "trusted-proxy-header", .field = "trusted_proxy_header",
      CHOICE(server.trusted_proxies.header), .choices = "x-forwarded-for|forwarded", .default_text = "x-forwarded-for",
-     .help = "The header to which the trusted proxies append their client's address. The other one is ignored."},
+     .help = "The header to which the trusted proxies append their client's address. The node reads only this "
+"header."},
 
     {.flag = "join-mode", .field = "cluster_mode",
      CHOICE(cluster_mode), .choices = "static|cluster-file|k8s", .default_text = "static",
@@ -148,8 +150,9 @@ const struct setting settings_table[] = {
 
     {.flag = "rpc-timeout", .field = "rpc_timeout_in_millis",
      MILLIS(server.member.rpc_timeout), .min = 10, .max = HOUR_MS,
-     .help = "Timeout for the peer handshake, and for closing a peer connection that receives nothing. After such a "
-             "silence, it is four times as long for that peer, until there has been none for a minute."},
+     .help = "Timeout for the peer handshake, and for closing a peer connection that receives nothing. After a "
+"peer's connection has timed out, the node uses four times this timeout for that peer, until a minute "
+"passes without another timeout."},
 
     {.flag = "api-timeout", .field = "api_timeout_in_millis",
      MILLIS(server.api_timeout), .has_derived_default = true, .min = 10, .max = HOUR_MS,
@@ -192,9 +195,10 @@ const struct setting settings_table[] = {
     {.flag = "snapshot-state-percent", .field = "snapshot_state_percent",
      PERCENT(server.member.snapshot_state_percent), .min = 1, .max = 10000,
      .help = "Create a snapshot once the log has grown by this percentage of the state's size, and by at least "
-             "snapshot_log_bytes. A lower value makes restarts faster, but causes more disk writes. Sizes are "
-             "uncompressed, but the state counts for at most twice its compressed size. Beyond 64 MiB of state, log "
-             "that only adds large values doesn't count, since a snapshot would only copy them."},
+"snapshot_log_bytes. A lower value makes restarts faster, but causes more disk writes. Both sizes are "
+"measured before compression, except that the state counts as at most twice its compressed size. Once "
+"the state exceeds 64 MiB, log entries that only add large values don't count as growth, since a "
+"snapshot would only copy those values."},
 
     {.flag = "log-cache-bytes", .field = "log_cache_bytes",
      BYTES(server.member.cache_bytes_max), .min = 64 * KIB, .max = 64 * GIB,
@@ -220,13 +224,14 @@ const struct setting settings_table[] = {
 
     {.flag = "memory-limit-bytes", .field = "memory_limit_bytes",
      BYTES(server.memory_limit_bytes), .default_text = "0", .min = 0, .max = 65536 * GIB,
-     .help = "The memory that this node may use, if that is less than its machine or container has. Data can fill "
-             "three quarters of it. Set it if other services share the memory. 0 means all of it."},
+     .help = "The memory that this node may use. Data can fill three quarters of this limit. Set a limit if other "
+"services share the memory. With 0, the node may use all the memory of its machine or container."},
 
     {.flag = "quota-bytes", .field = "quota_bytes", .second_flag = "quota-backend-bytes",
      BYTES(server.quota_bytes), .min = 0, .max = 1024 * GIB,
-     .help = "Raise the NOSPACE alarm, and reject puts until it is disarmed, when keys, values and history are larger "
-             "than this before compression. 0 disables the quota. Real memory is protected in any case."},
+     .help = "Raise the NOSPACE alarm, and reject puts until it is disarmed, when keys, values and history are "
+"larger than this before compression. 0 disables the quota. Even without a quota, the node rejects "
+"puts when its memory is full."},
 
     {.flag = "history-bytes", .field = "history_bytes",
      BYTES(server.member.memory_budget), .min = MIB, .max = 1024 * GIB,
@@ -235,8 +240,8 @@ const struct setting settings_table[] = {
 
     {.flag = "compression", .field = "compression",
      CHOICE(compression), .choices = "lz4|off", .default_text = "lz4",
-     .help = "How this node compresses large values in memory and on disk. Clients see no difference, and the members "
-             "of a cluster may differ. A node reads compressed files even if this is off."},
+     .help = "How this node compresses large values in memory and on disk. Clients see no difference, and the "
+"members of a cluster may use different settings. A node reads compressed files even if this is off."},
 
     {.flag = "auto-compaction-mode", .field = "auto_compaction_mode",
      CHOICE(compaction_mode), .choices = "periodic|revision", .default_text = "periodic",
@@ -249,9 +254,10 @@ const struct setting settings_table[] = {
 
     {.flag = "connection-memory-bytes", .field = "connection_memory_bytes",
      BYTES(server.connection_memory_max), .min = 4 * MIB, .max = 1024 * GIB,
-     .help = "Limit for the estimated memory of all clients' connections, watches and buffers. Above it, new watches "
-             "wait, and connections are closed. By default, the node measures its memory, and clients may use three "
-             "quarters of the memory limit, minus the store."},
+     .help = "Limit for the estimated memory of all clients' connections, watches and buffers. Above this limit, "
+"new watches wait, and connections are closed. By default, the node measures its memory use instead "
+"of estimating it, and clients may use three quarters of the node's memory limit, minus the size of "
+"the store."},
 
     {.flag = "idle-timeout", .field = "idle_timeout_in_millis",
      MILLIS(server.idle_timeout), .min = 100, .max = 24 * HOUR_MS,
@@ -259,8 +265,8 @@ const struct setting settings_table[] = {
 
     {.flag = "watch-progress-notify-interval", .field = "watch_progress_notify_interval_in_millis",
      MILLIS(server.watch_progress_interval), .min = 10, .max = 24 * HOUR_MS,
-     .help = "Interval between progress notifications to idle watchers that requested them. Below one second, the "
-             "node scans all connections at this interval."},
+     .help = "Interval between progress notifications to idle watchers that requested them. An interval below one "
+"second costs CPU time, because the node then scans all connections that often."},
 
     {.flag = "slow-request", .field = "slow_request_in_millis",
      MILLIS(server.slow_call), .min = 0, .max = HOUR_MS,
@@ -273,7 +279,7 @@ const struct setting settings_table[] = {
 
     {.flag = "grpc-keepalive-timeout", .field = "grpc_keepalive_timeout_in_millis",
      MILLIS(server.keepalive_timeout), .min = 0, .max = UINT32_MAX,
-     .help = "Close the connection if such a ping has no response for this long. 0 disables the pings."},
+     .help = "Close an HTTP/2 connection if a keepalive ping gets no response for this long. 0 disables the pings."},
 
     {.flag = "console", .field = "console",
      SWITCH(server.has_console), .default_text = "true",
@@ -396,8 +402,9 @@ const struct setting settings_table[] = {
     {.flag = "force-new-cluster", .field = "force_new_cluster",
      SWITCH(server.member.force_new_cluster), .default_text = "false",
      .help = "Start as a fork: a cluster of one with this node's data, as with etcd. Stop the other members, which "
-             "may keep serving. Writes that only they have are lost. `coracle recover --run` does the same, "
-             "but first checks that this node has the newest data. Ignored if the previous start also had it."},
+"may keep serving. Writes that only they have are lost. `coracle recover --run` does the same, but "
+"first checks that this node has the newest data. This flag is ignored if the node's previous start "
+"also had it."},
 
     {.flag = "learner", .field = "learner",
      SWITCH(server.member.learns), .default_text = "false",
@@ -411,8 +418,8 @@ const struct setting settings_table[] = {
 
     {.flag = "priority", .field = "priority",
      NUMBER(server.member.priority), .default_text = "0", .min = 0, .max = 100,
-     .help = "Leader priority, from 0 to 100. Leadership moves to the healthy voter with the highest priority, at "
-             "most once a minute."},
+     .help = "Leader priority. Leadership moves to the healthy voter with the highest priority, at most once a "
+"minute."},
 
     {.flag = "avoid-slow-members", .field = "avoid_slow_members",
      SWITCH(server.member.avoids_slow_members),
@@ -442,8 +449,9 @@ const struct setting settings_table[] = {
 
     {.flag = "root-password-file", .field = "root_password_file",
      PATH(root_password_file),
-     .help = "Require authentication. While it is off, the node serves no data, and enables it with the first line of "
-             "this file as root's password. If it is on already, the file changes nothing. Give it to all nodes."},
+     .help = "Require authentication. If authentication is off, the node enables it, with the first line of this "
+"file as root's password, and serves no data until it is on. If authentication is already on, the "
+"file changes nothing. Use this setting on all nodes."},
 
     {.flag = "auth-token", .field = "auth_token",
      TEXT(auth_token), .placeholder = "TYPE", .default_text = "simple",

@@ -155,11 +155,11 @@ static int archive_check_command(const char *location, const char *key_file, boo
 /* ==== archive check --restore ==== */
 
 #define ARCHIVE_DRILL_HELP                                                                                             \
-    "With --restore, it runs a restore drill instead: it restores the newest state in $TMPDIR or\n"                    \
-    "/var/tmp, and compares every key with the live cluster at that revision. It starts only if enough\n"              \
-    "memory and disk space would remain for a node on the same host. `coracle doctor` and the metrics\n"               \
-    "show the result.\n"                                                                                               \
-    "It exits with 1 if the drill failed or couldn't run, and with 4 if the cluster didn't respond.\n"                 \
+    "With --restore, the command runs a restore drill instead of reading every file. The drill restores\n"             \
+    "the newest state in $TMPDIR or /var/tmp, and compares every key with the live cluster at that\n"                  \
+    "revision. The drill starts only if enough memory and disk space would remain for a node on the same\n"            \
+    "host. `coracle doctor` and the metrics show the result. The command exits with 1 if the drill failed\n"           \
+    "or couldn't run, and with 4 if the cluster didn't respond.\n\n"                                                   \
     "This command also accepts the flags of `coracle archive`, so you can pass the same settings to both.\n"
 
 static void drill_print_json(const struct drill_result *result, bool is_reported)
@@ -393,9 +393,9 @@ static int archive_forget_command(int argument_count, char **arguments)
         .usage = "coracle archive forget [TARGET] [flags]",
         .description =
             "Removes the cluster's record of an archive that is no longer in use, which stops its warnings and\n"
-            "alerts. No file is deleted. TARGET is a name from `coracle archive list`, or a local directory.\n"
-            "Stop its archiver first, or it will register again. With authentication, this needs the root role.\n"
-            "Prints the remaining records.\n",
+            "alerts. No file is deleted. TARGET is a name from `coracle archive list`, or a local directory. Stop\n"
+            "the archiver first, or it will register the archive again. With authentication, this needs the root\n"
+            "role. Prints the remaining records.\n",
         .examples = "  coracle archive forget s3://backups/coracle\n"
                     "  coracle archive forget --last-backup\n",
         OPTION_ROWS(rows),
@@ -537,10 +537,10 @@ int archive_command(int argument_count, char **arguments)
         .description =
             "Backs up a cluster continuously: a base backup every day, and the changes every second.\n"
             "TARGET is a directory or s3://BUCKET/PREFIX. The cluster may also be etcd.\n\n"
-            "Runs until it is stopped, and resumes after a crash. If several archivers share a TARGET, one\n"
-            "writes and the others stand by. An archive belongs to one cluster; any other is rejected. After\n"
-            "an error that retrying can't fix, the exit code is 1. With authentication, the user needs the\n"
-            "root role. Base backups are staged in $TMPDIR or /var/tmp.\n\n"
+            "Runs until it is stopped, and resumes after a crash. If several archivers share a TARGET, one writes\n"
+            "and the others stand by. An archive belongs to one cluster, and the archiver rejects any other\n"
+            "cluster. After an error that retrying can't fix, the exit code is 1. With authentication, the user\n"
+            "needs the root role. Base backups are staged in $TMPDIR or /var/tmp.\n\n"
             "To encrypt a new archive, create a key with `(umask 077; openssl rand -hex 32 >archive.key)`, and\n"
             "pass --key-file=archive.key. Keep a copy of the key elsewhere: without it, nothing can be restored.\n\n"
             "`coracle restore TARGET` restores an archive. Subcommands, each with its own --help:\n"

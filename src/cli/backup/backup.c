@@ -587,11 +587,11 @@ const struct call backup_calls[] = {
      .description =
          "Saves the data of a running cluster to FILE, with every acknowledged write: keys and their older\n"
          "versions, leases, quotas, users and roles. `coracle restore` creates new nodes from FILE. If FILE is\n"
-         "-, the backup goes to stdout, and is complete only if the exit code is 0.\n"
-         "\n"
-         "With --archive and --format=etcd, FILE takes an etcd back to a point in time. Its revisions jump\n"
-         "ahead, so that watchers get the error `compacted`, and read their keys again. The jump depends on\n"
-         "the time, so give all members a copy of the same FILE, and create a new one for each restore.\n"
+         "-, the backup goes to stdout, and is complete only if the exit code is 0.\n\n"
+         "With --archive and --format=etcd, FILE is a snapshot with which you can restore etcd to a point in\n"
+         "time. The revisions in FILE jump ahead, so that watchers get the error `compacted`, and read their\n"
+         "keys again. The size of the jump depends on when FILE is created. So give all members a copy of the\n"
+         "same FILE, and create a new FILE for each restore.\n\n"
          "FILE isn't encrypted, and only its owner can read it.\n",
      .examples = "  coracle backup monday.snap --endpoints=10.0.0.1:7777\n"
                  "  coracle backup - | gzip > monday.snap.gz\n"

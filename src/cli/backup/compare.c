@@ -508,12 +508,13 @@ const struct call compare_calls[] = {
          "Compares the cluster at --endpoints (the first) with the cluster at ENDPOINTS (the second): keys,\n"
          "values, revisions, history, leases, users and roles. Either may be etcd. Use it after\n"
          "`coracle restore --keep-revisions`, before clients change anything. Passwords can't be compared.\n"
-         "The user and TLS flags apply to both clusters; prefix an address with http:// if that cluster has\n"
-         "no TLS. Each cluster expires leases independently, so a key that was deleted with its lease isn't\n"
-         "a difference.\n"
-         "If `coracle mirror` copies the first cluster to the second, both may change meanwhile. Then only\n"
-         "keys and values are compared, once the mirror has caught up. The comparison fails if the mirror\n"
-         "makes no progress within --timeout.\n"
+         "Each cluster expires leases independently, so a key that was deleted with its lease isn't a\n"
+         "difference.\n\n"
+         "The user and TLS flags apply to both clusters; prefix an address with http:// if that cluster has no\n"
+         "TLS.\n\n"
+         "Normally, neither cluster may change during the comparison. The exception is when `coracle mirror`\n"
+         "copies the first cluster to the second. In that case, only keys and values are compared, once the\n"
+         "mirror has caught up. The comparison fails if the mirror makes no progress within --timeout.\n"
          "Exit code 0: they are equal; 1: they differ, or one can't be read.\n",
      .examples = "  coracle compare 10.0.0.4:7777 --endpoints=10.0.0.1:2379\n",
      .flags = CALL_FLAGS(compare_flags),

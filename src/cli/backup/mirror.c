@@ -89,17 +89,17 @@ const struct call mirror_calls[] = {
     {.usage = "mirror ENDPOINTS",
      .summary = "replicate all keys continuously to another cluster, for example from etcd",
      .description =
-         "Copies all keys and values from the cluster at --endpoints (the source) to the cluster at ENDPOINTS,\n"
-         "and then each change. The source may be etcd, and is only read. The destination must be a new\n"
-         "cluster, or a mirror of this source. Revisions, leases, users and quotas aren't copied.\n"
-         "\n"
-         "Runs until it is stopped, and resumes after a crash: the destination stores the position\n"
-         "in the key " MIRROR_KEY ". If the source has compacted past it, all keys are read again.\n"
-         "`coracle compare` with the same arguments checks the copy while both clusters change.\n"
-         "\n"
+         "Copies all keys and values from the cluster at --endpoints (the source) to the cluster at ENDPOINTS\n"
+         "(the destination). Then it copies each change. It never writes to the source, which may be etcd. The\n"
+         "destination must be a new cluster, or a mirror of this source. Revisions, leases, users and quotas\n"
+         "aren't copied.\n\n"
+         "Runs until it is stopped. The mirror saves its position in the destination's key " MIRROR_KEY ", and\n"
+         "resumes from there after a crash. If the source has compacted its history past that position, the\n"
+         "mirror reads all keys again. `coracle compare` with the same arguments checks the copy while both\n"
+         "clusters change.\n\n"
          "If the source was wiped, restored or replaced, the mirror leaves the destination unchanged, and\n"
-         "exits with code 1. It also exits rather than change a key that another client has written there.\n"
-         "\n"
+         "exits with code 1. It also exits rather than change a key that another client has written to the\n"
+         "destination.\n\n"
          "The user and TLS flags apply to both clusters; prefix an address with http:// if that cluster has\n"
          "no TLS.\n",
      .examples = "  coracle mirror 127.0.0.1:7777 --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n",

@@ -521,10 +521,10 @@ const struct call doctor_calls[] = {
     {.usage = "doctor",
      .summary = "diagnose the cluster and suggest fixes, or collect data for a bug report",
      .description =
-         "Asks all endpoints at once, and prints the cluster's problems, most severe first. If the endpoints\n"
-         "belong to different clusters or forks, says that first. Otherwise prints the diagnostics of a node\n"
-         "that serves, if there is one, and names each endpoint that doesn't serve or doesn't respond.\n"
-         "--json prints the same in the format of GET " SURVEY_REPORT_PATH ".\n"
+         "Asks all endpoints at once, and prints the cluster's problems, most severe first. The diagnostics\n"
+         "come from a node that serves, if there is one. If the endpoints belong to different clusters or\n"
+         "forks, the command reports that first. It also names each endpoint that doesn't serve or doesn't\n"
+         "respond. --json prints the same in the format of GET " SURVEY_REPORT_PATH ".\n"
          "Exit code 0: nothing needs attention; 1: something does; 4: no node responded.\n",
      .examples = "  coracle doctor\n"
                  "  coracle doctor --endpoints=10.0.0.1:7777,10.0.0.2:7777\n"

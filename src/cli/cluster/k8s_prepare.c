@@ -413,10 +413,11 @@ int k8s_prepare_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle k8s prepare [flags]",
         .description =
-            "Generates the keys of Secrets that don't exist yet, and fails if a password in use was deleted. Then\n"
-            "it follows the update of the StatefulSet in CORACLE_STATEFULSET, until no pod is outdated. While no\n"
-            "pod is ready, it deletes the outdated ones that can't start. It never deletes one that runs with its\n"
-            "data, or would lose it. The Helm chart runs it in a Job.\n",
+            "The Helm chart runs this command in a Job. It generates the keys of Secrets that don't exist yet,\n"
+            "and fails if a password in use was deleted.\n\n"
+            "Then it follows the update of the StatefulSet in CORACLE_STATEFULSET, until no pod is outdated.\n"
+            "While no pod is ready, the command deletes outdated pods that can't start. It never deletes a pod\n"
+            "that is running with its data, or a pod whose data would be lost.\n",
         .examples = "  coracle k8s prepare\n",
         OPTION_ROWS(rows),
     };

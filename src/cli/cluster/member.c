@@ -477,18 +477,20 @@ const struct call member_calls[] = {
     {.usage = "member remove MEMBER",
      .summary = "remove a member permanently",
      .description =
-         "Permanently removes a member, given by name or ID. If its node is running, it gives up leadership\n"
-         "and stops serving. It can rejoin as a new member, with an empty directory and a join token or the\n"
-         "cluster secret. Auth tokens are revoked, so clients may have to log in again. The command lists\n"
-         "what else the member's machine still has, and how to revoke it.\n",
+         "Permanently removes a member, given by name or ID. If the member's node is running, it gives up\n"
+         "leadership and stops serving. The node can rejoin as a new member, with an empty directory and a\n"
+         "join token or the cluster secret. Auth tokens are revoked, so clients may have to log in again. The\n"
+         "command lists the credentials that remain on the member's machine, and how to revoke them.\n",
      .examples = "  coracle member remove node-3\n",
      .flags = CALL_FLAGS(remove_flags),
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_remove},
     {.usage = "member update MEMBER HOST:PORT",
      .summary = "change a member's peer address",
-     .description = "Changes a member's peer address. The others accept a member only at that address, so run this\n"
-                    "when one member moves. It needs a leader: if a majority has moved, see `coracle recover`.\n",
+     .description =
+         "Changes a member's peer address. Run this command when a member moves, because the other members\n"
+         "accept it only at its recorded address. The command needs a leader. If a majority of the members has\n"
+         "moved, see `coracle recover`.\n",
      .examples = "  coracle member update node-3 10.0.0.9:6666\n",
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_update},
@@ -511,10 +513,11 @@ const struct call member_calls[] = {
     {.usage = "upgrade finish",
      .summary = "finalize an upgrade, which enables the new release's features",
      .description =
-         "Finalizes an upgrade now. Otherwise this happens automatically once all nodes have run the new\n"
-         "release for a day (`coracle serve --upgrade-wait`). Until then, nodes write only what the old\n"
-         "release can read, and can be rolled back. Afterwards, new features are enabled, and nodes of the old\n"
-         "release are rejected. All nodes must be running the new release: see `coracle status`.\n",
+         "Finalizes an upgrade now. All nodes must be running the new release: see `coracle status`. Without\n"
+         "this command, the cluster finalizes the upgrade once all nodes have run the new release for a day\n"
+         "(`coracle serve --upgrade-wait`).\n\n"
+         "Before an upgrade is finalized, nodes write only what the old release can read, and can be rolled\n"
+         "back. After it is finalized, new features are enabled, and nodes of the old release are rejected.\n",
      .examples = "  coracle upgrade finish\n",
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_upgrade_finish},

@@ -186,14 +186,15 @@ static int run_status(struct call_run *run)
 const struct call status_calls[] = {
     {.usage = "status",
      .summary = "show the members, the leader and the replication lag",
-     .description = "Asks all endpoints at once. If they belong to different clusters or forks, says that first.\n"
-                    "Prints the members, their versions and the leader, which members the leader can reach, and how\n"
-                    "many entries each is behind. \"-\" means that the node wasn't queried, or didn't respond.\n"
-                    "A warning names each slow member, and each endpoint that doesn't serve or doesn't respond.\n"
-                    "--json prints one node's response, and in \"findings\" the problems of the endpoints.\n"
-                    "The PRIORITY column appears if any member was started with --priority.\n"
-                    "Exit code 1: the endpoints belong to different clusters or forks; 4: no endpoint has a leader\n"
-                    "with a quorum.\n",
+     .description =
+         "Queries all endpoints at once. If they belong to different clusters or forks, the output begins with\n"
+         "a warning. Prints the members, their versions and the leader, which members the leader can reach,\n"
+         "and how many entries each is behind. \"-\" means that the node wasn't queried, or didn't respond. A\n"
+         "warning names each slow member, and each endpoint that doesn't serve or doesn't respond. --json\n"
+         "prints one node's response, and lists the endpoints' problems in the field \"findings\". The PRIORITY\n"
+         "column appears if any member was started with --priority.\n"
+         "Exit code 1: the endpoints belong to different clusters or forks; 4: no endpoint has a leader\n"
+         "with a quorum.\n",
      .examples = "  coracle status\n"
                  "  coracle status --endpoints=10.0.0.1:7777,10.0.0.2:7777 --json\n",
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,

@@ -275,7 +275,8 @@ const struct call quota_calls[] = {
      .description =
          "Sets the quota of PREFIX, and replaces both of its previous limits; 0 means no limit. A quota counts\n"
          "the current keys and values, uncompressed. At the limit, new keys below PREFIX are rejected. Deletes\n"
-         "and updates that add at most 1 KiB always pass, and larger updates may exceed the limit by a tenth.\n"
+         "always succeed, and so do updates that add at most 1 KiB. Larger updates may exceed the limit by a\n"
+         "tenth.\n\n"
          "If the last component of PREFIX is *, each prefix at that level gets a quota of its own, unless it\n"
          "already has one. Quote the * for the shell. With authentication, this command needs the role root.\n",
      .examples = "  coracle quota set /registry/events/ --bytes=2GiB --keys=1000000\n"
@@ -286,9 +287,10 @@ const struct call quota_calls[] = {
     {.usage = "quota list",
      .summary = "list the quotas, and how much of each is used",
      .description =
-         "Lists the quotas. Below a quota with *, it lists the 20 fullest prefixes. If there are hundreds,\n"
-         "only the large ones are certain to be found, and the row says \"sampled\"; `coracle usage` visits all.\n"
-         "It needs permission to read all keys. --json prints the response of GET /v1/quotas.\n",
+         "Lists the quotas. For a quota with *, also lists the 20 fullest prefixes that match. If hundreds of\n"
+         "prefixes match, the command may miss small ones, and the row says \"sampled\". For complete numbers,\n"
+         "use `coracle usage`.\n\n"
+         "This command needs permission to read all keys. --json prints the response of GET /v1/quotas.\n",
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,
      .run = run_quota_list},
     {.usage = "quota remove PREFIX",

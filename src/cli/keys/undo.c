@@ -491,11 +491,11 @@ const struct call undo_calls[] = {
          "transaction writes about a hundred keys. A key that is modified concurrently is skipped and\n"
          "reported; the exit code is then 1. Permissions, alarms and quotas are checked before the first\n"
          "change.\n\n"
-         "For Kubernetes, follow " UNDO_KUBERNETES_GUIDE ". Its keys are written only while its\n"
-         "controllers are paused, which takes 20 s to check. Only --exact skips that check, or brings back a\n"
-         "pod, a missing Node or a missing volume. The exit code is also 1 if a claim was replaced by a new\n"
-         "one, or if the Namespace or CustomResourceDefinition of a chosen object stays missing or marked\n"
-         "for deletion.\n",
+         "For Kubernetes, follow " UNDO_KUBERNETES_GUIDE ". The command writes Kubernetes' keys only\n"
+         "while the controllers are paused, which takes 20 s to check. It doesn't bring back pods, missing\n"
+         "Nodes or missing volumes. With --exact, it skips the check, and can bring back these objects, too.\n\n"
+         "With Kubernetes, the exit code is also 1 if a volume claim was replaced by a new one, or if the\n"
+         "Namespace or CustomResourceDefinition of a chosen object stays missing or marked for deletion.\n",
      .examples = "  coracle history app/ --prefix\n"
                  "  coracle undo app/ --to=14:02\n"
                  "  coracle undo app/ --to=-10m --only-deleted --yes\n"

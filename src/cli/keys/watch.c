@@ -411,9 +411,10 @@ const struct call watch_calls[] = {
          "Prints the changes of a key or a range as they happen, until Ctrl-C: PUT or DELETE, the key, and the\n"
          "value, on separate lines. No change is missed or repeated, even if nodes fail. If the next changes\n"
          "were compacted, or the cluster was restored, the command fails with a message.\n\n"
-         "With a COMMAND, runs it for each change instead, one at a time, and stops if it fails. COMMAND gets\n"
-         "the environment variables CORACLE_WATCH_TYPE, _KEY, _VALUE and _REVISION. Values over 60 KiB are\n"
-         "omitted.\n",
+         "With a COMMAND, runs COMMAND for each change instead of printing the change. Only one COMMAND runs\n"
+         "at a time, and the watch stops if COMMAND fails. COMMAND gets the environment variables\n"
+         "CORACLE_WATCH_TYPE, CORACLE_WATCH_KEY, CORACLE_WATCH_VALUE and CORACLE_WATCH_REVISION. If a value\n"
+         "exceeds 60 KiB, CORACLE_WATCH_VALUE isn't set.\n",
      .examples = "  coracle watch config/ --prefix\n"
                  "  coracle watch config/app -- systemctl reload app\n"
                  "  coracle watch jobs/ --prefix --rev=1200 --json\n",

@@ -583,19 +583,17 @@ const struct call provision_calls[] = {
      .summary = "make users and quotas match a file",
      .description =
          "Creates and changes users and quotas until they match FILE, and prints each change. It waits for the\n"
-         "cluster, and is safe to repeat. With authentication, it needs the root role. FILE is JSON:\n"
-         "\n"
+         "cluster, and is safe to repeat. With authentication, it needs the root role. FILE is JSON:\n\n"
          "  {\"auth\": \"on\",\n"
          "   \"users\": [{\"name\": \"app\", \"password_file\": \"/etc/coracle/app.password\",\n"
          "              \"permissions\": [{\"prefix\": \"/app/\", \"access\": \"readwrite\"}]}],\n"
-         "   \"quotas\": [{\"prefix\": \"/app/\", \"bytes\": \"2GiB\", \"keys\": 100000}]}\n"
-         "\n"
-         "\"access\" is read, write or readwrite, and the prefix \"\" is all keys. With \"auth\": \"on\", it first\n"
-         "waits until authentication is on. With \"off\", it finally disables authentication, once all\n"
-         "members run without --root-password-file. Without \"auth\", it does neither.\n"
-         "\n"
-         "Users and quotas that this command has created are deleted if FILE no longer has them; no others\n"
-         "are. So use one file for a cluster. It owns the roles " INVENTORY_ROLE " and " USER_ROLE "*.\n"
+         "   \"quotas\": [{\"prefix\": \"/app/\", \"bytes\": \"2GiB\", \"keys\": 100000}]}\n\n"
+         "\"access\" is read, write or readwrite, and the prefix \"\" is all keys.\n\n"
+         "With \"auth\": \"on\", the command waits until authentication is on before it changes anything. With\n"
+         "\"auth\": \"off\", it disables authentication as its last step, once all members run without\n"
+         "--root-password-file. Without \"auth\", it neither waits for authentication nor disables it.\n\n"
+         "If you remove a user or quota from FILE, the command deletes it, provided that this command created\n"
+         "it. So use only one FILE for a cluster. The command owns the roles\n" INVENTORY_ROLE " and " USER_ROLE "*.\n"
          "Users and quotas that came from a restored backup are kept, unless a FILE has listed them since.\n",
      .examples = "  coracle provision access.json --user=root --password-file=root.password\n",
      .flags = CALL_FLAGS(provision_flags),

@@ -222,7 +222,10 @@ void member_get_obstacle(const struct member *member, struct obstacle *out)
     /* Most guides stop or restart the node at some step. */
     if (member->stats.lacks_files) obstacle_explain(out, DELETED_FILES_ADVICE " ");
     obstacle_explain(out, "%s", obstacle_advice(out->reason));
-    if (compares_logs) obstacle_explain(out, " The command only compares the logs. Run it where this node runs.");
+    if (compares_logs) {
+        obstacle_explain(out, " The suggested command only compares the members' logs, and changes nothing. "
+                              "Run it on this node's machine.");
+    }
 
     const char *flag = compares_logs ? member->config->recover_flag : "";
     text_format(out->command, sizeof out->command, "coracle %s%s%s", compares_logs ? "recover" : "status",

@@ -12,7 +12,7 @@ info:
     The exception is a witness, a member that votes but stores no keys. A witness serves only `/v1/cluster`, `/version`, `/metrics` and the health checks. While the cluster has no leader, a witness also serves `/v1/findings`. It rejects all other requests with 409 and `is_a_witness`.
 
     Every change has a revision. The ETag of a key is the revision of its last change. So a put with `If-Match` is a compare-and-set, and a put
-    with `If-None-Match: *` only creates the key. HEAD works wherever GET does. In requests and responses, a key or value that isn't UTF-8 is encoded
+    with `If-None-Match: *` succeeds only if the key doesn't exist yet. HEAD works wherever GET does. In requests and responses, a key or value that isn't UTF-8 is encoded
     as `k_base64` or `v_base64`.
 
     If a browser sends a request for a page of another origin, only GET, HEAD and OPTIONS are accepted. Other methods are rejected with 403.
@@ -301,8 +301,8 @@ paths:
 
         If the member is cut off from the others, the stream normally stays open, and continues when the member has reconnected. The exception is a request with `Accept: text/event-stream`, which a browser's EventSource sends. The member ends such a stream, since an EventSource reconnects by itself.
 
-        While there are no changes, the stream sends an id every 15 s. So a quiet watch can be resumed later, even if there are many writes to other keys. An EventSource that has lost
-        its connection resumes where it left off.
+        While there are no changes, the stream sends an event id every 15 s. To resume after a lost connection, pass the latest id in `Last-Event-ID`. This works even if the watched keys haven't changed for a long time. An EventSource that has lost
+        its connection sends that header by itself.
 
         A member that can't start a watch right now normally responds with 429 or 503. But a browser's EventSource stops reconnecting after any status other than 200. So a client that accepts only `text/event-stream` gets the status 200 instead of these errors, with a stream that ends at once.
       parameters:
@@ -415,7 +415,7 @@ paths:
       operationId: showLoad
       summary: Returns the load of the entire cluster by client, prefix and request, heaviest first
       description: >-
-        This request needs the role root, and works without a quorum. The member collects the load from its peers, and waits at most 1 s for them. The requested period is rounded to a multiple of 2 s, or of 20 s if `since` exceeds 20. Names are escaped to printable ASCII. Rows with little load may be merged into one row, whose name then contains a `*`.
+        This request needs the role root, and works without a quorum. The member collects the load from its peers, and waits at most 1 s for them. The period from `since` to `until` is rounded to a multiple of 2 s, or of 20 s if `since` exceeds 20. Names in the response are escaped to printable ASCII. Rows with little load may be merged into one row, whose name then contains a `*`.
       parameters:
         - {name: since, in: query, description: 'The start of the period, in seconds ago', schema: {type: integer, minimum: 1, maximum: 900, default: 6}}
         - {name: until, in: query, description: 'Its end, in seconds ago', schema: {type: integer, minimum: 0, maximum: 899, default: 0}}
@@ -560,7 +560,7 @@ paths:
       operationId: setQuota
       summary: Sets the quota of a prefix, and replaces both of its previous limits
       description: |
-        Give `keys`, `bytes` or both. With authentication, the user needs the role root. A cluster has at most 256 quotas.
+        Give `keys`, `bytes` or both. If you leave one out, the prefix no longer has that limit. With authentication, the user needs the role root. A cluster has at most 256 quotas.
         A write that would exceed a quota gets 507 with `prefix_quota_exceeded`.
       parameters:
         - {$ref: '#/components/parameters/quotaPrefix'}
@@ -695,7 +695,7 @@ paths:
       description: |
         You don't need this request for a node that is started with `--join` and the cluster secret, because such a node adds itself. Use the request for any other node, or to replace an existing member.
         Without `token_key`, the first node that the cluster finds at `peer_urls` becomes the member.
-        The new member votes once it has caught up. If you have named a member in `replaces`, that member is removed at this point.
+        The new member votes once it has caught up. If you have named a member in `replaces`, that member is removed when the new one gets its vote.
       requestBody:
         required: true
         content:
@@ -865,7 +865,7 @@ paths:
   /readyz:
     get:
       operationId: ready
-      summary: Reports whether this member should get requests, and whether its vote counts. Wait for 200 before you replace the next member
+      summary: Reports whether this member should get requests, and whether its vote counts. When you restart or replace members one at a time, wait until each responds with 200 before you continue
       description: 'This request runs several checks. To see their names, add the parameter `verbose`. To run only one check, request `/readyz/NAME`.'
       parameters:
         - $ref: '#/components/parameters/verbose'

@@ -88,7 +88,7 @@ class Readme(e2e.TestCase):
         self.assertEqual(start, "./dev run\n./dev test\n")
         shell = self.paste(f"{export}\n{first_put}", self.directory(), api, [*ZSH, "-e"])
         self.assertEqual(shell.returncode, 0, shell)
-        self.assertRegex(shell.stdout, r'(?s)"v":"blue"}\nkilled .*\nok\nstarted .*green')
+        self.assertRegex(shell.stdout, r'(?s)"v":"blue"}\nkilled .*\nok\nstarted .*REVISION.*app/color.*app/color')
 
     def test_the_tours_can_be_pasted(self):
         self.assertEqual(Page(self, "start/tour").remaining(), [step.commands for step in TOUR])

@@ -79,6 +79,10 @@ class TestCase(e2e.TestCase):
         with self.node.client() as client:
             for number in range(LIST_KEYS):
                 self.assertEqual(client.request("PUT", f"/v1/data/list/{number:03}", os.urandom(LIST_VALUE_BYTES)).status, 200)
+
+        # The budget follows the store once a second. Clients that take their memory before then may keep it, and the store overflows instead.
+        budget_max = 3 / 4 * LIMIT - LIST_KEYS * LIST_VALUE_BYTES
+        e2e.wait_until(lambda: self.node.metrics()["coracle_client_memory_budget_bytes"] <= budget_max + MIB, "the budget to make space for the store")
         crowd = [self.watch("config") for _ in range(CROWD)]
 
         leak = threading.Thread(target=self.leak_watches, args=(leaked_key_bytes,), daemon=True)

@@ -144,9 +144,9 @@ static int version_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle version [flags]",
         .description =
-            "Prints Coracle's version, and the oldest release that you can upgrade from: one for a rolling\n"
-            "upgrade, and one for an upgrade with all nodes stopped. `coracle --version` prints only the first\n"
-            "line.\n",
+            "Prints Coracle's version, and two earlier releases: the oldest from which a rolling upgrade works,\n"
+            "and the oldest from which you can upgrade with all nodes stopped. `coracle --version` prints only\n"
+            "the first line.\n",
         OPTION_ROWS(rows),
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);

@@ -98,8 +98,8 @@ const struct setting settings_table[] = {
 
     {.flag = "cluster-config-path", .field = "cluster_config_path", .environment = "CLUSTER_CONFIG_PATH",
      PATH(cluster_config_path),
-     .help = "File (in mode k8s, directory) that lists the cluster's initial members. Without it or --join, this node "
-             "forms a single-node cluster."},
+     .help = "File (in mode k8s, directory) that lists the cluster's initial members. With neither this setting "
+             "nor --join, this node forms a single-node cluster."},
 
     {.flag = "join", .field = "join",
      TEXT(join), .placeholder = "HOST:PORT,…",
@@ -114,8 +114,9 @@ const struct setting settings_table[] = {
 
     {.flag = "cluster-secret-file", .field = "cluster_secret_file",
      PATH(cluster_secret_file),
-     .help = "File whose first line is a secret of at least 32 characters, shared by all nodes. The secret admits new "
-             "and wiped nodes. A cluster with a secret never admits a node by its address alone."},
+     .help = "File whose first line is a secret of at least 32 characters, shared by all nodes. A node that knows "
+             "the secret may join the cluster, or rejoin it after losing its data. A cluster with a secret never "
+             "admits a node by its address alone."},
 
     {.flag = "data-dir", .field = "data_dir",
      PATH(data_dir),
@@ -141,8 +142,8 @@ const struct setting settings_table[] = {
 
     {.flag = "election-timeout", .field = "election_timeout_in_millis",
      MILLIS(server.member.election_timeout), .min = 20, .max = HOUR_MS,
-     .help = "A follower starts an election after receiving nothing from the leader for a random time between one and "
-             "two times this timeout."},
+     .help = "How long a follower waits to hear from the leader before it starts an election. Each wait is "
+             "random, between one and two times this value."},
 
     {.flag = "heartbeat", .field = "heartbeat_interval_in_millis", .second_flag = "heartbeat-interval",
      MILLIS(server.member.heartbeat_interval), .min = 5, .max = HOUR_MS,
@@ -150,15 +151,16 @@ const struct setting settings_table[] = {
 
     {.flag = "rpc-timeout", .field = "rpc_timeout_in_millis",
      MILLIS(server.member.rpc_timeout), .min = 10, .max = HOUR_MS,
-     .help = "Timeout for the peer handshake, and for closing a peer connection that receives nothing. After a "
-"peer's connection has timed out, the node uses four times this timeout for that peer, until a minute "
-"passes without another timeout."},
+     .help = "How long the node waits for a peer's handshake, or for data from a silent peer, before it closes "
+             "the connection. After such a timeout, the node waits four times as long for that peer, until a "
+             "minute passes without another timeout."},
 
     {.flag = "api-timeout", .field = "api_timeout_in_millis",
      MILLIS(server.api_timeout), .has_derived_default = true, .min = 10, .max = HOUR_MS,
-     .help = "Request timeout. A request that exceeds it fails with 504, or with 503 if there was no leader. By "
-             "default, the client's own timeout applies. If the client sends none, the timeout is 5 s plus two "
-             "election timeouts, as in etcd. A member that can't serve rejects requests sooner."},
+     .help = "How long the node works on a request before the request fails with 504, or with 503 if there was no "
+             "leader. By default, the client's own timeout applies. For a client that sends no timeout, the "
+             "default is 5 s plus two election timeouts, as in etcd. A member that can't serve rejects requests "
+             "sooner."},
 
     {.flag = "api-fwd-timeout", .field = "api_fwd_timeout_in_millis",
      MILLIS(server.member.forward_timeout), .has_derived_default = true, .min = 10, .max = HOUR_MS,
@@ -189,16 +191,16 @@ const struct setting settings_table[] = {
 
     {.flag = "snapshot-log-bytes", .field = "snapshot_log_bytes",
      BYTES(server.member.snapshot_log_bytes_min), .min = 64 * KIB, .max = 1024 * GIB,
-     .help = "Create a snapshot once the log written since the last one exceeds both this size and "
-             "snapshot_state_percent of the state's size."},
+     .help = "The least amount of log between two snapshots. The node creates a snapshot once the log has grown "
+             "both by this size and by snapshot_state_percent of the stored data's size."},
 
     {.flag = "snapshot-state-percent", .field = "snapshot_state_percent",
      PERCENT(server.member.snapshot_state_percent), .min = 1, .max = 10000,
-     .help = "Create a snapshot once the log has grown by this percentage of the state's size, and by at least "
-"snapshot_log_bytes. A lower value makes restarts faster, but causes more disk writes. Both sizes are "
-"measured before compression, except that the state counts as at most twice its compressed size. Once "
-"the state exceeds 64 MiB, log entries that only add large values don't count as growth, since a "
-"snapshot would only copy those values."},
+     .help = "How much the log must grow between two snapshots, as a percentage of the stored data's size. The "
+             "log must also grow by snapshot_log_bytes. A lower percentage makes restarts faster, but causes more "
+             "disk writes. The log and the data are measured before compression, but the data counts as at most "
+             "twice its compressed size. With more than 64 MiB of data, log entries that just add large values "
+             "don't count as growth, since a snapshot would merely copy those values."},
 
     {.flag = "log-cache-bytes", .field = "log_cache_bytes",
      BYTES(server.member.cache_bytes_max), .min = 64 * KIB, .max = 64 * GIB,
@@ -229,9 +231,9 @@ const struct setting settings_table[] = {
 
     {.flag = "quota-bytes", .field = "quota_bytes", .second_flag = "quota-backend-bytes",
      BYTES(server.quota_bytes), .min = 0, .max = 1024 * GIB,
-     .help = "Raise the NOSPACE alarm, and reject puts until it is disarmed, when keys, values and history are "
-"larger than this before compression. 0 disables the quota. Even without a quota, the node rejects "
-"puts when its memory is full."},
+     .help = "Maximum total size of keys, values and history, before compression. Above this size, the node "
+             "raises the NOSPACE alarm, and puts are rejected until you disarm the alarm. 0 disables the quota. "
+             "Even without a quota, the node rejects puts when its memory is full."},
 
     {.flag = "history-bytes", .field = "history_bytes",
      BYTES(server.member.memory_budget), .min = MIB, .max = 1024 * GIB,
@@ -249,15 +251,17 @@ const struct setting settings_table[] = {
 
     {.flag = "auto-compaction-retention", .field = "auto_compaction_retention",
      TEXT(compaction_retention), .placeholder = "TIME|N", .default_text = "0",
-     .help = "How much history to retain: hours, a duration such as 30m, or a number of revisions. With 0, history is "
-             "compacted automatically only once it is large, and the last ten minutes are retained."},
+     .help = "How much history to retain: hours, a duration such as 30m, or a number of revisions. With the "
+             "default of 0, the node keeps the history until it is large, and then compacts all but the last ten "
+             "minutes."},
 
     {.flag = "connection-memory-bytes", .field = "connection_memory_bytes",
      BYTES(server.connection_memory_max), .min = 4 * MIB, .max = 1024 * GIB,
-     .help = "Limit for the estimated memory of all clients' connections, watches and buffers. Above this limit, "
-"new watches wait, and connections are closed. By default, the node measures its memory use instead "
-"of estimating it, and clients may use three quarters of the node's memory limit, minus the size of "
-"the store."},
+     .help = "An extra limit on the memory for clients' connections, watches and buffers. By default, clients may "
+             "use three quarters of the node's memory limit, minus the size of the stored data: 568 MiB with a "
+             "limit of 1 GiB and 200 MiB of data. The node measures that use. This setting adds a fixed limit, "
+             "which the node compares with an estimate of what clients hold. Above either limit, new watches "
+             "wait, and the node closes connections."},
 
     {.flag = "idle-timeout", .field = "idle_timeout_in_millis",
      MILLIS(server.idle_timeout), .min = 100, .max = 24 * HOUR_MS,
@@ -283,7 +287,8 @@ const struct setting settings_table[] = {
 
     {.flag = "console", .field = "console",
      SWITCH(server.has_console), .default_text = "true",
-     .help = "Serve the web console at /console/ on api_port. It has the permissions of the signed-in user."},
+     .help = "Serve the web console at /console/ on api_port. The console has the permissions of the signed-in "
+             "user."},
 
     {.flag = "core-dumps", .field = "core_dumps",
      SWITCH(core_dumps), .default_text = "false",
@@ -323,7 +328,7 @@ const struct setting settings_table[] = {
     {.flag = "peer-cert-file", .field = "peer_cert_file",
      PATH(peer_tls.cert_file),
      .help = "TLS certificate for peer connections, including outgoing ones unless peer_client_cert_file is set. "
-             "Without it, peers use TLS with a self-signed certificate."},
+             "By default, peers use TLS with self-signed certificates."},
 
     {.flag = "peer-key-file", .field = "peer_key_file",
      PATH(peer_tls.key_file),
@@ -369,8 +374,8 @@ const struct setting settings_table[] = {
 
     {.flag = "auto-tls", .field = "auto_tls",
      SWITCH(client_tls.is_automatic), .default_text = "false",
-     .help = "Use TLS for clients with a generated self-signed certificate, unless cert_file is set. Clients can't "
-             "verify it."},
+     .help = "Use TLS for clients with a generated self-signed certificate, unless cert_file is set. Clients "
+             "can't verify a self-signed certificate."},
 
     {.flag = "peer-auto-tls", .field = "peer_auto_tls",
      SWITCH(peer_tls.is_automatic), .default_text = "false",
@@ -379,8 +384,8 @@ const struct setting settings_table[] = {
 
     {.flag = "self-signed-cert-validity", .field = "self_signed_cert_validity",
      NUMBER(self_signed_cert_years), .default_text = "1", .min = 1, .max = 99,
-     .help = "Validity of the auto_tls certificate, in years. It is regenerated at startup if it expires within 30 "
-             "days."},
+     .help = "Validity of the auto_tls certificate, in years. At startup, the node replaces a certificate that "
+             "expires within 30 days."},
 
     {.flag = "tls-min-version", .field = "tls_min_version",
      CHOICE(tls_min_version), .choices = "TLS1.2|TLS1.3", .default_text = "TLS1.2",
@@ -401,10 +406,10 @@ const struct setting settings_table[] = {
 
     {.flag = "force-new-cluster", .field = "force_new_cluster",
      SWITCH(server.member.force_new_cluster), .default_text = "false",
-     .help = "Start as a fork: a cluster of one with this node's data, as with etcd. Stop the other members, which "
-"may keep serving. Writes that only they have are lost. `coracle recover --run` does the same, but "
-"first checks that this node has the newest data. This flag is ignored if the node's previous start "
-"also had it."},
+     .help = "Start as a fork: a cluster of one with this node's data, as with etcd. Stop the other members, "
+             "since they may otherwise keep serving. Writes that this node hasn't received are lost. `coracle "
+             "recover --run` also forks, but first checks that this node has the newest data. If you leave this "
+             "flag set, later starts don't fork again."},
 
     {.flag = "learner", .field = "learner",
      SWITCH(server.member.learns), .default_text = "false",
@@ -424,7 +429,7 @@ const struct setting settings_table[] = {
     {.flag = "avoid-slow-members", .field = "avoid_slow_members",
      SWITCH(server.member.avoids_slow_members),
      .help = "Move leadership and clients away from a member whose disk, CPU or network is much slower than the "
-             "others'. If false, such a member is only reported. Set it alike on all members."},
+             "others'. If false, such a member is only reported. Use the same value on all members."},
 
     {.flag = "witness", .field = "witness",
      SWITCH(witness), .default_text = "false",
@@ -449,9 +454,9 @@ const struct setting settings_table[] = {
 
     {.flag = "root-password-file", .field = "root_password_file",
      PATH(root_password_file),
-     .help = "Require authentication. If authentication is off, the node enables it, with the first line of this "
-"file as root's password, and serves no data until it is on. If authentication is already on, the "
-"file changes nothing. Use this setting on all nodes."},
+     .help = "A file whose first line is root's initial password. The node uses this password to enable "
+             "authentication, and serves no data until authentication is on. If authentication is already on, the "
+             "file changes nothing. Use this setting on all nodes."},
 
     {.flag = "auth-token", .field = "auth_token",
      TEXT(auth_token), .placeholder = "TYPE", .default_text = "simple",

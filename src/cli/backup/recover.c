@@ -307,7 +307,8 @@ static const char recover_description[] =
     "copy the node's data directory. Also stop the other old members, since they may keep serving. After\n"
     "the fork, add the other nodes with empty data directories.\n\n"
     "To protect your data, the node rejects --run if the cluster has a leader, or if a connected member\n"
-    "has newer data. A member that it can't reach may have newer data, too, so list it in --gone.\n\n"
+    "has newer data. An unreachable member may have newer data, too, so you must list each such member in\n"
+    "--gone to give up its data.\n\n"
     "Exit code 0: the node has forked or, without --run, a fork is possible or unnecessary; 1: the node\n"
     "rejects the request; 4: the node isn't running.\n";
 

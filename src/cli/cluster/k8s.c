@@ -245,11 +245,11 @@ static int k8s_scale_command(int argument_count, char **arguments)
             "Removes the members whose pods have an ordinal of SIZE or more. Run it before you shrink the\n"
             "StatefulSet to SIZE pods; the Helm chart does. It removes one member at a time, and only while a\n"
             "majority of those that stay is up. List all pods in --endpoints.\n\n"
-            "If the StatefulSet shrinks (--previous is larger than SIZE), the command succeeds only once a\n"
-            "cluster with a leader has confirmed the result.\n\n"
-            "In all other cases, the command is less strict, so that it doesn't block the repair of a broken\n"
-            "cluster. It then also succeeds if there is no quorum and nothing to remove, if no member responds,\n"
-            "or if the file of a password or certificate is missing.\n",
+            "When the StatefulSet shrinks (--previous is larger than SIZE), the command succeeds only once a\n"
+            "cluster with a leader has confirmed that the surplus members are gone.\n\n"
+            "When the StatefulSet doesn't shrink, or its size is unknown, the command is less strict, so that it\n"
+            "doesn't block the repair of a broken cluster. It then also succeeds if there is no quorum and\n"
+            "nothing to remove, if no member responds, or if the file of a password or certificate is missing.\n",
         .examples = "  coracle k8s scale 3 --previous=5 --endpoints=coracle-0.coracle-peers:2379\n",
         OPTION_ROWS(rows),
         .positional_min = 1,

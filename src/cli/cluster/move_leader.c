@@ -56,8 +56,8 @@ const struct call move_leader_calls[] = {
      .description =
          "Transfers leadership to NODE, given by name or ID. This takes milliseconds, and loses no writes. The\n"
          "endpoints must include the leader. A leader also transfers leadership when it gets SIGTERM.\n"
-         "If the old leader has a higher --priority, it takes over again after ten minutes, or after a\n"
-         "restart.\n",
+         "If the old leader has a higher --priority than NODE, the old leader takes over again after ten\n"
+         "minutes, or after a restart.\n",
      .examples = "  coracle move-leader node-2\n",
      .run = run_move_leader},
     {0},

@@ -187,12 +187,13 @@ const struct call status_calls[] = {
     {.usage = "status",
      .summary = "show the members, the leader and the replication lag",
      .description =
-         "Queries all endpoints at once. If they belong to different clusters or forks, the output begins with\n"
-         "a warning. Prints the members, their versions and the leader, which members the leader can reach,\n"
-         "and how many entries each is behind. \"-\" means that the node wasn't queried, or didn't respond. A\n"
-         "warning names each slow member, and each endpoint that doesn't serve or doesn't respond. --json\n"
-         "prints one node's response, and lists the endpoints' problems in the field \"findings\". The PRIORITY\n"
-         "column appears if any member was started with --priority.\n"
+         "Prints the members, their versions and the leader, which members the leader can reach, and how many\n"
+         "entries each member is behind. \"-\" means that a node wasn't queried, or didn't respond. The\n"
+         "PRIORITY column appears if any member was started with --priority.\n\n"
+         "The command queries all endpoints at once. It warns about each slow member, and each endpoint that\n"
+         "doesn't serve or doesn't respond. If the endpoints belong to different clusters or forks, that\n"
+         "warning comes first. --json prints one node's response, and lists the endpoints' problems in the\n"
+         "field \"findings\".\n"
          "Exit code 1: the endpoints belong to different clusters or forks; 4: no endpoint has a leader\n"
          "with a quorum.\n",
      .examples = "  coracle status\n"

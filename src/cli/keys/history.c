@@ -825,11 +825,10 @@ const struct call history_calls[] = {
          "from the leader's clock and are shown in the local time zone; a time is \"unknown\" if that clock was\n"
          "wrong.\n"
          "`coracle get KEY --rev=N` prints a version, and `coracle undo` reverts changes. --json prints one\n"
-         "line per change.\n"
-         "\n"
+         "line per change.\n\n"
          "If the nodes run with an audit log, the output also shows who made each change. With authentication,\n"
-         "this needs the root role. Each node remembers the authors of up to 65536 recent changes, until it\n"
-         "restarts. For older changes, pass the nodes' audit log files as --audit-log.\n",
+         "only users with the root role see the authors. Each node remembers the authors of up to 65536 recent\n"
+         "changes, until it restarts. For older changes, pass the nodes' audit log files as --audit-log.\n",
      .examples = "  coracle history app/color\n"
                  "  coracle history app/ --prefix\n"
                  "  coracle history app/ --prefix --archive=snapshot.db\n"

@@ -602,10 +602,12 @@ const struct call lock_calls[] = {
          "  CORACLE_LOCK_KEY        the lock's key\n"
          "  CORACLE_LOCK_REVISION   a fencing token, which increases with each holder. Pass it to the\n"
          "                          protected resource, which can then reject requests with a smaller one.\n\n"
-         "If the lease can't be renewed in time, COMMAND and its descendants get SIGTERM, and then SIGKILL\n"
-         "before another client can acquire the lock. This also happens if coracle is killed. If the key is\n"
-         "deleted, or a restore gives the lock to another client, SIGTERM is sent as soon as coracle can reach\n"
-         "the cluster. If COMMAND exits and leaves processes running, coracle doesn't wait for them.\n",
+         "COMMAND is stopped if the lock is lost. The lock depends on a lease, which `coracle lock` keeps\n"
+         "renewing. If the renewals fail, or `coracle lock` is killed, a helper process sends SIGTERM to\n"
+         "COMMAND and its descendants, and then SIGKILL before another client can acquire the lock.\n\n"
+         "The lock is also lost if its key is deleted, or if a restore gives it to another client. COMMAND\n"
+         "then gets SIGTERM as soon as `coracle lock` can reach the cluster.\n\n"
+         "If COMMAND exits and leaves processes running, `coracle lock` doesn't wait for them.\n",
      .examples = "  coracle lock nightly-backup ./backup.sh --full\n"
                  "  coracle lock deploy --ttl=30 --wait=60 -- make deploy\n",
      .flags = CALL_FLAGS(lock_flags),

@@ -465,8 +465,9 @@ static const struct option_row undo_flags[] = {
     OPT_SWITCH("all", &all, "Revert all keys. Takes no PREFIX."),
     OPT_SWITCH("exact", &exact, "Revert only the key PREFIX, and no key that merely begins with it."),
     OPT_TEXT("namespace", &namespace_name, "NAME",
-             "Like --only-deleted, for this Kubernetes namespace, whether it is gone, terminating or alive. PREFIX is "
-             "then the API server's --etcd-prefix, by default " KUBERNETES_DEFAULT_PREFIX "."),
+             "Recreate the deleted objects of this Kubernetes namespace, as --only-deleted does. The namespace "
+             "itself may be gone, terminating or alive. PREFIX is then the API server's --etcd-prefix, by "
+             "default " KUBERNETES_DEFAULT_PREFIX "."),
     OPT_SWITCH(
         "only-deleted", &only_deleted,
         "Only recreate deleted keys, and cancel deletions that Kubernetes has begun. Other keys aren't changed."),
@@ -491,11 +492,13 @@ const struct call undo_calls[] = {
          "transaction writes about a hundred keys. A key that is modified concurrently is skipped and\n"
          "reported; the exit code is then 1. Permissions, alarms and quotas are checked before the first\n"
          "change.\n\n"
-         "For Kubernetes, follow " UNDO_KUBERNETES_GUIDE ". The command writes Kubernetes' keys only\n"
-         "while the controllers are paused, which takes 20 s to check. It doesn't bring back pods, missing\n"
-         "Nodes or missing volumes. With --exact, it skips the check, and can bring back these objects, too.\n\n"
-         "With Kubernetes, the exit code is also 1 if a volume claim was replaced by a new one, or if the\n"
-         "Namespace or CustomResourceDefinition of a chosen object stays missing or marked for deletion.\n",
+         "For Kubernetes, follow " UNDO_KUBERNETES_GUIDE ". Pause the controllers first. The command\n"
+         "takes 20 s to check that they are paused, and won't write Kubernetes' keys if they aren't. The\n"
+         "command doesn't bring back pods, missing Nodes or missing volumes. With --exact, the command doesn't\n"
+         "check the controllers, and can bring back such an object, too.\n\n"
+         "With Kubernetes, the exit code is also 1 if a volume claim was replaced by a new one, or if an\n"
+         "object that you revert needs a Namespace or CustomResourceDefinition that is still missing or marked\n"
+         "for deletion.\n",
      .examples = "  coracle history app/ --prefix\n"
                  "  coracle undo app/ --to=14:02\n"
                  "  coracle undo app/ --to=-10m --only-deleted --yes\n"

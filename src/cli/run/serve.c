@@ -21,7 +21,8 @@
 static const char usage[] =
     "Usage: coracle serve --id=NAME [flags]     (or: coracle --id=NAME [flags])\n\n"
     "Runs one node until it gets SIGTERM or SIGINT, or its terminal closes. The node then transfers\n"
-    "leadership and shuts down gracefully; a second signal stops it at once. A service ignores SIGHUP.\n"
+    "leadership and shuts down gracefully. A second SIGTERM or SIGINT stops the node at once. A node that\n"
+    "runs under systemd, or without a terminal, ignores SIGHUP.\n"
     "Exit code 0: it was stopped; 1: it failed, and the log on stderr says why; 2: the configuration is\n"
     "invalid, and all errors were printed.\n\n"
     "Each setting is taken from its flag, else from its environment variable (CORACLE_API_PORT for\n"

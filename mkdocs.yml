@@ -189,7 +189,6 @@ nav:
           - design/simulation.md
           - design/chaos.md
           - design/machines.md
-          - design/replays.md
           - design/performance.md
       - How to change it:
           - repository/CONTRIBUTING.md

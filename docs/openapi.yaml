@@ -334,7 +334,7 @@ paths:
                            last_index, last_term, snapshot_index, recovering, diverged, disk_full, unencrypted_ports, admission, members]
                 properties:
                   cluster_id: {$ref: '#/components/schemas/Id'}
-                  fork_id: {type: integer, description: 'Tells the forks of a cluster apart, which keep its ID. 0 if it was never forked. Missing in 0.8'}
+                  fork_id: {type: integer, description: 'Tells the forks of a cluster apart, which keep its ID. 0 if it was never forked'}
                   node_id: {type: string, description: This member's name}
                   member_id: {$ref: '#/components/schemas/Id'}
                   version: {type: string, description: Version of this member's binary}

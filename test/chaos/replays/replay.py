@@ -1,4 +1,4 @@
-"""Shared code for the replays of docs/design/replays.md: clusters that can be partitioned and can lose power, and assertions.
+"""Shared code for the replays of README.md: clusters that can be partitioned and can lose power, and assertions.
 
 A replay injects the fault that made another system fail. It checks that the fault has really happened, and then what Coracle does.
 

@@ -1,4 +1,4 @@
-"""Replays what Jepsen found in Consul and etcd in 2014. docs/design/replays.md has the story of each test."""
+"""Replays what Jepsen found in Consul and etcd in 2014. README.md has the story of each test."""
 
 from replay import Replay, fill, get, put, status, wait_for_log
 from support import cluster as e2e

@@ -1,4 +1,4 @@
-"""Replays what Jepsen found in etcd 3.4.3. docs/design/replays.md has the story of each test."""
+"""Replays what Jepsen found in etcd 3.4.3. README.md has the story of each test."""
 
 # needs: libfaketime
 

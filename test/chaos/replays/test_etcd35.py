@@ -1,4 +1,4 @@
-"""Replays the inconsistencies of etcd 3.5, and the other bugs that etcd's robustness tests list. docs/design/replays.md has the story of
+"""Replays the inconsistencies of etcd 3.5, and the other bugs that etcd's robustness tests list. README.md has the story of
 each test."""
 
 import collections

@@ -1,4 +1,4 @@
-"""Replays what Jepsen found in NATS 2.12.1. docs/design/replays.md has the story of each test."""
+"""Replays what Jepsen found in NATS 2.12.1. README.md has the story of each test."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""Tests that docs/design/replays.md and the tests agree: each item's command selects exactly one case, and each replay has an item."""
+"""Tests that README.md and the tests agree: each item's command selects exactly one case, and each replay has an item."""
 
 import pathlib
 import re
@@ -6,7 +6,7 @@ import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 COMMAND = re.compile(r"`\./dev test (\w+)/(\w+) --only=(\w+)`")
-REPLAYS = (ROOT / "docs/design/replays.md").read_text().partition("\n## Other bug reports\n")[0]
+REPLAYS = (ROOT / "test/chaos/replays/README.md").read_text()
 ITEMS = re.findall(r"^\* .*(?:\n  .*)*", REPLAYS, re.M)
 
 

@@ -1,4 +1,4 @@
-"""Replays what Jepsen found in Redis-Raft 1b3fbf6. docs/design/replays.md has the story of each test.
+"""Replays what Jepsen found in Redis-Raft 1b3fbf6. README.md has the story of each test.
 
 CORACLE_TEST_SEED repeats the order of the mixed faults, but not their timing; each run prints its seed.
 """

@@ -1,4 +1,4 @@
-"""Replays what Jepsen found in TigerBeetle 0.16.11 to 0.16.30. docs/design/replays.md has the story of each test."""
+"""Replays what Jepsen found in TigerBeetle 0.16.11 to 0.16.30. README.md has the story of each test."""
 
 import random
 import signal

@@ -1,4 +1,4 @@
-"""Replays Jepsen's test of ZooKeeper in 2013. docs/design/replays.md has the story."""
+"""Replays Jepsen's test of ZooKeeper in 2013. README.md has the story."""
 
 import concurrent.futures
 import itertools

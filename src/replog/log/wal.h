@@ -215,7 +215,8 @@ uint64_t wal_complete_segment_bytes(const struct wal *wal);
 
 /* Returns the number of live segments that are corrupt. Sets *until to the highest index that they might contain. */
 uint32_t wal_corrupt_segments(const struct wal *wal, raft_index *until);
-/* Returns true if a corrupt segment has been removed from the WAL, but its file isn't quarantined yet. */
+/* Returns true if a corrupt segment has been removed from the WAL, but its file isn't quarantined yet. A file that
+   stays for a live copy doesn't count, since a mere `ls` keeps it for minutes, and a snapshot has its entries. */
 bool wal_is_quarantining(const struct wal *wal);
 /* Marks segment `number` corrupt because the scrub found a bad block at `offset`. Does nothing if the segment has been
    removed. */

@@ -835,7 +835,7 @@ uint32_t wal_corrupt_segments(const struct wal *wal, raft_index *until)
 bool wal_is_quarantining(const struct wal *wal)
 {
     for (uint32_t i = 0; i < wal->retired_count; i++) {
-        if (wal->retired[i].corrupt) return true;
+        if (wal->retired[i].corrupt && !must_keep_files(wal)) return true;
     }
     const struct wal_maintenance *task = &wal->task;
     return task->active && task->kind == WAL_CLEAN_UP && task->removes && task->corrupt;

@@ -161,9 +161,10 @@ static bool get_channel_binding(struct peer_connection *connection, bool signer_
 
 static void send_authenticate(struct peer_connection *connection, bool with_credentials)
 {
-    const struct peers *peers = connection->peers;
+    struct peers *peers = connection->peers;
     struct proof_binding binding;
     if (!get_channel_binding(connection, connection->outgoing, &binding)) return;
+    if (connection->outgoing) location_record_own_dial(peers, binding.exporter);
 
     struct handshake_message message = {
         .kind = HANDSHAKE_AUTHENTICATE,

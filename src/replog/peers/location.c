@@ -162,17 +162,29 @@ void location_record_copy(struct copy_sighting *sighting, const struct peer_conn
     if (source_port != NULL) *source_port = '\0';
 }
 
+void location_record_own_dial(struct peers *peers, const uint8_t exporter[static NET_EXPORTER_BYTES])
+{
+    struct own_dials *dials = &peers->own_dials;
+    memcpy(dials->exporters[dials->next], exporter, NET_EXPORTER_BYTES);
+    dials->next = (dials->next + 1) % ARRAY_COUNT(dials->exporters);
+}
+
+/* Only the two ends of one TLS connection have the same exporter. */
+static bool is_own_dial(const struct peer_connection *accepted)
+{
+    const struct own_dials *dials = &accepted->peers->own_dials;
+    uint8_t exporter[NET_EXPORTER_BYTES];
+    if (!net_exporter(accepted->peers->ports->net, accepted->stream, exporter)) return false;
+    for (size_t i = 0; i < ARRAY_COUNT(dials->exporters); i++) {
+        if (memcmp(dials->exporters[i], exporter, sizeof exporter) == 0) return true;
+    }
+    return false;
+}
+
 void location_receive_own_key(struct peer_connection *accepted)
 {
     struct peers *peers = accepted->peers;
-    uint8_t exporter[NET_EXPORTER_BYTES], other[NET_EXPORTER_BYTES];
-    struct peer_connection *connection;
-    /* Only the two ends of one TLS connection have the same exporter. */
-    bool has_exporter = net_exporter(peers->ports->net, accepted->stream, exporter);
-    LIST_FOREACH (connection, &peers->connections, in_peers) {
-        if (connection == accepted || !has_exporter || connection->state != HANDSHAKE_AUTHENTICATING) continue;
-        if (!net_exporter(peers->ports->net, connection->stream, other) || memcmp(exporter, other, sizeof other) != 0)
-            continue;
+    if (is_own_dial(accepted)) {
         peer_connection_reset(accepted, false);
         return;
     }

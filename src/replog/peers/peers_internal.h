@@ -111,6 +111,13 @@ struct peer {
     bool duplicate_logged;
 };
 
+/* The TLS exporters of this node's latest dials, by which it recognizes a dial that has led to itself. The dialing end
+   may be closed by then, as when a joining node has learned the real members meanwhile. */
+struct own_dials {
+    uint8_t exporters[4 * MEMBERS_MAX][NET_EXPORTER_BYTES];
+    size_t next; /* the index of the oldest one */
+};
+
 struct peers {
     const struct member_config *config;
     const struct member_ports *ports;
@@ -129,6 +136,7 @@ struct peers {
     struct member_url claimed_url; /* these two are sent as peer_hello.peer_url and listed_index */
     raft_index listed_index;
     struct copy_sighting own_copy;
+    struct own_dials own_dials;
     bool started;
     LIST_HEAD(, peer_connection) connections;  /* newest first */
     struct logged_rejection unknown_rejection; /* for peers that aren't members */
@@ -159,6 +167,7 @@ bool location_is_hidden_by_dns(const struct peer_connection *connection);
    may be the member that contradicts an impostor. */
 enum dial_result location_last_dial(const struct peers *peers, const struct peer *dialed);
 void location_record_copy(struct copy_sighting *sighting, const struct peer_connection *connection);
+void location_record_own_dial(struct peers *peers, const uint8_t exporter[static NET_EXPORTER_BYTES]);
 /* Closes a connection whose other end has this node's own key. That is this node, or a copy of it. */
 void location_receive_own_key(struct peer_connection *accepted);
 /* Dials each of these nodes that isn't this one, isn't at a member's address, and isn't being dialed. */

@@ -253,6 +253,35 @@ TEST(a_second_process_stays_out)
     peer_fixture_free(&fixture);
 }
 
+TEST(a_process_with_the_own_key_is_reported_as_a_copy)
+{
+    begin(false);
+    peer_fixture_start(&fixture);
+    struct fake_script copy = fake_script_of(fixture.self, &peer_fixture_own_key);
+    assert_null(connect_and_settle(&copy)->stream);
+    assert_int_not_equal(peers_own_copy(fixture.peers).seen_at, 0);
+    peer_fixture_free(&fixture);
+}
+
+/* A joining node dials itself if its settings list its own address. It gives that dial up when it learns the real
+   members, which can happen at any point of the handshake. */
+TEST(a_node_that_has_dialed_itself_reports_no_copy)
+{
+    for (unsigned steps = 0; steps < 8; steps++) {
+        begin(true);
+        fixture.members.items[HOST_OTHER].peer_urls = fixture.members.items[HOST_SELF].peer_urls;
+        fixture.net_operations.abort = fixture.net_operations.close; /* Linux delivers what came before a reset */
+        peer_fixture_start(&fixture);
+        peer_fixture_run(&fixture, steps * PEER_FIXTURE_STEP);
+
+        fixture.members.count = 1;
+        peer_fixture_refresh(&fixture);
+        peer_fixture_settle(&fixture);
+        if (peers_own_copy(fixture.peers).seen_at != 0) fail_msg("gave up after %u steps", steps);
+        peer_fixture_free(&fixture);
+    }
+}
+
 /* The impostor has the secret and the member's incarnation. It doesn't matter who came first, or who dialed. */
 TEST(the_pinned_key_wins)
 {

@@ -1,9 +1,11 @@
-"""Tests `coracle backup --allow-corrupt` on a single node with corrupt files: everything readable is saved, and the files don't change."""
+"""Tests `coracle backup --allow-corrupt` on nodes with corrupt files: everything readable is saved, and the files don't change."""
 
 import base64
 import json
 import os
 import pathlib
+import re
+import shutil
 
 from support import cluster as e2e
 
@@ -259,6 +261,50 @@ class SalvageTest(e2e.TestCase):
         self.assertEqual(result.returncode, 1)
         self.assertRegex(result.stderr, "neither a snapshot in .* nor a log in .* can be read")
         self.assertFalse((self.node.data.parent / "saved.snap").exists())
+
+
+class MemberTest(e2e.TestCase):
+    """A move and a backup take the files of the member with the newest log, and must not take a loss for the end of that log."""
+
+    def start(self, settings=None):
+        self.nodes = self.cluster(3, {"compression": "off", **(settings or {})}).start()
+        self.nodes.wait_until_writable()
+        return self.nodes.wait_for_leader(), *self.nodes.followers()
+
+    def put(self, node, prefix, count, size=10):
+        with node.client() as client:
+            for i in range(count):
+                self.assertEqual(client.put(f"{prefix}{i}", "v" * size).status, 200)
+
+    def backup(self, node, *flags):
+        return e2e.coracle("backup", self.directory() / "saved.snap", f"--data-dir={node.data_dir}", *flags)
+
+    def assert_intact(self, node):
+        for done in e2e.coracle("debug", "log", node.data_dir), self.backup(node):
+            self.assertEqual(done.returncode, 0, done)
+
+    def assert_reports_loss(self, node, loss):
+        self.assertIn("its end is unknown", e2e.coracle("debug", "log", node.data_dir).stderr)
+        self.assertEqual(self.backup(node).returncode, 1)
+        self.assertRegex(self.backup(node, "--allow-corrupt").stdout, f"missing:\n(.*\n)*{loss}")
+
+    def test_a_member_that_has_started_since_it_lost_its_log(self):
+        leader, member, other = self.start()
+        self.put(leader, "key", 5)
+        self.nodes.wait_until_equal()
+        for node in leader, member, other:
+            node.kill()
+        shutil.rmtree(member.data / "log")
+        member.start()
+        e2e.wait_until(lambda: "WAL recovery finished" in member.log().partition("WAL recovery finished")[2], "the member has started")
+        member.stop()
+        self.assert_reports_loss(member, "log: entries that this member had lost")
+
+        for node in leader, member, other:
+            node.start()
+        e2e.wait_until(lambda: "repaired corruption" in member.log(), "the member has caught up")
+        member.stop()
+        self.assert_intact(member)
 
 
 if __name__ == "__main__":

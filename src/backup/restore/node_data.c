@@ -446,6 +446,8 @@ struct node_data_reader {
     uint64_t emitted_key_count;
     struct node_data_report *report;
     struct raft_state identity;
+    /* The member had found a loss, and was stopped before it had caught up. Its start has removed all other evidence. */
+    bool has_lost_entries;
     uint64_t log_id; /* 0 if unknown */
     struct segment_file *segments;
     size_t segment_count, segment_capacity;
@@ -469,6 +471,7 @@ static void read_node_identity(struct node_data_reader *reading)
     slots_file_read(reading->disk, reading->config->raft_state_file, &file);
     if (raft_state_decode(buffer_bytes(&file), &state, &generation, corruption) == ERR_OK) {
         reading->identity = state;
+        reading->has_lost_entries = state.recovering && !state.suspected;
         reading->log_id = state.log_id;
     }
     buffer_free(&file);
@@ -584,6 +587,10 @@ static void find_segments(struct node_data_reader *reading)
     struct wal_metadata metadata;
     uint64_t generation;
     char corruption[SLOT_CORRUPTION_BYTES];
+    if (reading->has_lost_entries)
+        buffer_append_string(missing,
+                             "log: entries that this member had lost, and hadn't fetched from the others yet\n");
+
     disk_list(reading->disk, reading->config->log_directory, visit_segment, reading);
     slots_file_read(reading->disk, reading->config->log_metadata_file, &file);
     enum error error = wal_metadata_decode(buffer_bytes(&file), &metadata, &generation, corruption);

@@ -1,6 +1,7 @@
 """Tests `coracle backup --allow-corrupt` on nodes with corrupt files: everything readable is saved, and the files don't change."""
 
 import base64
+import contextlib
 import json
 import os
 import pathlib
@@ -284,7 +285,6 @@ class MemberTest(e2e.TestCase):
             self.assertEqual(done.returncode, 0, done)
 
     def assert_reports_loss(self, node, loss):
-        self.assertIn("its end is unknown", e2e.coracle("debug", "log", node.data_dir).stderr)
         self.assertEqual(self.backup(node).returncode, 1)
         self.assertRegex(self.backup(node, "--allow-corrupt").stdout, f"missing:\n(.*\n)*{loss}")
 
@@ -298,6 +298,7 @@ class MemberTest(e2e.TestCase):
         member.start()
         e2e.wait_until(lambda: "WAL recovery finished" in member.log().partition("WAL recovery finished")[2], "the member has started")
         member.stop()
+        self.assertIn("its end is unknown", e2e.coracle("debug", "log", member.data_dir).stderr)
         self.assert_reports_loss(member, "log: entries that this member had lost")
 
         for node in leader, member, other:
@@ -305,6 +306,34 @@ class MemberTest(e2e.TestCase):
         e2e.wait_until(lambda: "repaired corruption" in member.log(), "the member has caught up")
         member.stop()
         self.assert_intact(member)
+
+    def test_the_batch_that_replaced_a_deposed_leaders_entries_is_corrupt(self):
+        deposed, *others = self.start()
+        self.nodes.wait_until_equal()
+        for node in others:
+            node.pause()
+        for i in range(6):
+            with contextlib.suppress(e2e.Unavailable), deposed.client(0.05) as client:
+                client.put(f"doomed{i}", "v")
+        for node in deposed, *others:
+            node.kill()
+        for node in others:
+            node.start()
+        leader = self.nodes.wait_for_leader(others)
+        self.put(leader, "acknowledged", 2)
+        deposed.start()
+        self.nodes.wait_until_equal()
+        self.put(leader, "later", 6)
+        self.nodes.wait_until_equal()
+        deposed.stop()
+        self.assert_intact(deposed)
+
+        segment = min(deposed.data.glob("log/*.seg"))
+        before = e2e.coracle("debug", "log", segment, "--entries").stdout.partition("acknowledged0")[0]
+        with open(segment, "r+b") as file:
+            file.seek(int(re.findall(r"^batch .*offset=(\d+)", before, re.MULTILINE)[-1]) + 100)
+            file.write(b"\xff")
+        self.assert_reports_loss(deposed, r"log: entr(y|ies) ")
 
 
 if __name__ == "__main__":

@@ -793,6 +793,25 @@ static void report_lost_entries(struct node_data_reader *reading, raft_index fir
     reading->placeholder_count += count;
 }
 
+/*
+ * Reports each intact entry that doesn't continue the intact entry before it. A batch that had replaced the earlier
+ * entries is then unreadable, so the salvage has found those of a deposed leader instead. They were never committed, and
+ * their replacements may have been acknowledged.
+ */
+static void report_replaced_entries(struct node_data_reader *reading)
+{
+    const struct wal_salvage *salvage = reading->salvage;
+    for (raft_index index = wal_salvage_first_index(salvage); index < wal_salvage_last_index(salvage); index++) {
+        const struct wal_salvaged *item = wal_salvage_entry(salvage, index);
+        const struct wal_salvaged *next = wal_salvage_entry(salvage, index + 1);
+        if (!item->whole || !next->whole || entry_follows(next->entry, entry_chain(item->entry))) continue;
+        buffer_append_format(&reading->report->missing,
+                             "log: entries that had replaced those up to %" PRIu64
+                             "; the old ones were never acknowledged, but are saved in their place\n",
+                             index);
+    }
+}
+
 static void replay_salvaged_log(struct node_data_reader *reading)
 {
     const struct wal_salvage *salvage = reading->salvage;
@@ -825,6 +844,7 @@ static void replay_salvaged_log(struct node_data_reader *reading)
         report_lost_entries(reading, index, last, item->entry);
         index = last;
     }
+    report_replaced_entries(reading);
     if (reading->lacks_tail || wal_salvage_lost_tail_blocks(salvage) > 0) {
         buffer_append_format(&report->missing, "log: entries after %" PRIu64 ", if there were any\n",
                              report->last_index);

@@ -335,6 +335,28 @@ class MemberTest(e2e.TestCase):
             file.write(b"\xff")
         self.assert_reports_loss(deposed, r"log: entr(y|ies) ")
 
+    def test_a_file_that_was_quarantined_long_ago_is_no_loss(self):
+        leader, member, _ = self.start({"log-segment-bytes": 4 << 20, "snapshot-log-bytes": 8 << 20, "log-tail-bytes": 0})
+        self.put(leader, "old", 40, 120_000)
+        self.nodes.wait_until_equal()
+        member.stop()
+        with open(sorted(member.data.glob("log/*.seg"))[1], "r+b") as file:
+            file.seek(100_000)
+            file.write(b"x" * 100)
+        member.start()
+        e2e.wait_until(lambda: "repaired corruption" in member.log(), "the member is repaired")
+        self.put(leader, "new", 200, 120_000)
+        self.nodes.wait_until_equal()
+        self.assertEqual(member.request("POST", "/v1/snapshot").status, 200)
+        member.stop()
+        member.start()  # this removes the files that were kept for later segments
+        e2e.wait_until_writable(member)
+        member.stop()
+
+        quarantined, oldest = (int(min(member.data.glob(f"log/{name}")).name[4:20], 16) for name in ("*.damaged-*", "*.seg"))
+        self.assertGreater(oldest, quarantined + 1)
+        self.assert_intact(member)
+
 
 if __name__ == "__main__":
     e2e.main()

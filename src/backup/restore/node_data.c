@@ -579,8 +579,8 @@ static void drop_spares(struct node_data_reader *reading, const struct wal_metad
         mem_free(reading->segments[--reading->segment_count].path);
 }
 
-/* Lists the WAL segments, and reports gaps in their numbers as losses. Segments before the oldest existing one aren't
-   reported, since they may have been removed on purpose after a snapshot. */
+/* Lists the WAL segments, and reports gaps in their numbers as losses. Segments before the oldest existing or listed one
+   aren't reported, since they may have been removed on purpose after a snapshot. A quarantined file outlives those. */
 static void find_segments(struct node_data_reader *reading)
 {
     struct buffer file = {0}, *missing = &reading->report->missing;
@@ -611,11 +611,11 @@ static void find_segments(struct node_data_reader *reading)
     /* If the first listed segments are gone, the others may have no entries. check_segment_tail finds that out. */
     reading->lacks_tail = reading->segment_count == 0 ? last > 0 : next > metadata.first_segment && next <= last;
     for (size_t i = 0; i < reading->segment_count; i++) {
-        report_missing_segments(next, reading->segments[i].name.number, missing);
+        report_missing_segments(MAX(next, metadata.first_segment), reading->segments[i].name.number, missing);
         next = reading->segments[i].name.number + 1;
     }
     /* `last` is 0 if the node was just restored from a backup, and has no WAL segment yet. */
-    if (last > 0) report_missing_segments(next, last + 1, missing);
+    if (last > 0) report_missing_segments(MAX(next, metadata.first_segment), last + 1, missing);
 }
 
 /* Updates `lacks_tail` for the next segment. What an earlier segment has lost shows as a gap in the entries instead. */

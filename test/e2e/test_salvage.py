@@ -357,6 +357,18 @@ class MemberTest(e2e.TestCase):
         self.assertGreater(oldest, quarantined + 1)
         self.assert_intact(member)
 
+    def test_the_log_of_a_fork_can_be_told_from_the_old_ones(self):
+        survivor, old, _ = self.start()
+        self.nodes.wait_until_equal()
+        for node in self.nodes.nodes:
+            node.kill()
+        survivor.settings["force-new-cluster"] = True
+        survivor.start()
+        e2e.wait_until_writable(survivor)
+        survivor.stop()
+        self.assertRegex(e2e.coracle("debug", "log", survivor.data_dir).stdout, r"^last_entry cluster_id=\w+ fork_id=\d+ term=")
+        self.assertRegex(e2e.coracle("debug", "log", old.data_dir).stdout, r"^last_entry cluster_id=\w+ term=")
+
 
 if __name__ == "__main__":
     e2e.main()

@@ -944,7 +944,7 @@ static bool find_log_end(struct node_data_reader *reading, struct log_end *out)
 {
     struct snapshot_search search = {.disk = reading->disk, .directory = reading->config->snapshot_directory};
     read_snapshot_metadata(&search);
-    *out = (struct log_end){.cluster_id = reading->identity.cluster_id};
+    *out = (struct log_end){.cluster_id = reading->identity.cluster_id, .fork_id = reading->identity.members.fork_id};
     if (search.metadata.epoch > 0) {
         out->term = search.metadata.term;
         out->index = search.metadata.index;

@@ -18,6 +18,7 @@
    the highest index, has every committed entry (Raft dissertation §3.6.1). */
 struct log_end {
     uint64_t cluster_id;
+    uint16_t fork_id; /* 0 if the cluster was never forked; the terms of two forks can't be compared */
     raft_term term;
     raft_index index;
 };

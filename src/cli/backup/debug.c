@@ -620,6 +620,7 @@ static int debug_print_log_end(const struct debug_print_options *options, const 
     struct debug_print print = {.options = *options, .out = &out};
     debug_line_begin(&print, "last_entry");
     field_hex(&print, "cluster_id", end.cluster_id);
+    if (end.fork_id != 0) field_number(&print, "fork_id", end.fork_id);
     field_number(&print, "term", end.term);
     field_number(&print, "index", end.index);
     debug_line_end(&print);
@@ -652,7 +653,8 @@ int debug_command(int argument_count, char **arguments)
             "\n"
             "If FILE is the data directory of a stopped node or a stopped etcd, `log` prints the term and index\n"
             "of its last entry. Once all members are stopped, the one with the highest term, and then the\n"
-            "highest index, has every acknowledged write.\n"
+            "highest index, has every acknowledged write. Compare only lines with the same cluster_id and\n"
+            "fork_id; the latter is printed if the cluster was ever forked.\n"
             "\n"
             "Exit code 0: the file is intact; 1: it is corrupt or unreadable.\n",
         .examples = "  coracle debug state one.coracle/member/state\n"

@@ -60,6 +60,12 @@ class MoveScript(e2e.TestCase):
             self.intercept(member, "", f'[ $1 = debug ] && echo "last_entry cluster_id=1 term={term} index={index}" && exit; echo chosen >&2; exit 1')
         self.assertIn("Converting the data of https://127.0.0.12:", self.assert_script_fails(4, "chosen"))
 
+    def test_the_terms_of_two_forks_are_not_compared(self):
+        self.prepare("coracle")
+        for member, fields in zip(self.machines.members, ["fork_id=7 term=3", "term=4", "term=4"]):
+            self.intercept(member, "", f'[ $1 = debug ] && echo "last_entry cluster_id=1 {fields} index=9" && exit')
+        self.assert_script_fails(3, "of different forks")
+
     def test_the_clients_notice_if_an_older_log_is_taken(self):
         """Checks the other tests' judge, with a script that takes the lowest instead of the highest."""
         machines, clients = self.machines, Clients(self.machines, 1)

@@ -169,6 +169,16 @@ class DeletedFilesTest(e2e.TestCase):
         self.assert_recovers(node)
         self.assertIn("the data directory was copied while the member was running", node.log())
 
+    def test_a_single_node_warns_of_a_copy_that_may_be_incomplete(self):
+        node = self.start().nodes[0]
+        node.kill()
+        shutil.copytree(node.data.rename(node.directory / "old"), node.data)
+        for _ in range(2):
+            node.start()
+            e2e.wait_until_writable(node)
+            self.assertEqual(node.log().count("if the copy is incomplete, later writes are lost"), 1)
+            node.kill()
+
     def test_files_that_replace_the_directory_are_not_overwritten(self):
         node, other = self.start().nodes[0], self.start().nodes[0]
         other.stop()

@@ -516,6 +516,12 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
         logger_warn(logger,
                     "the data directory was copied while the node was running; truncated the WAL at the first gap",
                     "last_index=%" PRIu64 " what=\"%s\"", scan.last_index, scan.corruption);
+    } else if (error == ERR_OK && is_other_file(startup, state)) {
+        /* Only a sole voter's live copy still has the old identity. Its newest segments may be missing without a gap. */
+        logger_warn(logger,
+                    "the data directory was copied while the node was running or after a crash; if the copy is "
+                    "incomplete, later writes are lost",
+                    "last_index=%" PRIu64, scan.last_index);
     } else if (error == ERR_OK && scan.outcome == WAL_TORN) {
         PROBE(LOG_TORN);
         logger_info(logger, "truncated a torn write at the end of the WAL", "last_index=%" PRIu64 " what=\"%s\"",

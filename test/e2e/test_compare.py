@@ -50,6 +50,10 @@ class CompareTest(e2e.TestCase):
         output = self.compare(1)
         self.assertIn('key "late": changed in the first only\nkey "key1": changed in the first only\n2 differences', output)
 
+    def test_a_key_that_is_deleted_while_its_lease_lives_is_a_difference(self):
+        self.run_old("del", "leased")
+        self.assertIn('key "leased": changed in the first only\n1 difference', self.compare(1))
+
     def test_a_compaction_that_leaves_nothing_in_common(self):
         self.run_old("put", "late", "value")
         self.run_old("compact", "7")

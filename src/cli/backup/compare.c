@@ -3,7 +3,7 @@
  *
  * A lease may expire during the comparison, which deletes its keys, and it does so at a different time in each cluster.
  * So the clusters are compared at the last revision up to which their histories agree. After that revision, only
- * deletions of leased keys are allowed. Any other change was written to one cluster alone, and is a difference.
+ * deletions of keys whose lease is gone are allowed. Any other change was written to one cluster alone, and is a difference.
  *
  * A mirror (a copy that `coracle mirror` maintains) has different revisions than its source cluster. The mirror stores
  * the source revision that it has reached, and the source is read at that revision.
@@ -142,6 +142,59 @@ static bool wait_for_mirror(struct comparison *comparison)
     return true;
 }
 
+/* ---- leases ---- */
+
+struct lease_ids {
+    int64_t *items;
+    size_t count;
+};
+
+static bool list_leases(struct comparison *comparison, struct compared_cluster *side, struct lease_ids *out)
+{
+    Etcdserverpb__LeaseLeasesRequest request = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
+    const Etcdserverpb__LeaseLeasesResponse *response =
+        session_call(side->session, ETCD_LEASE_LEASES, &request.base, 0);
+    if (response == NULL) return compare_fail(comparison, side);
+    out->count = response->n_leases;
+    out->items = arena_alloc(&comparison->run->arena, (out->count + 1) * sizeof out->items[0]);
+    for (size_t i = 0; i < out->count; i++) out->items[i] = response->leases[i]->id;
+    sort_numbers(out->items, out->count);
+    return true;
+}
+
+static int compare_lease_ids(const void *a, const void *b)
+{
+    int64_t left = *(const int64_t *)a, right = *(const int64_t *)b;
+    return (left > right) - (left < right);
+}
+
+/* Returns true if the event deletes a key whose lease isn't among the `current` ones. */
+static bool is_expiry(const Mvccpb__Event *event, const struct lease_ids *current)
+{
+    if (event->type != MVCCPB__EVENT__EVENT_TYPE__DELETE || event->prev_kv == NULL) return false;
+    int64_t lease = event->prev_kv->lease;
+    return lease != 0 && bsearch(&lease, current->items, current->count, sizeof lease, compare_lease_ids) == NULL;
+}
+
+/* Counts the leases that both clusters have, and those that only one has. The latter aren't differences: such a lease
+   may have expired in the other cluster, or been granted after the copy was made. compare_keys checks which lease each
+   key has. */
+static bool compare_leases(struct comparison *comparison)
+{
+    struct lease_ids leases[2] = {{0}};
+    bool good = list_leases(comparison, &comparison->sides[0], &leases[0]) &&
+                list_leases(comparison, &comparison->sides[1], &leases[1]);
+    for (size_t a = 0, b = 0; good && (a < leases[0].count || b < leases[1].count);) {
+        bool in_first = b == leases[1].count || (a < leases[0].count && leases[0].items[a] <= leases[1].items[b]);
+        bool in_second = a == leases[0].count || (b < leases[1].count && leases[1].items[b] <= leases[0].items[a]);
+        comparison->leases += in_first && in_second;
+        comparison->expired_leases += in_first != in_second;
+        a += in_first;
+        b += in_second;
+    }
+    return good;
+}
+
 /* ---- history: the changes since the last compaction, one by one ---- */
 
 struct change_stream {
@@ -240,11 +293,14 @@ static bool find_common_revision(struct comparison *comparison, store_revision f
 static bool check_later_changes(struct comparison *comparison, struct compared_cluster *side)
 {
     if (side->revision == comparison->revision) return true;
+    struct lease_ids leases;
+    if (!list_leases(comparison, side, &leases)) return false;
+
     struct change_stream changes = open_change_stream(side, comparison->revision, side->revision);
     const Mvccpb__Event *event;
     bool good;
     while ((good = read_next_change(comparison, side, &changes, &event)) && event != NULL) {
-        if (event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE && event->prev_kv != NULL && event->prev_kv->lease != 0) {
+        if (is_expiry(event, &leases)) {
             comparison->expired_keys++;
         } else {
             report_difference(comparison, "key", proto_bytes(event->kv->key),
@@ -281,45 +337,6 @@ static bool compare_history(struct comparison *comparison)
     }
     return find_common_revision(comparison, floor) && check_later_changes(comparison, &sides[0]) &&
            check_later_changes(comparison, &sides[1]);
-}
-
-/* ---- leases ---- */
-
-struct lease_ids {
-    int64_t *items;
-    size_t count;
-};
-
-static bool list_leases(struct comparison *comparison, struct compared_cluster *side, struct lease_ids *out)
-{
-    Etcdserverpb__LeaseLeasesRequest request = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
-    const Etcdserverpb__LeaseLeasesResponse *response =
-        session_call(side->session, ETCD_LEASE_LEASES, &request.base, 0);
-    if (response == NULL) return compare_fail(comparison, side);
-    out->count = response->n_leases;
-    out->items = arena_alloc(&comparison->run->arena, (out->count + 1) * sizeof out->items[0]);
-    for (size_t i = 0; i < out->count; i++) out->items[i] = response->leases[i]->id;
-    sort_numbers(out->items, out->count);
-    return true;
-}
-
-/* Counts the leases that both clusters have, and those that only one has. The latter aren't differences: such a lease
-   may have expired in the other cluster, or been granted after the copy was made. compare_keys checks which lease each
-   key has. */
-static bool compare_leases(struct comparison *comparison)
-{
-    struct lease_ids leases[2] = {{0}};
-    bool good = list_leases(comparison, &comparison->sides[0], &leases[0]) &&
-                list_leases(comparison, &comparison->sides[1], &leases[1]);
-    for (size_t a = 0, b = 0; good && (a < leases[0].count || b < leases[1].count);) {
-        bool in_first = b == leases[1].count || (a < leases[0].count && leases[0].items[a] <= leases[1].items[b]);
-        bool in_second = a == leases[0].count || (b < leases[1].count && leases[1].items[b] <= leases[0].items[a]);
-        comparison->leases += in_first && in_second;
-        comparison->expired_leases += in_first != in_second;
-        a += in_first;
-        b += in_second;
-    }
-    return good;
 }
 
 /* ---- users and roles ---- */
@@ -507,7 +524,8 @@ const struct call compare_calls[] = {
      .description =
          "Compares the cluster at --endpoints (the first) with the cluster at ENDPOINTS (the second): keys,\n"
          "values, revisions, history, leases, users and roles. Either may be etcd. Use it after\n"
-         "`coracle restore --keep-revisions`, before clients change anything. Passwords can't be compared.\n"
+         "`coracle restore --keep-revisions`, before clients change anything. It doesn't compare passwords,\n"
+         "alarms, or whether authentication is enabled.\n\n"
          "Each cluster expires leases independently, so a key that was deleted with its lease isn't a\n"
          "difference.\n\n"
          "The user and TLS flags apply to both clusters; prefix an address with http:// if that cluster has no\n"

@@ -64,6 +64,7 @@ enum error snapshot_download(struct session *session, struct snapshot_fetch *dow
         if (response->version[0] != '\0') snprintf(download->version, SNAPSHOT_VERSION_BYTES, "%s", response->version);
         download->omitted_quota_count = response->omitted_quota_count;
         download->is_stale = response->is_stale;
+        download->omits_users = response->omits_users;
     }
     observer_progress_end(download->observer);
     bool ended = session_stream_ended(stream);

@@ -146,9 +146,13 @@ write      keys from "x" onward
         saved = {name: self.directory() / f"{name}.snap" for name in ("root", "backup", "etcd")}
         self.assertNotIn("without users", self.run_ok("backup", saved["root"]))
         self.run_as("backup")
-        self.assertIn("without users", self.run_ok("backup", saved["backup"]))
-        self.run_ok("backup", saved["etcd"], "--format=etcd")
+        for arguments in [saved["backup"], "--json"], [saved["etcd"], "--format=etcd"]:
+            done = e2e.coracle("backup", *arguments, environment=self.environment)
+            self.assertEqual(done.returncode, 0, done)
+            self.assertIn("warning: only the root role can save users and roles", done.stderr)
+        self.assertIn("without users", self.run_ok("backup", saved["backup"], "--check"))
         node = self.nodes.nodes[0]
+        e2e.wait_until(lambda: "which omits users and roles" in node.log(), "the node warns for etcd's tools")
         etcdctl = ["etcdctl", f"--endpoints={node.endpoint()}", "--user=backup:backup secret"]
         for command in ("endpoint status", "endpoint health", "endpoint hashkv", "alarm list"):
             with self.subTest(command):

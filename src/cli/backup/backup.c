@@ -83,6 +83,11 @@ int snapshot_save(struct session *session, bool json, const char *path, bool as_
     int exit_code = new_file_create(path, json, download_into, &save);
     if (exit_code == CLI_OK) {
         warn_of_omitted_quotas(save.download.omitted_quota_count);
+        if (save.download.omits_users) {
+            fputs("coracle: warning: only the root role can save users and roles, so authentication will be off in a "
+                  "cluster that is restored from this snapshot\n",
+                  stderr);
+        }
         if (save.download.is_stale) {
             fputs("coracle: warning: the node has no quorum, so this snapshot may lack the newest writes\n", stderr);
         } else {

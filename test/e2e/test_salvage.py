@@ -290,6 +290,7 @@ class MemberTest(e2e.TestCase):
 
     def test_a_member_that_has_started_since_it_lost_its_log(self):
         leader, member, other = self.start()
+        self.assertEqual(member.request("POST", "/v1/snapshot").status, 200)
         self.put(leader, "key", 5)
         self.nodes.wait_until_equal()
         for node in leader, member, other:
@@ -362,7 +363,7 @@ class MemberTest(e2e.TestCase):
         self.nodes.wait_until_equal()
         for node in self.nodes.nodes:
             node.kill()
-        survivor.settings["force-new-cluster"] = True
+        survivor.flags.append("--force-new-cluster")
         survivor.start()
         e2e.wait_until_writable(survivor)
         survivor.stop()

@@ -282,6 +282,27 @@ class VolumeTest(KubernetesCase):
         self.assertIn("is a new claim", self.undo("/registry/", "--only-deleted", code=1).stderr)
         self.assertEqual(list(self.written()), ["namespaces/shop"])
 
+    def test_a_claim_whose_owner_does_not_return_is_a_failure(self):
+        claim = stored("claim-uid", rest=b"owner-uid")
+        for owner in "statefulsets/shop/db", "acme.io/databases/shop/db", "acme.io/tenants/db":
+            for new, form in (stored("new"), ["/registry/"]), (stored("new"), [self.prefix + CLAIM]), (None, [self.prefix + CLAIM]):
+                with self.subTest(owner=owner, new=new, form=form):
+                    self.accident({CLAIM: claim, owner: stored("owner-uid"), "namespaces/shop": stored("shop")}, {owner: new, "namespaces/shop": stored("shop")})
+                    for more in [], ["--dry-run"]:
+                        self.assertIn(f"{owner} doesn't return with its old UID", self.undo(*form, "--only-deleted", *more, code=1).stderr)
+
+                    self.put({CLAIM: stored("claim-uid")})  # the user removes the reference
+                    self.undo(*form, "--only-deleted")
+
+                    self.put({CLAIM: None, owner: None})  # or deletes the new owner
+                    self.undo("/registry/", "--only-deleted")
+                    self.put({owner: None})
+
+    def test_the_owners_of_other_claims_and_pods_are_no_failure(self):
+        before = {"statefulsets/blog/db": stored("set-uid"), "persistentvolumeclaims/blog/data": stored("a", rest=b"set-uid"), "namespaces/shop": stored("shop")}
+        self.accident(before | {"pods/shop/job": stored("pod-uid"), CLAIM: stored("b", rest=b"pod-uid")}, {"persistentvolumeclaims/blog/data": stored("a", rest=b"set-uid")})
+        self.undo("--namespace=shop")
+
     def test_an_unreadable_change_is_a_failure(self):
         for path in self.BOUND:
             with self.subTest(path):

@@ -174,6 +174,9 @@ bool undo_kubernetes_await_pause(struct undo_plan *plan, struct session *session
 #define DANGER_NO_CLAIM                                                                                                \
     "wasn't written, since Kubernetes may erase a volume without its old claim. Bring back the claim and its "         \
     "namespace first"
+#define DANGER_LOST_OWNER                                                                                              \
+    "doesn't return with its old UID, but owns a claim, so Kubernetes would delete that claim. Keep the controllers "  \
+    "paused, and see 'What doesn't return' in " UNDO_KUBERNETES_GUIDE
 #define DANGER_UNKNOWN_CLAIM                                                                                           \
     "has its old reclaim policy again, and its claim can't be checked because of encryption. Set it to Retain with "   \
     "kubectl now"
@@ -232,10 +235,17 @@ struct object_pair {
 /* A PersistentVolumeClaim that existed at the target revision. */
 struct old_claim {
     char uid[KUBERNETES_UID_BYTES];
-    struct bytes key;
+    struct bytes key, namespace;
     bool is_chosen;
-    bool has_stayed; /* its key was never deleted, and has the same UID */
-    bool will_stay;  /* after the undo it has its old UID, and neither it nor its namespace is being deleted */
+    bool has_stayed;          /* its key was never deleted, and has the same UID */
+    bool will_stay;           /* after the undo it has its old UID, and neither it nor its namespace is being deleted */
+    struct bytes final_value; /* the value after the undo, if it is chosen and will stay */
+};
+
+/* An object that existed at the target revision, and whose UID will be gone, or going, after the undo. */
+struct gone_object {
+    char uid[KUBERNETES_UID_BYTES];
+    struct bytes key, namespace;
 };
 
 struct byte_strings {
@@ -254,6 +264,8 @@ struct kubernetes_planner {
     struct old_claim *claims; /* their keys sort before those of the volumes */
     size_t claim_count, claim_capacity;
     bool has_unreadable_claim;
+    struct gone_object *gone_objects; /* only of kinds that may own a claim for good */
+    size_t gone_object_count, gone_object_capacity;
     struct byte_strings current_encryption_headers;
 };
 
@@ -426,23 +438,72 @@ static void remember_claim(struct kubernetes_planner *planner, const struct obje
     bool is_same_object = is_intact || pair->fate == FATE_MARKED;
     struct old_claim claim = {
         .key = undo_plan_copy(planner->plan, pair->key),
+        .namespace = undo_plan_copy(planner->plan, pair->path.namespace),
         .is_chosen = is_chosen(planner->plan, pair),
         .has_stayed = is_same_object && pair->now->create_revision == pair->then->create_revision,
         .will_stay = (is_intact || is_reverted(planner->plan, pair)) &&
                      !byte_strings_contain(&planner->doomed_namespaces, pair->path.namespace),
     };
     memcpy(claim.uid, pair->old_metadata.uid, sizeof claim.uid);
+    if (claim.is_chosen && claim.will_stay) {
+        const Mvccpb__KeyValue *final = is_reverted(planner->plan, pair) ? pair->then : pair->now;
+        claim.final_value = undo_plan_copy(planner->plan, proto_bytes(final->value));
+    }
     MEM_APPEND(planner->claims, planner->claim_count, planner->claim_capacity, claim);
+}
+
+static bool value_contains(struct bytes value, const char *text)
+{
+    return value.size > 0 && memmem(value.data, value.size, text, strlen(text)) != NULL;
+}
+
+static void remember_if_gone(struct kubernetes_planner *planner, const struct object_pair *pair)
+{
+    bool is_gone = is_lost(pair) || pair->fate == FATE_REPLACED || pair->fate == FATE_WAS_BEING_DELETED;
+    if (!is_gone || !pair->old_metadata.is_readable || is_reverted(planner->plan, pair)) return;
+
+    struct gone_object object = {.key = undo_plan_copy(planner->plan, pair->key)};
+    object.namespace = undo_kubernetes_path(planner->plan, object.key).namespace;
+    memcpy(object.uid, pair->old_metadata.uid, sizeof object.uid);
+    MEM_APPEND(planner->gone_objects, planner->gone_object_count, planner->gone_object_capacity, object);
+}
+
+/* Returns true if a chosen claim has the object's UID, as it does if the object owns it. An owner is in the namespace of
+   its claim, or in none. */
+static bool owns_chosen_claim(const struct kubernetes_planner *planner, const struct gone_object *object)
+{
+    for (size_t i = 0; i < planner->claim_count; i++) {
+        const struct old_claim *claim = &planner->claims[i];
+        if (object->namespace.size > 0 && !bytes_equal(object->namespace, claim->namespace)) continue;
+        if (value_contains(claim->final_value, object->uid)) return true;
+    }
+    return false;
+}
+
+/* The garbage collector deletes a claim whose owner is gone, even if a new object has the owner's name. This must wait
+   until all keys were seen, because an owner may sort before or after its claim. */
+static void flag_lost_owners(const struct kubernetes_planner *planner)
+{
+    struct undo_plan *plan = planner->plan;
+    size_t sorted_count = plan->count, next = 0; /* the steps and the objects are both in the order of their keys */
+    for (size_t i = 0; i < planner->gone_object_count; i++) {
+        const struct gone_object *object = &planner->gone_objects[i];
+        if (!owns_chosen_claim(planner, object)) continue;
+
+        while (next < sorted_count && bytes_compare(plan->steps[next].key, object->key) < 0) next++;
+        bool is_listed = next < sorted_count && bytes_equal(plan->steps[next].key, object->key);
+        (is_listed ? &plan->steps[next] : undo_plan_list(plan, object->key, UNDO_OUTSIDE))->danger = DANGER_LOST_OWNER;
+    }
+    undo_plan_sort_by_key(plan);
 }
 
 /* Returns the claim that the volume was bound to at the target revision, or NULL. A volume refers to its claim by UID.
    No other text equals a UID, so searching for it needs no knowledge of the volume's fields. */
 static const struct old_claim *claim_of_volume(const struct kubernetes_planner *planner, const struct object_pair *pair)
 {
-    struct bytes value = proto_bytes(pair->then->value);
-    for (size_t i = 0; value.size > 0 && i < planner->claim_count; i++) {
+    for (size_t i = 0; i < planner->claim_count; i++) {
         const struct old_claim *claim = &planner->claims[i];
-        if (memmem(value.data, value.size, claim->uid, strlen(claim->uid)) != NULL) return claim;
+        if (value_contains(proto_bytes(pair->then->value), claim->uid)) return claim;
     }
     return NULL;
 }
@@ -555,7 +616,10 @@ static void plan_object(struct kubernetes_planner *planner, struct object_pair *
     bool was_alive = pair->fate != FATE_NEW && pair->fate != FATE_WAS_BEING_DELETED;
     if (chosen && was_alive && reason == NULL) remember_chosen_group(planner, pair);
 
+    /* A claim that belongs to a pod is meant to go with it. */
     bool is_volume = kubernetes_has_kind(&pair->path, KUBERNETES_VOLUMES);
+    if (reason == NULL && !is_claim && !is_volume) remember_if_gone(planner, pair);
+
     if (reason != NULL) {
         bool would_change = is_lost(pair) || (!plan->only_deleted && !has_same_value(pair));
         if (would_change) undo_plan_list(plan, pair->key, UNDO_LEFT_OUT)->reason = reason;
@@ -619,6 +683,7 @@ bool undo_kubernetes_build(struct undo_plan *plan, struct session *session)
     plan->now = now.revision;
     good = good && !then.failed && !now.failed;
     flag_unknown_encryption_keys(&planner);
+    flag_lost_owners(&planner);
     for (size_t i = 0; i < planner.other_containers.count; i++)
         require_container_if_used(&planner, planner.other_containers.items[i]);
 
@@ -631,5 +696,6 @@ bool undo_kubernetes_build(struct undo_plan *plan, struct session *session)
     mem_free(planner.other_containers.items);
     mem_free(planner.chosen_groups);
     mem_free(planner.claims);
+    mem_free(planner.gone_objects);
     return good && undo_plan_check_leases(plan, session);
 }

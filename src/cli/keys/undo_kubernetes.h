@@ -24,7 +24,10 @@
  *   written, even with --exact, if its claim will be missing, marked or replaced, or in a namespace that is marked.
  *
  * **A container** is a Namespace or a CustomResourceDefinition. Kubernetes deletes the objects of a marked container,
- * so an undo has succeeded only if the containers of the chosen objects exist and aren't marked. Owners aren't read.
+ * so an undo has succeeded only if the containers of the chosen objects exist and aren't marked.
+ *
+ * **Owners** aren't read. But a chosen claim is searched for the UIDs of the objects that don't return, because Kubernetes
+ * deletes a claim whose owner is gone.
  *
  * **The order** matters only for what isn't paused. The API server itself deletes the objects of a marked
  * CustomResourceDefinition, so those are written first. It rejects each create in a missing namespace, which keeps

@@ -264,6 +264,16 @@ class VolumeTest(KubernetesCase):
                         self.undo(self.prefix + path, "--exact")
                     self.assertEqual(self.written()[VOLUME], self.BOUND[VOLUME])
 
+    def test_exact_writes_no_volume_that_was_about_to_be_erased(self):
+        self.accident({VOLUME: stored("volume", rest=b"PersistentVolumeClaim claim-uid Delete")}, {})
+        self.assertIn("had already lost its claim then", self.undo(self.prefix + VOLUME, "--exact", code=1).stderr)
+        self.assertEqual(self.written(), {})
+
+        for harmless in b"PersistentVolumeClaim claim-uid Retain", b"Delete":
+            self.accident({VOLUME: stored("volume", rest=harmless)}, {})
+            self.undo(self.prefix + VOLUME, "--exact")
+            self.assertEqual(list(self.written()), [VOLUME])
+
     def test_exact_is_no_success_if_encryption_hides_the_claim(self):
         for path in CLAIM, VOLUME:
             with self.subTest(path):

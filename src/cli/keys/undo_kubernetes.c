@@ -174,6 +174,8 @@ bool undo_kubernetes_await_pause(struct undo_plan *plan, struct session *session
 #define DANGER_NO_CLAIM                                                                                                \
     "wasn't written, since Kubernetes may erase a volume without its old claim. Bring back the claim and its "         \
     "namespace first"
+#define DANGER_RELEASED                                                                                                \
+    "wasn't written, since it had already lost its claim then, so Kubernetes would erase it. Go back further"
 #define DANGER_LOST_OWNER                                                                                              \
     "doesn't return with its old UID, but owns a claim, so Kubernetes would delete that claim. Keep the controllers "  \
     "paused, and see 'What doesn't return' in " UNDO_KUBERNETES_GUIDE
@@ -527,16 +529,28 @@ static void plan_lost_volume(struct kubernetes_planner *planner, const struct ob
     if (claim != NULL) step->claim_key = claim->key;
 }
 
+/* For a volume whose claim was already gone at the target revision: returns true if it may still refer to that claim,
+   and have the policy Delete. Its driver would then erase it at once. */
+static bool may_await_erasure(const struct object_pair *pair)
+{
+    struct bytes value = proto_bytes(pair->then->value);
+    return value_contains(value, "PersistentVolumeClaim") && value_contains(value, "Delete");
+}
+
 /* The user vouches that the disk exists, so the claim may have been gone for a while. But it must be back. */
 static void plan_exact_volume(struct kubernetes_planner *planner, const struct object_pair *pair)
 {
     const struct old_claim *claim = claim_of_volume(planner, pair);
+    bool may_hide_claim = !pair->old_metadata.is_readable || planner->has_unreadable_claim;
     struct undo_step *step;
-    if (claim != NULL ? claim->will_stay : pair->fate != FATE_MARKED) {
+    if (claim == NULL && !may_hide_claim && may_await_erasure(pair)) {
+        step = undo_plan_list(planner->plan, pair->key, UNDO_LEFT_OUT);
+        step->reason = "its claim was already gone";
+        step->danger = DANGER_RELEASED;
+    } else if (claim != NULL ? claim->will_stay : pair->fate != FATE_MARKED) {
         step = undo_plan_key(planner->plan, pair->then, pair->now);
         step->cancels_deletion = pair->fate == FATE_MARKED;
-        bool may_have_claim = !pair->old_metadata.is_readable || planner->has_unreadable_claim;
-        if (claim == NULL && may_have_claim) step->danger = DANGER_UNKNOWN_CLAIM;
+        if (claim == NULL && may_hide_claim) step->danger = DANGER_UNKNOWN_CLAIM;
     } else {
         step = undo_plan_list(planner->plan, pair->key, UNDO_LEFT_OUT);
         step->reason = "its claim isn't back";

@@ -321,6 +321,12 @@ class VolumeTest(KubernetesCase):
                     self.assertIn(f"{path} has changed, but can't be read", self.undo(*form, code=1).stderr)
                 self.assertEqual(self.written(), {})
 
+    def test_a_full_revert_deletes_no_new_claim_or_container(self):
+        new = {"persistentvolumeclaims/blog/new": stored("a"), "namespaces/blog": stored("b"), DEFINITION: custom("c")}
+        self.harm({CLAIM: stored("claim-uid", True), "configmaps/blog/new": stored("d"), **new})
+        self.assertEqual(self.actions("/registry/"), {CLAIM: "overwrite", "configmaps/blog/new": "delete", **dict.fromkeys(new, "left_out")})
+        self.assertIn("add --only-deleted", self.undo("/registry/", "--dry-run").stdout)
+
     def test_a_full_revert_keeps_the_policy_of_a_volume(self):
         self.harm({VOLUME: stored("volume", rest=b"claim-uid Retain"), "persistentvolumes/new": stored("new")})
         self.assertEqual(self.actions("/registry/"), {VOLUME: "left_out", "persistentvolumes/new": "left_out"})

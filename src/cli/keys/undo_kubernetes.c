@@ -608,6 +608,8 @@ static void plan_chosen_object(struct undo_plan *plan, const struct object_pair 
         plan_surviving_object(plan, pair);
     } else if (needs_exact) {
         undo_plan_list(plan, pair->key, UNDO_LEFT_OUT)->reason = "only --exact changes a Node or a volume";
+    } else if (pair->fate == FATE_NEW && holds_data(&pair->path) && !plan->is_exact) {
+        undo_plan_list(plan, pair->key, UNDO_LEFT_OUT)->reason = "it is new, but only --exact deletes this kind";
     } else {
         plan_write(plan, pair);
     }

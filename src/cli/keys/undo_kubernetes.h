@@ -23,6 +23,8 @@
  *   volume whose claim has existed all along, since a driver erases only a volume without a claim. No volume is
  *   written, even with --exact, if its claim will be missing, marked or replaced, or in a namespace that is marked.
  *
+ * Without that rule, an undo deletes new objects, too. But only --exact deletes a claim or a container.
+ *
  * **A container** is a Namespace or a CustomResourceDefinition. Kubernetes deletes the objects of a marked container,
  * so an undo has succeeded only if the containers of the chosen objects exist and aren't marked.
  *

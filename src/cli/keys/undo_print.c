@@ -278,7 +278,8 @@ void undo_append_plan(const struct undo_plan *plan, const char *time, struct buf
                          plan->then, counts[UNDO_RECREATE], counts[UNDO_OVERWRITE], counts[UNDO_DELETE],
                          plan->unchanged_count);
 
-    if (!plan->only_deleted && counts[UNDO_OVERWRITE] + counts[UNDO_DELETE] > 0 && counts[UNDO_RECREATE] > 0)
+    bool may_follow_deletion = counts[UNDO_RECREATE] > 0 || (is_kubernetes && !plan->is_exact);
+    if (!plan->only_deleted && counts[UNDO_OVERWRITE] + counts[UNDO_DELETE] > 0 && may_follow_deletion)
         buffer_append_string(out, "To keep the newer keys and values, add --only-deleted.\n");
     if (counts[UNDO_LEASE_EXPIRED] > 0) {
         buffer_append_format(out,

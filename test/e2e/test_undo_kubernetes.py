@@ -96,12 +96,14 @@ class RuleTest(KubernetesCase):
             },
         )
         listed = {path: action for path, action in self.actions("/registry/", "--only-deleted").items() if path not in lost}
-        self.assertEqual(listed, {"configmaps/a/replaced": "other_uid", "configmaps/a/doomed": "was_being_deleted", "secrets/a/changed": "unreadable"})
+        expected = {"configmaps/a/replaced": "other_uid", "configmaps/a/doomed": "was_being_deleted", "configmaps/a/new": "too_new"}
+        self.assertEqual(listed, expected | {"secrets/a/changed": "unreadable"})
 
         output = self.undo("/registry/", "--only-deleted").stdout
         self.assertEqual(self.written(), lost)
         self.assertIn("recreate  /registry/configmaps/  (1 in a)\noverwrite /registry/configmaps/  (1 in a; cancels the deletion)\n", output)
-        self.assertIn("Done: 3 recreated, 2 overwritten, 0 deleted, 3 not brought back", output)
+        self.assertIn("Done: 3 recreated, 2 overwritten, 0 deleted, 4 not brought back", output)
+        self.assertIn("Objects that were only changed stay as they are: 2.", output)
         self.assertEqual(self.actions("/registry/", "--only-deleted"), listed)
 
     def test_marked_definitions_go_first_and_a_missing_namespace_last(self):

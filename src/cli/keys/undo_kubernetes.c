@@ -591,7 +591,10 @@ static void plan_surviving_object(struct undo_plan *plan, const struct object_pa
         undo_plan_list(plan, pair->key, UNDO_OTHER_UID)->danger = is_claim ? DANGER_NEW_CLAIM : NULL;
     } else if (pair->fate == FATE_UNREADABLE && path->kind.size > 0) {
         undo_plan_list(plan, pair->key, UNDO_UNREADABLE)->danger = holds_data(path) ? DANGER_UNREADABLE : NULL;
+    } else if (pair->fate == FATE_NEW && kubernetes_read_metadata(proto_bytes(pair->now->value)).is_marked) {
+        undo_plan_list(plan, pair->key, UNDO_TOO_NEW);
     } else {
+        plan->kept_change_count += pair->fate == FATE_CHANGED;
         plan->unchanged_count++;
     }
 }

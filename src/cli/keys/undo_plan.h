@@ -45,6 +45,7 @@ enum undo_action {
     UNDO_VANISHED_VOLUME,   /* a volume that is missing */
     UNDO_MARKED_VOLUME,     /* a volume that is being deleted, and that this undo can't safely keep */
     UNDO_WAS_BEING_DELETED, /* its deletion had begun before the target revision */
+    UNDO_TOO_NEW,           /* it is being deleted, but was created after the target revision */
     UNDO_OUTSIDE,           /* it is lost, but isn't among the chosen keys */
     UNDO_ACTION_COUNT
 };
@@ -99,8 +100,9 @@ struct undo_plan {
     struct undo_step *steps; /* in the order of their keys, except while they are applied */
     size_t count, capacity;
     uint64_t unchanged_count;
-    bool has_other_history; /* the cluster has a key that contradicts the archived keys */
-    struct arena arena;     /* keys and values */
+    uint64_t kept_change_count; /* Kubernetes' objects among those that differ from their old version */
+    bool has_other_history;     /* the cluster has a key that contradicts the archived keys */
+    struct arena arena;         /* keys and values */
 
     bool rehearses;      /* transactions are sent in a form that changes nothing */
     size_t done;         /* the number of steps applied or skipped so far */

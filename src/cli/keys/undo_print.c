@@ -31,6 +31,7 @@ static const struct {
     [UNDO_VANISHED_VOLUME] = {"leave", "vanished_volume"},
     [UNDO_MARKED_VOLUME] = {"leave", "marked_volume"},
     [UNDO_WAS_BEING_DELETED] = {"leave", "was_being_deleted"},
+    [UNDO_TOO_NEW] = {"leave", "too_new"},
     [UNDO_OUTSIDE] = {"leave", "outside"},
 };
 
@@ -96,8 +97,11 @@ static const struct {
      "Volumes that have vanished. If a volume's disk still exists and its claim is back, --exact brings the volume "
      "back:"},
     {UNDO_OTHER_UID, false, "Objects that were created again, and have another UID now. The new objects stay:"},
-    {UNDO_UNREADABLE, false, "Objects that have changed, but are encrypted. They may be new, or marked for deletion:"},
+    {UNDO_UNREADABLE, false,
+     "Objects that have changed, but are encrypted. They may be new, or marked for deletion. --exact brings the old "
+     "version back:"},
     {UNDO_WAS_BEING_DELETED, true, "Objects that were already being deleted. To get them back, go back further:"},
+    {UNDO_TOO_NEW, true, "Objects that are being deleted, but didn't exist yet. To keep them, use a later revision:"},
     {UNDO_OUTSIDE, true, "Lost objects outside the chosen keys. An undo of the whole prefix includes them:"},
 };
 
@@ -239,6 +243,13 @@ static void append_kubernetes_warnings(const struct undo_plan *plan, struct buff
         writes_volume = writes_volume || kubernetes_has_kind(&path, KUBERNETES_VOLUMES);
     }
 
+    if (plan->kept_change_count > 0) {
+        buffer_append_format(out,
+                             "Objects that were only changed stay as they are: %" PRIu64
+                             ". If a change such as a scale-down caused the\ndeletion, revert it with kubectl before "
+                             "you resume the controllers.\n",
+                             plan->kept_change_count);
+    }
     if (encrypted != NULL) {
         buffer_append_format(out, "Warning: %zu of the old values %s encrypted with a key that no current value uses: ",
                              encrypted_count, encrypted_count == 1 ? "is" : "are");

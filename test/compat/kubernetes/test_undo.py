@@ -30,6 +30,7 @@ CHART = pathlib.Path(__file__).resolve().parent / "testdata/shop"
 # These only describe the present, so they differ after each undo.
 TRANSIENT = {"componentstatuses", "endpoints", "endpointslices", "events", "ipaddresses", "leases", "pods"}
 PODS = {"shop": ["db", "web", "web"], "blog": ["db", "web", "web"], "cert-manager": ["cert-manager"], "local-path-storage": ["local-path-provisioner"]}
+PROTECT_VOLUMES = "cd ~/undo\nkubectl get pv --"  # only step 2 has this text
 CRICTL = 'crictl() { [ "$1" = ps ] || "${@:3}"; }'
 
 
@@ -215,7 +216,7 @@ class UndoCase(e2e.TestCase):
         """Steps 1 to 4."""
         self.began = time.monotonic()
         self.paste('"holderIdentity":"undo"')
-        self.paste("tee -a")
+        self.paste(PROTECT_VOLUMES)
         self.paste("snapshot save")
         self.paste("kubectl delete pods")
         self.assertEqual(pods("cert-manager") + pods("local-path-storage"), [])
@@ -245,9 +246,8 @@ class UndoCase(e2e.TestCase):
         return output
 
     def prepare_to_resume(self):
-        """The end of step 7, and the start of step 8."""
+        """The end of step 7."""
         self.assertNotRegex(self.shell(self.undo_command() + " --dry-run"), r"(?m)^(recreate|overwrite) ")
-        self.paste("tee -a")
 
     def resume(self):
         self.prepare_to_resume()
@@ -292,7 +292,7 @@ class UndoCase(e2e.TestCase):
 
         self.stop_the_deletion()
         kubectl("delete pvc old --namespace=blog --wait=false")
-        self.paste("tee -a")  # repeating a step must not lose what it saved the first time
+        self.paste(PROTECT_VOLUMES)  # repeating a step must not lose what it saved the first time
         self.paste("snapshot save")
         self.assertEqual(len(list(self.root.glob("undo/snapshot-*.db"))), 2)
         self.find_the_accident(r"change .*/namespaces/shop$")
@@ -342,7 +342,7 @@ class UndoCase(e2e.TestCase):
         self.remember_the_cluster()
         volume = self.objects["PersistentVolumeClaim", "shop", "data-db-0"]["spec"]["volumeName"]
         kubectl("delete statefulset db --namespace=shop")
-        self.paste("tee -a")
+        self.paste(PROTECT_VOLUMES)
         self.wait_for_phase(f"/api/v1/persistentvolumes/{volume}", "Released")
 
         self.stop_the_deletion()
@@ -379,6 +379,7 @@ class UndoCase(e2e.TestCase):
         self.undo()
         self.prepare_to_resume()
         self.paste("kubectl delete pods")
+        self.paste('"holderIdentity":""')
         for machine in MACHINES:
             self.paste("mv /etc/kubernetes/kube-controller-manager.yaml", machine=machine)
         self.check_the_result()
@@ -407,6 +408,26 @@ class UndoCase(e2e.TestCase):
         self.wait_until_gone(f"/api/v1/persistentvolumes/{new}")
         self.wait_for_phase(f"/api/v1/persistentvolumes/{old}", "Bound")
         self.assert_cluster_is_as_before(same_pods=["shop"])
+
+    def owner_was_replaced(self):
+        """The claim is terminating, and belongs to the old StatefulSet. The user keeps the new one."""
+        self.remember_the_cluster()
+        old = self.objects["StatefulSet", "shop", "db"]
+        new = {**old, "metadata": {name: value for name, value in old["metadata"].items() if name != "uid"}}
+        kubectl("delete statefulset db --namespace=shop")
+        claim = "/api/v1/namespaces/shop/persistentvolumeclaims/data-db-0"
+        eventually(lambda: self.assertIn("deletionTimestamp", api("GET", claim)[1]["metadata"]))
+
+        self.stop_the_deletion()
+        self.assertEqual(api("POST", "/apis/apps/v1/namespaces/shop/statefulsets", new)[0], 201)
+        self.find_the_accident(r"delete .*/statefulsets/shop/db$")
+        self.choose("shop")
+        self.assertIn("statefulsets/shop/db doesn't return with its old UID", self.undo(code=1))
+        kubectl('patch pvc data-db-0 --namespace=shop --patch={"metadata":{"ownerReferences":null}}')
+        self.resume()
+
+        self.assertEqual(api("GET", claim)[1]["metadata"]["uid"], self.objects["PersistentVolumeClaim", "shop", "data-db-0"]["metadata"]["uid"])
+        self.assertEqual(self.data(), self.old_data)
 
     def secret_is_overwritten(self):
         self.remember_the_cluster()
@@ -484,7 +505,7 @@ class OnCoracle(UndoCase):
     def test_the_guide_undoes_accidents(self):
         self.page = Page(None, "guides/kubernetes-undo")
         self.start_cluster(e2e.BINARY, e2e.BINARY)
-        self.have_accidents(self.claim_goes_while_the_driver_runs, self.claim_was_created_again, self.undo_is_interrupted)
+        self.have_accidents(self.claim_goes_while_the_driver_runs, self.claim_was_created_again, self.undo_is_interrupted, self.owner_was_replaced)
 
 
 if __name__ == "__main__":

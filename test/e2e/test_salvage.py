@@ -358,6 +358,23 @@ class MemberTest(e2e.TestCase):
         self.assertGreater(oldest, quarantined + 1)
         self.assert_intact(member)
 
+    def test_a_deleted_segment_is_a_loss_until_it_is_repaired(self):
+        leader, member, _ = self.start({"log-segment-bytes": 4 << 20})
+        for position in -1, -2:
+            self.put(leader, f"key{position}-", 60, 120_000)
+            self.put(leader, f"last{position}-", 1)
+            self.nodes.wait_until_equal()
+            member.stop()
+            [path for path in sorted(member.data.glob("log/*.seg")) if b"key" in path.read_bytes()][position].unlink()
+            self.assert_reports_loss(member, "log: (entries|segment) ")
+
+            repair_count = member.log().count("repaired corruption")
+            member.start()
+            e2e.wait_until(lambda count=repair_count: member.log().count("repaired corruption") > count, "the member is repaired")
+            member.stop()
+            self.assert_intact(member)
+            member.start()
+
     def test_the_log_of_a_fork_can_be_told_from_the_old_ones(self):
         survivor, old, _ = self.start()
         self.nodes.wait_until_equal()

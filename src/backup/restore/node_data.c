@@ -446,9 +446,8 @@ struct node_data_reader {
     uint64_t emitted_key_count;
     struct node_data_report *report;
     struct raft_state identity;
-    /* The member had found a loss, and was stopped before it had caught up. Its start has removed all other evidence. */
-    bool has_lost_entries;
-    uint64_t log_id; /* 0 if unknown */
+    bool has_raft_state; /* otherwise `identity` is the copy in the WAL's metadata, which may be outdated */
+    uint64_t log_id;     /* 0 if unknown */
     struct segment_file *segments;
     size_t segment_count, segment_capacity;
     uint64_t last_listed; /* this segment must exist, with its header; 0 if unknown */
@@ -471,7 +470,7 @@ static void read_node_identity(struct node_data_reader *reading)
     slots_file_read(reading->disk, reading->config->raft_state_file, &file);
     if (raft_state_decode(buffer_bytes(&file), &state, &generation, corruption) == ERR_OK) {
         reading->identity = state;
-        reading->has_lost_entries = state.recovering && !state.suspected;
+        reading->has_raft_state = true;
         reading->log_id = state.log_id;
     }
     buffer_free(&file);
@@ -579,15 +578,16 @@ static void drop_spares(struct node_data_reader *reading, const struct wal_metad
         mem_free(reading->segments[--reading->segment_count].path);
 }
 
-/* Lists the WAL segments, and reports gaps in their numbers as losses. Segments before the oldest existing or listed one
-   aren't reported, since they may have been removed on purpose after a snapshot. A quarantined file outlives those. */
+/* Lists the WAL segments, and reports it if the newest ones are missing. A missing older segment isn't a loss by itself,
+   since a snapshot may cover it, or a repair may have fetched its entries again. If not, the entries have a gap. */
 static void find_segments(struct node_data_reader *reading)
 {
     struct buffer file = {0}, *missing = &reading->report->missing;
     struct wal_metadata metadata;
     uint64_t generation;
     char corruption[SLOT_CORRUPTION_BYTES];
-    if (reading->has_lost_entries)
+    /* The member had found a loss, and was stopped before it had caught up. Its start has removed other evidence. */
+    if (reading->identity.recovering && !reading->identity.suspected)
         buffer_append_string(missing,
                              "log: entries that this member had lost, and hadn't fetched from the others yet\n");
 
@@ -610,25 +610,27 @@ static void find_segments(struct node_data_reader *reading)
     uint64_t next = reading->segment_count > 0 ? reading->segments[0].name.number : last;
     /* If the first listed segments are gone, the others may have no entries. check_segment_tail finds that out. */
     reading->lacks_tail = reading->segment_count == 0 ? last > 0 : next > metadata.first_segment && next <= last;
-    for (size_t i = 0; i < reading->segment_count; i++) {
-        report_missing_segments(MAX(next, metadata.first_segment), reading->segments[i].name.number, missing);
-        next = reading->segments[i].name.number + 1;
-    }
+    if (reading->segment_count > 0) next = reading->segments[reading->segment_count - 1].name.number + 1;
     /* `last` is 0 if the node was just restored from a backup, and has no WAL segment yet. */
     if (last > 0) report_missing_segments(MAX(next, metadata.first_segment), last + 1, missing);
 }
 
 /* Updates `lacks_tail` for the next segment. What an earlier segment has lost shows as a gap in the entries instead. */
-static void check_segment_tail(struct node_data_reader *reading, struct wal_file name, struct bytes file)
+static void check_segment_tail(struct node_data_reader *reading, size_t index, struct bytes file)
 {
+    struct wal_file name = reading->segments[index].name;
     if (name.number > reading->last_listed) return;
+    if (index > 0 && name.number > reading->segments[index - 1].name.number + 1) reading->lacks_tail = true;
+
     struct wal_segment_header header;
     struct wal_survey survey = {0};
     wal_survey_feed(&survey, reading->log_id, name, file.data, file.size);
     if (survey.content != WAL_CONTENT_WRITTEN) {
         reading->lacks_tail = true;
     } else if (wal_segment_header_decode(file.data, &header) == ERR_OK) {
-        bool continues_log = !header.uncertain && header.first_index <= wal_salvage_last_index(reading->salvage) + 1;
+        /* The header stays uncertain after the repair has finished, but the raft state knows. */
+        bool is_uncertain = header.uncertain && (!reading->has_raft_state || reading->identity.recovering);
+        bool continues_log = !is_uncertain && header.first_index <= wal_salvage_last_index(reading->salvage) + 1;
         reading->lacks_tail = file.size < header.size_bytes || (reading->lacks_tail && !continues_log);
     }
 }
@@ -656,7 +658,7 @@ static void salvage_log(struct node_data_reader *reading, raft_index base_index)
             if (reading->salvage == NULL) reading->salvage = wal_salvage_new(reading->log_id, base_index);
             wal_salvage_segment(reading->salvage, segment->name, buffer_bytes(&file));
         }
-        check_segment_tail(reading, segment->name, buffer_bytes(&file));
+        check_segment_tail(reading, i, buffer_bytes(&file));
         read_bytes += file.size;
         mem_free(file.data);
     }

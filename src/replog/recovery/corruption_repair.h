@@ -13,8 +13,9 @@
  *
  * A crash before the repair completes is safe: startup recovery then finds the corruption (startup_recovery.h).
  *
- * A repair is announced only once it is on disk, so that a restart can't bring the corruption back. That also holds
- * for a member that recovers from its peers (repair_track_recovery).
+ * A repair is announced only once it is on disk, so that a restart can't take the repaired data away again. That also
+ * holds for a member that recovers from its peers (repair_track_recovery). A corrupt file that is kept for a live copy
+ * (wal.h) is reported once more after a crash, but the member doesn't need it.
  *
  * These functions maintain the counters and decide on the next action, which the member executes.
  */

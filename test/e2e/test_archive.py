@@ -359,6 +359,22 @@ class ArchiveTest(archiver.TestCase):
         self.files("copy")[-1].unlink()
         self.assertIn("users, roles or quotas changed after the base backup", self.restore_stderr())
 
+    def test_restores_that_differ_in_a_ttl_do_not_form_one_cluster(self):
+        self.start()
+        proxy = e2e.Interceptor(self.node, "Lease/LeaseTimeToLive", lambda *_: time.sleep(2) or True)
+        writer = Archiver(self, self.target, proxy.endpoint).wait_for_base_backups(1)
+        revision = put(self.node, "leased", lease=call(self.node, "lease/grant", {"TTL": 777})["ID"])
+
+        def restore(*flags):
+            done = e2e.coracle("restore", self.target, *flags, "--id=one", f"--data-dir={self.directory()}/data", "--keep-revisions")
+            return re.search(r"the new cluster is \w+", done.stdout)[0], "1 key " in done.stdout, "lacks the TTL" in done.stderr
+
+        e2e.wait_until(lambda: restore()[1:] == (True, False), "the TTL is archived", interval=0.3)
+        writer.stop()
+        newest, by_revision = restore(), restore(f"--revision={revision}")
+        self.assertEqual(by_revision[1:], (True, True))
+        self.assertNotEqual(newest[0], by_revision[0])
+
     def test_wrong_flags(self):
         for flag in ("--keep=7", "--keep=0d", "--keep=7d,", "--keep=4w,7d", "--keep=6m", "--copy-every=1d,2d", "--interval=2h"):
             self.assertEqual(e2e.coracle("archive", self.target, flag).returncode, 2)

@@ -273,7 +273,10 @@ static enum error replay_from(struct replay *replay, const struct base_backup *b
     if (replay->revision == replay->revision_max) replay->end = REPLAY_REACHED;
     if (replay->revision > backup->revision) compact_all_history(state->store);
     finalize_leases(state);
-    state->header.snapshot_id = random_mix(backup->id ^ random_mix(replay->revision)) | 1;
+    /* The ID of a restored cluster follows from this one, so restores with different results can't form one cluster. A
+       TTL may be in a later file than its revision, which only some restores to that revision read. */
+    state->header.snapshot_id =
+        random_mix((backup->id + state->guessed_lease_count) ^ random_mix(replay->revision)) | 1;
     return ERR_OK;
 }
 

@@ -203,9 +203,10 @@ class Operator:
         one, two, three = self.nodes
         self.recover_lost_quorum(lost_quorum, survivor=one)
         self.recover_lost_quorum(lost_quorum, survivor=three)
-        self.restore_after_deleted_files(restore)
         self.undo_wrong_recovery(lost_quorum, wrong=two)
         self.undo_wrong_recovery(lost_quorum, wrong=two, emptied=three)
+        # Not earlier: right after a restore, the members may not know each other's keys yet, and so don't obey a fork (reference/recover.md).
+        self.restore_after_deleted_files(restore)
         self.change_all_addresses(lost_quorum, ["10.0.0.11", "10.0.0.12", "10.0.0.13"])
         self.change_all_addresses(lost_quorum, ["10.0.0.1", "10.0.0.2", "10.0.0.3"])
         self.restore_on_new_machines(restore)

@@ -246,7 +246,7 @@ static void append_kubernetes_warnings(const struct undo_plan *plan, struct buff
     if (plan->kept_change_count > 0) {
         buffer_append_format(out,
                              "Objects that were only changed stay as they are: %" PRIu64
-                             ". If a change such as a scale-down caused the\ndeletion, revert it with kubectl before "
+                             ". If a change such as a scale-down caused the\ndeletion, revert it with --exact before "
                              "you resume the controllers.\n",
                              plan->kept_change_count);
     }

@@ -4,6 +4,7 @@
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -361,13 +362,15 @@ class ArchiveTest(archiver.TestCase):
 
     def test_restores_that_differ_in_a_ttl_do_not_form_one_cluster(self):
         self.start()
+        self.archiver().wait_for_base_backups(1).stop()
         proxy = e2e.Interceptor(self.node, "Lease/LeaseTimeToLive", lambda *_: time.sleep(2) or True)
-        writer = Archiver(self, self.target, proxy.endpoint).wait_for_base_backups(1)
+        writer = Archiver(self, self.target, proxy.endpoint)
+        writer.wait_until(lambda: "writing the archive" in writer.log(), "it writes")
         revision = put(self.node, "leased", lease=call(self.node, "lease/grant", {"TTL": 777})["ID"])
 
         def restore(*flags):
             done = e2e.coracle("restore", self.target, *flags, "--id=one", f"--data-dir={self.directory()}/data", "--keep-revisions")
-            return re.search(r"the new cluster is \w+", done.stdout)[0], "1 key " in done.stdout, "lacks the TTL" in done.stderr
+            return re.search(r"the new cluster is \w+", done.stdout)[0], f"at revision {revision}\n" in done.stdout, "lacks the TTL" in done.stderr
 
         e2e.wait_until(lambda: restore()[1:] == (True, False), "the TTL is archived", interval=0.3)
         writer.stop()

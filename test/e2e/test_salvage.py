@@ -184,7 +184,7 @@ class SalvageTest(e2e.TestCase):
         report = self.salvage()
         lost = self.lost(names)
         self.assertEqual(lost, names[-len(lost) :])
-        self.assertEqual(report["missing"], ["log: segment 2 is missing"])
+        self.assertRegex("\n".join(report["missing"]), r"^log: entries after \d+, if there were any$")
 
     def test_a_part_of_the_snapshot(self):
         names = [f"k{i:03}" for i in range(400)]
@@ -270,6 +270,7 @@ class MemberTest(e2e.TestCase):
     def start(self, settings=None):
         self.nodes = self.cluster(3, {"compression": "off", **(settings or {})}).start()
         self.nodes.wait_until_writable()
+        self.saved = self.directory() / "saved.snap"
         return self.nodes.wait_for_leader(), *self.nodes.followers()
 
     def put(self, node, prefix, count, size=10):
@@ -278,7 +279,7 @@ class MemberTest(e2e.TestCase):
                 self.assertEqual(client.put(f"{prefix}{i}", "v" * size).status, 200)
 
     def backup(self, node, *flags):
-        return e2e.coracle("backup", self.directory() / "saved.snap", f"--data-dir={node.data_dir}", *flags)
+        return e2e.coracle("backup", self.saved, f"--data-dir={node.data_dir}", *flags)
 
     def assert_intact(self, node):
         for done in e2e.coracle("debug", "log", node.data_dir), self.backup(node):
@@ -308,12 +309,13 @@ class MemberTest(e2e.TestCase):
         member.stop()
         self.assert_intact(member)
 
-    def test_the_batch_that_replaced_a_deposed_leaders_entries_is_corrupt(self):
+    def depose_leader(self, doomed_count):
+        """The leader dies with uncommitted entries, and gets fewer acknowledged ones instead. Returns it, and its successor."""
         deposed, *others = self.start()
         self.nodes.wait_until_equal()
         for node in others:
             node.pause()
-        for i in range(6):
+        for i in range(doomed_count):
             with contextlib.suppress(e2e.Unavailable), deposed.client(0.05) as client:
                 client.put(f"doomed{i}", "v")
         for node in deposed, *others:
@@ -324,6 +326,66 @@ class MemberTest(e2e.TestCase):
         self.put(leader, "acknowledged", 2)
         deposed.start()
         self.nodes.wait_until_equal()
+        return deposed, leader
+
+    def test_a_snapshot_covers_the_entries_that_replaced_a_deposed_leaders(self):
+        deposed, leader = self.depose_leader(15)
+        self.assertEqual(deposed.request("POST", "/v1/snapshot").status, 200)
+        for node in self.nodes.nodes:
+            node.kill()
+        self.assertEqual(*(e2e.coracle("debug", "log", node.data_dir).stdout for node in (deposed, leader)))
+        for flags in [], ["--allow-corrupt"]:
+            self.assertEqual(self.backup(deposed, *flags).returncode, 0)
+            keys = e2e.coracle("get", "", "--prefix", "--keys-only", f"--archive={self.saved}").stdout
+            self.assertIn("acknowledged1", keys)
+            self.assertNotIn("doomed", keys)
+            (deposed.data / "log/metadata").unlink(missing_ok=True)  # so that the next backup has to salvage the log
+
+    def test_the_end_of_a_log_is_unknown_without_its_snapshot_or_on_a_copy(self):
+        leader, copied, other = self.start({"log-tail-bytes": 0})
+        self.put(leader, "key", 30, 120_000)
+        self.nodes.wait_until_equal()  # or the leader keeps its log for a member that lags
+        self.assertEqual(leader.request("POST", "/v1/snapshot").status, 200)
+        self.put(leader, "later", 1)
+        leader.stop()
+        leader.start()  # this removes the segments that the snapshot covers
+        e2e.wait_until_writable(leader)
+        for node in leader, copied, other:
+            node.kill()
+        shutil.rmtree(leader.data / "snapshot")
+        shutil.copytree(copied.data.rename(copied.directory / "old"), copied.data)
+        copied.start()
+        e2e.wait_until(lambda: "catching up before voting" in copied.log(), "the member has noticed the copy")
+        e2e.wait_until(lambda: copied.log().count("WAL recovery finished") == 2, "the member has started")
+        copied.stop()
+        for node in leader, copied:
+            self.assertIn("its end is unknown", e2e.coracle("debug", "log", node.data_dir).stderr)
+        self.assertEqual(self.backup(copied).returncode, 0)
+
+    def test_a_snapshot_that_is_newer_than_the_log_is_missing(self):
+        leader, behind, _ = self.start()
+        self.put(leader, "early", 3)
+        self.nodes.wait_until_equal()
+        behind.stop()
+        old_log = shutil.copytree(behind.data / "log", behind.directory / "old-log")
+        behind.start()
+        self.put(leader, "later", 3)
+        self.nodes.wait_until_equal()
+        self.assertEqual(behind.request("POST", "/v1/snapshot").status, 200)
+        behind.stop()
+
+        # Such files are left by a crash right after the member has received a snapshot from the leader.
+        shutil.rmtree(behind.data / "log")
+        old_log.rename(behind.data / "log")
+        self.assert_intact(behind)
+        for path in (behind.data / "snapshot").iterdir():
+            if path.name != "metadata":
+                path.unlink()
+        self.assertIn("its end is unknown", e2e.coracle("debug", "log", behind.data_dir).stderr)
+        self.assertNotEqual(self.backup(behind).returncode, 0)
+
+    def test_the_batch_that_replaced_a_deposed_leaders_entries_is_corrupt(self):
+        deposed, leader = self.depose_leader(6)
         self.put(leader, "later", 6)
         self.nodes.wait_until_equal()
         deposed.stop()

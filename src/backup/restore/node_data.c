@@ -5,6 +5,7 @@
 
 #include "backup/restore/slots_file.h"
 #include "backup/restore/snapshot_file.h"
+#include "base/check.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "kv/kv.h"
@@ -12,12 +13,12 @@
 #include "node/data_dir.h"
 #include "os/disk.h"
 #include "port/disk.h"
+#include "replog/configuration/incarnation.h"
 #include "replog/core/dedup.h"
 #include "replog/core/replog.h"
 #include "replog/files/disk_tools.h"
-#include "replog/log/wal_format.h"
+#include "replog/log/wal.h"
 #include "replog/log/wal_salvage.h"
-#include "replog/log/wal_survey.h"
 #include "store/store_snapshot.h"
 
 /* ---- salvaging snapshots ---- */
@@ -434,7 +435,14 @@ static const char placeholder_key[] = "\0coracle lost\0\x9d\xe1\x1f\x52\xc4\x07\
 struct segment_file {
     struct wal_file name;
     char *path;
-    bool is_misplaced; /* a survey has found the header of another segment in it */
+};
+
+/* The log after a snapshot, as the node itself would find it at its next start. */
+struct scanned_log {
+    raft_index base_index, commit;
+    struct entry **entries; /* entries[0] follows the base */
+    size_t count, capacity;
+    struct wal_scan_result result; /* uncertain also if the scan has failed */
 };
 
 struct node_data_reader {
@@ -445,13 +453,14 @@ struct node_data_reader {
     void *user;
     uint64_t emitted_key_count;
     struct node_data_report *report;
-    struct raft_state identity;
-    bool has_raft_state; /* otherwise `identity` is the copy in the WAL's metadata, which may be outdated */
-    uint64_t log_id;     /* 0 if unknown */
+    struct raft_state identity; /* all zero if it can't be read */
+    /* The member had found a loss, or runs on a copy, and was stopped before it had caught up. Its start may have
+       removed all other evidence. */
+    bool is_recovering, is_only_suspected;
+    struct scanned_log scanned;
+    /* These are used only if the scan has found that entries may be missing. */
     struct segment_file *segments;
     size_t segment_count, segment_capacity;
-    uint64_t last_listed; /* this segment must exist, with its header; 0 if unknown */
-    bool lacks_tail;      /* the last segment in use was deleted, truncated or erased */
     struct wal_salvage *salvage;
     struct offline_log log; /* replays the salvaged entries, renumbered to skip the lost ones */
     uint64_t placeholder_count;
@@ -459,19 +468,26 @@ struct node_data_reader {
 
 /* ---- identity ---- */
 
-/* Reads the node's identity from the raft state file. If that fails, find_segments uses the copy in the WAL's
-   metadata. */
+/* Reads the node's identity from the raft state file, or else from the copy in the WAL's metadata. */
 static void read_node_identity(struct node_data_reader *reading)
 {
     struct buffer file = {0};
     struct raft_state state;
+    struct wal_metadata metadata;
     uint64_t generation;
     char corruption[SLOT_CORRUPTION_BYTES];
     slots_file_read(reading->disk, reading->config->raft_state_file, &file);
     if (raft_state_decode(buffer_bytes(&file), &state, &generation, corruption) == ERR_OK) {
         reading->identity = state;
-        reading->has_raft_state = true;
-        reading->log_id = state.log_id;
+        reading->is_recovering = state.recovering;
+        reading->is_only_suspected = state.suspected;
+    } else {
+        buffer_clear(&file);
+        slots_file_read(reading->disk, reading->config->log_metadata_file, &file);
+        if (wal_metadata_decode(buffer_bytes(&file), &metadata, &generation, corruption) == ERR_OK) {
+            reading->identity = metadata.identity;
+            reading->identity.log_id = metadata.log_id;
+        }
     }
     buffer_free(&file);
 }
@@ -491,7 +507,71 @@ bool node_data_is_witness(const struct config *config)
     return identity_is_witness(&reading.identity);
 }
 
-/* ---- the WAL ---- */
+/* ---- scanning the WAL ---- */
+
+static void truncate_scanned_log(struct scanned_log *log, raft_index last_index)
+{
+    while (log->base_index + log->count > last_index) entry_unref(log->entries[--log->count]);
+}
+
+static void scanned_log_on_entry(void *user, struct entry *entry)
+{
+    struct scanned_log *log = user;
+    truncate_scanned_log(log, entry_index(entry) - 1);
+    CHECK(entry_index(entry) == log->base_index + log->count + 1);
+    MEM_APPEND(log->entries, log->count, log->capacity, entry);
+}
+
+static void scanned_log_on_commit(void *user, raft_index commit, uint64_t uncompressed_bytes)
+{
+    (void)uncompressed_bytes;
+    struct scanned_log *log = user;
+    log->commit = commit;
+}
+
+/* Returns true if a snapshot that can't be used had entries that the scanned log lacks. A member that has got its
+   snapshot from the leader can have such a log, without any gap in it. */
+static bool log_ends_before_snapshot(const struct node_data_reader *reading)
+{
+    struct snapshot_search search = {.disk = reading->disk, .directory = reading->config->snapshot_directory};
+    read_snapshot_metadata(&search);
+    const struct snapshot_metadata *snapshot = &search.metadata;
+    const struct wal_scan_result *scan = &reading->scanned.result;
+    return snapshot->epoch > 0 &&
+           incarnation_log_is_newer(snapshot->term, snapshot->index, scan->last_term, scan->last_index);
+}
+
+/* Fills in reading->scanned. Only the node's own recovery decides whether a log is complete: it verifies each entry
+   against the one before it, whereas the salvage takes whatever is readable. */
+static void scan_log(struct node_data_reader *reading, struct log_position base)
+{
+    static const struct wal_replay_sink sink = {.entry = scanned_log_on_entry, .commit = scanned_log_on_commit};
+    struct wal_config config = {.directory = reading->config->log_directory,
+                                .metadata_file = reading->config->log_metadata_file,
+                                .buffer_bytes = DISK_ALIGNMENT,
+                                .disk = reading->disk,
+                                .logger = &logger_none};
+    struct wal *wal = wal_new(&config, &(struct wal_callbacks){0}, NULL);
+    struct scanned_log *log = &reading->scanned;
+    truncate_scanned_log(log, log->base_index);
+    log->base_index = log->commit = base.index;
+
+    char text[ERROR_TEXT_BYTES] = "the node's identity can't be read";
+    uint64_t log_id = reading->identity.log_id;
+    bool is_scanned = log_id != 0 && wal_inspect(wal, log_id, base, &sink, log, &log->result, text) == ERR_OK;
+    wal_free(wal);
+
+    if (!is_scanned) {
+        log->result = (struct wal_scan_result){.outcome = WAL_UNCERTAIN};
+        text_format(log->result.corruption, sizeof log->result.corruption, "%s", text);
+    } else if (log_ends_before_snapshot(reading)) {
+        log->result.outcome = WAL_UNCERTAIN;
+        log->result.extent_known = false;
+    }
+    truncate_scanned_log(log, MAX(log->result.last_index, base.index));
+}
+
+/* ---- salvaging the WAL ---- */
 
 /* Also accepts segments that startup recovery has quarantined by adding a suffix to their name. */
 static void visit_segment(void *user, const char *name)
@@ -508,16 +588,6 @@ static void visit_segment(void *user, const char *name)
     /* disk_list returns the names in the order of their segment numbers. */
     reading->segments[reading->segment_count++] =
         (struct segment_file){.name = file, .path = path_join(reading->config->log_directory, name)};
-}
-
-/* Reports that the segments in [first, end) are missing. */
-static void report_missing_segments(uint64_t first, uint64_t end, struct buffer *out)
-{
-    if (first + 1 == end) {
-        buffer_append_format(out, "log: segment %" PRIu64 " is missing\n", first);
-    } else if (first < end) {
-        buffer_append_format(out, "log: segments %" PRIu64 " to %" PRIu64 " are missing\n", first, end - 1);
-    }
 }
 
 static enum error read_segment(struct disk *disk, const char *path, struct buffer *out)
@@ -537,110 +607,11 @@ static enum error read_segment(struct disk *disk, const char *path, struct buffe
     return error;
 }
 
-static uint64_t segment_file_number(void *user, uint32_t index)
-{
-    const struct node_data_reader *reading = user;
-    return reading->segments[index].name.number;
-}
-
-static enum error survey_segment_file(void *user, uint32_t index, struct wal_survey *out)
-{
-    struct node_data_reader *reading = user;
-    struct segment_file *segment = &reading->segments[index];
-    struct buffer file = {0};
-    enum error error = read_segment(reading->disk, segment->path, &file);
-
-    *out = (struct wal_survey){0};
-    wal_survey_feed(out, reading->log_id, segment->name, file.data, file.size);
-    segment->is_misplaced = out->misplaced_number != 0;
-    mem_free(file.data);
-    return error;
-}
-
-/* Sets `last_listed`, and takes the spares off the list of segments. */
-static void drop_spares(struct node_data_reader *reading, const struct wal_metadata *metadata)
-{
-    struct wal_listing listing = {.metadata = metadata,
-                                  .file_count = (uint32_t)reading->segment_count,
-                                  .number_of = segment_file_number,
-                                  .survey = survey_segment_file,
-                                  .user = reading};
-    struct wal_segments_in_use in_use;
-    if (wal_find_segments_in_use(&listing, &in_use) != ERR_OK) {
-        /* Keep all files, so that salvage_log reports the one that can't be read. */
-        reading->last_listed = metadata->last_segment;
-        return;
-    }
-    reading->last_listed = in_use.last_listed;
-
-    /* A misplaced file stays, because it may have the only copy of another segment's entries. */
-    while (reading->segment_count > in_use.file_count && !reading->segments[reading->segment_count - 1].is_misplaced)
-        mem_free(reading->segments[--reading->segment_count].path);
-}
-
-/* Lists the WAL segments, and reports it if the newest ones are missing. A missing older segment isn't a loss by itself,
-   since a snapshot may cover it, or a repair may have fetched its entries again. If not, the entries have a gap. */
-static void find_segments(struct node_data_reader *reading)
-{
-    struct buffer file = {0}, *missing = &reading->report->missing;
-    struct wal_metadata metadata;
-    uint64_t generation;
-    char corruption[SLOT_CORRUPTION_BYTES];
-    /* The member had found a loss, and was stopped before it had caught up. Its start has removed other evidence. */
-    if (reading->identity.recovering && !reading->identity.suspected)
-        buffer_append_string(missing,
-                             "log: entries that this member had lost, and hadn't fetched from the others yet\n");
-
-    disk_list(reading->disk, reading->config->log_directory, visit_segment, reading);
-    slots_file_read(reading->disk, reading->config->log_metadata_file, &file);
-    enum error error = wal_metadata_decode(buffer_bytes(&file), &metadata, &generation, corruption);
-    if (error != ERR_OK || (reading->log_id != 0 && metadata.log_id != reading->log_id)) {
-        buffer_append_string(missing, "log: the metadata can't be read, so newer segments may be missing, too\n");
-        metadata = (struct wal_metadata){.last_segment = 0};
-    } else {
-        if (reading->log_id == 0) {
-            reading->identity = metadata.identity;
-            reading->log_id = metadata.log_id;
-        }
-        drop_spares(reading, &metadata);
-    }
-    buffer_free(&file);
-
-    uint64_t last = reading->last_listed;
-    uint64_t next = reading->segment_count > 0 ? reading->segments[0].name.number : last;
-    /* If the first listed segments are gone, the others may have no entries. check_segment_tail finds that out. */
-    reading->lacks_tail = reading->segment_count == 0 ? last > 0 : next > metadata.first_segment && next <= last;
-    if (reading->segment_count > 0) next = reading->segments[reading->segment_count - 1].name.number + 1;
-    /* `last` is 0 if the node was just restored from a backup, and has no WAL segment yet. */
-    if (last > 0) report_missing_segments(MAX(next, metadata.first_segment), last + 1, missing);
-}
-
-/* Updates `lacks_tail` for the next segment. What an earlier segment has lost shows as a gap in the entries instead. */
-static void check_segment_tail(struct node_data_reader *reading, size_t index, struct bytes file)
-{
-    struct wal_file name = reading->segments[index].name;
-    if (name.number > reading->last_listed) return;
-    if (index > 0 && name.number > reading->segments[index - 1].name.number + 1) reading->lacks_tail = true;
-
-    struct wal_segment_header header;
-    struct wal_survey survey = {0};
-    wal_survey_feed(&survey, reading->log_id, name, file.data, file.size);
-    if (survey.content != WAL_CONTENT_WRITTEN) {
-        reading->lacks_tail = true;
-    } else if (wal_segment_header_decode(file.data, &header) == ERR_OK) {
-        /* The header stays uncertain after the repair has finished, but the raft state knows. */
-        bool is_uncertain = header.uncertain && (!reading->has_raft_state || reading->identity.recovering);
-        bool continues_log = !is_uncertain && header.first_index <= wal_salvage_last_index(reading->salvage) + 1;
-        reading->lacks_tail = file.size < header.size_bytes || (reading->lacks_tail && !continues_log);
-    }
-}
-
 /* Salvages all entries after the snapshot's index. */
 static void salvage_log(struct node_data_reader *reading, raft_index base_index)
 {
-    wal_salvage_free(reading->salvage);
-    reading->salvage = NULL;
-    uint64_t read_bytes = 0;
+    uint64_t *log_id = &reading->identity.log_id, read_bytes = 0;
+    if (reading->segments == NULL) disk_list(reading->disk, reading->config->log_directory, visit_segment, reading);
     for (size_t i = 0; i < reading->segment_count; i++) {
         uint64_t estimated_bytes = i == 0 ? 0 : read_bytes / i * reading->segment_count;
         observer_progress(reading->observer, "reading the log", PROGRESS_BYTES, read_bytes, estimated_bytes);
@@ -650,19 +621,45 @@ static void salvage_log(struct node_data_reader *reading, raft_index base_index)
         if (read_segment(reading->disk, segment->path, &file) != ERR_OK) {
             buffer_append_format(&reading->report->missing, "log: %s can't be read: %s\n", segment->path,
                                  reading->disk->error_text);
-            file.size = 0;
         } else if (file.size >= WAL_BLOCK_BYTES) {
-            if (reading->log_id == 0 && wal_segment_header_decode(file.data, &header) == ERR_OK) {
-                reading->log_id = header.log_id;
-            }
-            if (reading->salvage == NULL) reading->salvage = wal_salvage_new(reading->log_id, base_index);
+            if (*log_id == 0 && wal_segment_header_decode(file.data, &header) == ERR_OK) *log_id = header.log_id;
+            if (reading->salvage == NULL) reading->salvage = wal_salvage_new(*log_id, base_index);
             wal_salvage_segment(reading->salvage, segment->name, buffer_bytes(&file));
+            read_bytes += file.size;
         }
-        check_segment_tail(reading, i, buffer_bytes(&file));
-        read_bytes += file.size;
         mem_free(file.data);
     }
-    if (reading->salvage == NULL) reading->salvage = wal_salvage_new(reading->log_id, base_index);
+    if (reading->salvage == NULL) reading->salvage = wal_salvage_new(*log_id, base_index);
+}
+
+/* Reads the entries after the snapshot, and sets the report's indexes. Sets reading->salvage if some may be missing. */
+static void read_log(struct node_data_reader *reading, const struct snapshot_header *snapshot)
+{
+    struct node_data_report *report = reading->report;
+    wal_salvage_free(reading->salvage);
+    reading->salvage = NULL;
+    scan_log(reading,
+             (struct log_position){.index = snapshot->index, .term = snapshot->term, .chain = snapshot->chain});
+    if (reading->scanned.result.outcome != WAL_UNCERTAIN) {
+        report->first_index = snapshot->index + 1;
+        report->last_index = snapshot->index + reading->scanned.count;
+        report->commit_index = reading->scanned.commit;
+        return;
+    }
+
+    truncate_scanned_log(&reading->scanned, snapshot->index);
+    salvage_log(reading, snapshot->index);
+    report->first_index = wal_salvage_first_index(reading->salvage);
+    report->last_index = wal_salvage_last_index(reading->salvage);
+    report->commit_index = wal_salvage_commit(reading->salvage);
+}
+
+/* `index` must be within the report's indexes. */
+static struct wal_salvaged log_entry_at(const struct node_data_reader *reading, raft_index index)
+{
+    if (reading->salvage != NULL) return *wal_salvage_entry(reading->salvage, index);
+    return (struct wal_salvaged){.entry = reading->scanned.entries[index - reading->report->first_index],
+                                 .whole = true};
 }
 
 /* ---- the state ---- */
@@ -702,19 +699,20 @@ static bool load_found_snapshot(struct node_data_reader *reading, struct found_s
 
 /*
  * Chooses the snapshot on which the WAL is replayed, and loads it. The first choice is the newest intact snapshot, if
- * the WAL continues directly after it. Otherwise, the order of preference is: the readable part of a newer corrupt
- * snapshot, the intact snapshot despite the gap, and an empty state.
+ * the WAL has all entries from there to any newer corrupt snapshot. Otherwise, the order of preference is: the readable
+ * part of that corrupt snapshot, the intact snapshot despite the gap, and an empty state.
  */
 static void load_node_state(struct node_data_reader *reading)
 {
     struct found_snapshot intact, corrupt, none = {.path = NULL};
     snapshots_find(reading->disk, reading->config->snapshot_directory, reading->observer, &intact, &corrupt);
-    salvage_log(reading, intact.header.index);
-    bool is_contiguous = wal_salvage_first_index(reading->salvage) == intact.header.index + 1;
+    read_log(reading, &intact.header);
+    const struct node_data_report *report = reading->report;
+    bool is_contiguous = report->first_index == intact.header.index + 1 && report->last_index >= corrupt.header.index;
     bool loaded = false;
     if (corrupt.path != NULL && !is_contiguous) {
         loaded = load_found_snapshot(reading, &corrupt);
-        if (loaded) salvage_log(reading, corrupt.header.index);
+        if (loaded) read_log(reading, &corrupt.header);
     }
     if (!loaded && intact.path != NULL) loaded = load_found_snapshot(reading, &intact);
     if (!loaded) load_found_snapshot(reading, &none);
@@ -814,60 +812,65 @@ static void report_replaced_entries(struct node_data_reader *reading)
     }
 }
 
-static void replay_salvaged_log(struct node_data_reader *reading)
+/* Completes the report of a log that the scan has found uncertain. */
+static void report_uncertain_log(struct node_data_reader *reading)
 {
-    const struct wal_salvage *salvage = reading->salvage;
+    const struct wal_scan_result *scan = &reading->scanned.result;
     struct node_data_report *report = reading->report;
-    report->first_index = wal_salvage_first_index(salvage);
-    report->last_index = wal_salvage_last_index(salvage);
+    report_replaced_entries(reading);
+    if (!scan->extent_known || scan->known_last_index > report->last_index)
+        buffer_append_format(&report->missing, "log: entries after %" PRIu64 ", if there were any\n",
+                             report->last_index);
+    if (report->missing.size == 0)
+        buffer_append_format(&report->missing, "log: possibly entries after %" PRIu64 " (%s)\n", scan->last_index,
+                             scan->corruption);
+}
+
+static void replay_log(struct node_data_reader *reading)
+{
+    struct node_data_report *report = reading->report;
     /* In a single-member cluster, every entry in the log counts as committed. In a larger cluster, rely on the commit
        index that the WAL recorded. */
-    report->commit_index = reading->identity.members.count > 1 ? wal_salvage_commit(salvage) : report->last_index;
+    if (reading->identity.members.count <= 1) report->commit_index = report->last_index;
     if (report->first_index > report->snapshot_index + 1 && report->first_index <= report->last_index) {
         report_lost_entries(reading, report->snapshot_index + 1, report->first_index - 1, NULL);
     }
     for (raft_index index = report->first_index; index <= report->last_index; index++) {
         observer_progress(reading->observer, "replaying", PROGRESS_ENTRIES, index - report->first_index,
                           report->last_index + 1 - report->first_index);
-        const struct wal_salvaged *item = wal_salvage_entry(salvage, index);
-        if (item->whole) {
-            struct bytes payload = entry_payload_bytes(item->entry);
-            struct entry *copy = entry_new(entry_type_of(item->entry), payload.size);
+        struct wal_salvaged item = log_entry_at(reading, index);
+        if (item.whole) {
+            struct bytes payload = entry_payload_bytes(item.entry);
+            struct entry *copy = entry_new(entry_type_of(item.entry), payload.size);
             if (payload.size > 0) memcpy(entry_payload(copy), payload.data, payload.size);
-            offline_log_apply(&reading->log, copy, entry_term(item->entry));
+            offline_log_apply(&reading->log, copy, entry_term(item.entry));
             continue;
         }
         raft_index last = index;
-        while (item->entry == NULL && last < report->last_index) {
-            const struct wal_salvaged *next = wal_salvage_entry(salvage, last + 1);
-            if (next->whole || next->entry != NULL) break;
-            last++;
-        }
-        report_lost_entries(reading, index, last, item->entry);
+        while (item.entry == NULL && last < report->last_index && log_entry_at(reading, last + 1).entry == NULL) last++;
+        report_lost_entries(reading, index, last, item.entry);
         index = last;
     }
-    report_replaced_entries(reading);
-    if (reading->lacks_tail || wal_salvage_lost_tail_blocks(salvage) > 0) {
-        buffer_append_format(&report->missing, "log: entries after %" PRIu64 ", if there were any\n",
-                             report->last_index);
+
+    if (reading->is_recovering && !reading->is_only_suspected) {
+        buffer_append_string(&report->missing,
+                             "log: entries that this member had lost, and hadn't fetched from the others yet\n");
     }
+    if (reading->salvage != NULL) report_uncertain_log(reading);
 }
 
 /* Returns true if the node was a witness that dropped log entries without taking a snapshot of them
    (replog/host/member_internal.h). Its files then don't contain the data: replaying the remaining entries would
-   produce a state that never existed. Before returning true, records the log's last index, last term and commit index
-   in the report. */
+   produce a state that never existed. Before returning true, records the log's last term in the report. */
 static bool lacks_state(const struct node_data_reader *reading)
 {
     struct node_data_report *report = reading->report;
     const struct log_position *base = &reading->identity.base;
-    raft_index first = wal_salvage_first_index(reading->salvage), last = wal_salvage_last_index(reading->salvage);
+    raft_index first = report->first_index, last = report->last_index;
     bool is_complete = first <= report->snapshot_index + 1 && MAX(last, report->snapshot_index) >= base->index;
     if (is_complete || !identity_is_witness(&reading->identity)) return false;
-    const struct wal_salvaged *item = last >= first ? wal_salvage_entry(reading->salvage, last) : NULL;
-    report->last_index = last;
-    report->last_term = item != NULL && item->whole ? entry_term(item->entry) : base->term;
-    report->commit_index = wal_salvage_commit(reading->salvage);
+    bool has_last = last >= first && log_entry_at(reading, last).whole;
+    report->last_term = has_last ? entry_term(log_entry_at(reading, last).entry) : base->term;
     return true;
 }
 
@@ -883,7 +886,7 @@ static bool forward_node_chunk(void *user, const struct snapshot_header *header,
 static enum error replay_and_write(struct node_data_reader *reading, char text[static ERROR_TEXT_BYTES])
 {
     struct node_data_report *report = reading->report;
-    replay_salvaged_log(reading);
+    replay_log(reading);
     struct offline_log *log = &reading->log;
     if (reading->placeholder_count > 0) {
         apply_synthetic_command(log, (struct command){COMMAND_DELETE, .delete = {.key = PLACEHOLDER_KEY}}, 1);
@@ -895,7 +898,7 @@ static enum error replay_and_write(struct node_data_reader *reading, char text[s
         apply_synthetic_command(log, (struct command){COMMAND_COMPACT, .compact = revision}, 1);
     }
     /* `coracle restore` derives the new cluster's id from this snapshot id. */
-    uint64_t id = random_mix(log->chain ^ random_mix(reading->log_id ^ log->next_index)) | 1;
+    uint64_t id = random_mix(log->chain ^ random_mix(reading->identity.log_id ^ log->next_index)) | 1;
     enum error error = log->next_index > 1 ? ERR_OK : ERR_NO_FILE;
     if (error == ERR_OK && reading->consume != NULL) error = offline_log_write(log, id, forward_node_chunk, reading);
     if (error == ERR_NO_FILE) {
@@ -909,6 +912,8 @@ static enum error replay_and_write(struct node_data_reader *reading, char text[s
 
 static void node_data_reader_free(struct node_data_reader *reading)
 {
+    truncate_scanned_log(&reading->scanned, reading->scanned.base_index);
+    mem_free(reading->scanned.entries);
     wal_salvage_free(reading->salvage);
     offline_log_close(&reading->log);
     for (size_t i = 0; i < reading->segment_count; i++) mem_free(reading->segments[i].path);
@@ -926,7 +931,6 @@ enum error node_data_read(const struct config *config, snapshot_chunk_consumer *
     text[0] = '\0';
     os_disk_init(&disk);
     read_node_identity(&reading);
-    find_segments(&reading);
     report->identity = reading.identity;
     load_node_state(&reading);
     report->lacks_state = lacks_state(&reading);
@@ -941,29 +945,36 @@ enum error node_data_read(const struct config *config, snapshot_chunk_consumer *
     return error;
 }
 
-/* Returns false if the log may have had later entries, or if its last entry can't be read. */
+/* Returns the last entry of the snapshot that the metadata names, or zeros. Reads only the snapshot's header. */
+static struct log_position read_snapshot_position(const struct node_data_reader *reading)
+{
+    char text[ERROR_TEXT_BYTES], *path = snapshot_file_newest(reading->config->snapshot_directory, text);
+    struct chunk_scanner chunks;
+    struct snapshot_chunk chunk;
+    struct snapshot_header header;
+    struct log_position position = {0};
+    if (path != NULL && chunks_open(&chunks, reading->disk, path, NULL, "checking") == ERR_OK) {
+        if (chunks_next(&chunks, &chunk) && snapshot_header_decode(chunk.payload, &header))
+            position = (struct log_position){.index = header.index, .term = header.term, .chain = header.chain};
+        chunks_close(&chunks);
+    }
+    mem_free(path);
+    return position;
+}
+
+/* Returns false if the member may have acknowledged later entries. Its own cluster wouldn't count it then, either. */
 static bool find_log_end(struct node_data_reader *reading, struct log_end *out)
 {
-    struct snapshot_search search = {.disk = reading->disk, .directory = reading->config->snapshot_directory};
-    read_snapshot_metadata(&search);
-    *out = (struct log_end){.cluster_id = reading->identity.cluster_id, .fork_id = reading->identity.members.fork_id};
-    if (search.metadata.epoch > 0) {
-        out->term = search.metadata.term;
-        out->index = search.metadata.index;
-    }
+    const struct raft_state *identity = &reading->identity;
+    struct log_position snapshot = read_snapshot_position(reading);
+    scan_log(reading, identity->base.index > snapshot.index ? identity->base : snapshot);
 
-    salvage_log(reading, out->index);
-    const struct wal_salvage *salvage = reading->salvage;
-    if (reading->report->missing.size > 0 || reading->lacks_tail || wal_salvage_lost_tail_blocks(salvage) > 0)
-        return false;
-    raft_index last = wal_salvage_last_index(salvage);
-    if (last < wal_salvage_first_index(salvage)) return true;
-
-    const struct wal_salvaged *item = wal_salvage_entry(salvage, last);
-    if (!item->whole) return false;
-    out->term = entry_term(item->entry);
-    out->index = last;
-    return true;
+    const struct wal_scan_result *scan = &reading->scanned.result;
+    *out = (struct log_end){.cluster_id = identity->cluster_id,
+                            .fork_id = identity->members.fork_id,
+                            .term = scan->last_term,
+                            .index = scan->last_index};
+    return scan->outcome != WAL_UNCERTAIN && !reading->is_recovering;
 }
 
 enum error node_data_log_end(const struct config *config, struct log_end *out, char text[static ERROR_TEXT_BYTES])
@@ -972,11 +983,9 @@ enum error node_data_log_end(const struct config *config, struct log_end *out, c
         return error_format(text, ERR_LOCKED, "%.500s is in use by a node; stop it first", config->data_dir);
 
     struct os_disk disk;
-    struct node_data_report report = {0};
-    struct node_data_reader reading = {.disk = &disk.port, .config = config, .report = &report};
+    struct node_data_reader reading = {.disk = &disk.port, .config = config};
     os_disk_init(&disk);
     read_node_identity(&reading);
-    find_segments(&reading);
 
     enum error error = ERR_OK;
     if (reading.identity.cluster_id == 0) {
@@ -985,12 +994,11 @@ enum error node_data_log_end(const struct config *config, struct log_end *out, c
                              config->data_dir);
     } else if (!find_log_end(&reading, out)) {
         error = error_format(text, ERR_CORRUPT_FILE,
-                             "the log in %.500s is incomplete or corrupt, so its end is unknown; `coracle backup "
-                             "--allow-corrupt` lists what is missing",
+                             "the log in %.500s is incomplete or corrupt, or the member hadn't caught up after a loss "
+                             "or a copy, so its end is unknown; `coracle backup --allow-corrupt` lists what is missing",
                              config->log_directory);
     }
     node_data_reader_free(&reading);
-    buffer_free(&report.missing);
     os_disk_destroy(&disk);
     return error;
 }

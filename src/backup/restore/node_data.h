@@ -1,10 +1,11 @@
 /*
  * node_data.h - salvages the data of a stopped node, even from corrupt files, as snapshot chunks.
  *
- * The newest snapshot is loaded, or the intact parts of a corrupt one. Then every readable WAL entry is applied,
- * including entries after a corrupt region. The report lists the known losses. The node's files aren't modified. After
- * a loss, the result is consistent, but differs from the state that the node had. So it must be restored as a new
- * cluster, and never be used as a member's data.
+ * The newest snapshot is loaded, or the intact parts of a corrupt one. Then the WAL is scanned as at the node's start
+ * (wal_inspect). If entries may be missing, every readable one is applied instead, including entries after a corrupt
+ * region. The report lists the known losses, and is empty only if the node itself would find its log complete. The
+ * node's files aren't modified. After a loss, the result is consistent, but differs from the state that the node had.
+ * So it must be restored as a new cluster, and never be used as a member's data.
  *
  * Later commands may depend on a lost one: a transaction that compares against a lost change takes the other branch.
  * Each lost entry that may have changed a key is counted as one revision. This keeps later revision numbers correct

@@ -153,6 +153,11 @@ enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index 
                        uint32_t base_chain, const struct wal_replay_sink *sink, void *sink_user,
                        struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES]);
 
+/* Replays and judges the WAL of a stopped node as wal_recover would without `fresh`, but changes no file. The WAL can
+   only be freed afterward. The errors are those of wal_recover, and ERR_NO_FILE if the directory is missing. */
+enum error wal_inspect(struct wal *wal, uint64_t log_id, struct log_position base, const struct wal_replay_sink *sink,
+                       void *sink_user, struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES]);
+
 /* Declares that this member's files were copied from a running member, and that it is the only voter or is suspected
    (raft/raft.h). Such a copy may lack some batches, so wal_recover may truncate the WAL at the first missing one (see
    LIVE COPIES above). Call this function before wal_recover. */

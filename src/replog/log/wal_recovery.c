@@ -701,13 +701,11 @@ static void prefix_diagnostic(struct wal_scan_result *result, const char *prefix
     memcpy(result->corruption, text, strlen(text) + 1);
 }
 
-static enum error recover_segments(struct wal_recovery *recovery, struct wal_scan_result *result)
+/* Replays the WAL, and judges whether it is complete. Changes no file. */
+static enum error scan_segments(struct wal_recovery *recovery, struct wal_scan_result *result)
 {
     struct wal *wal = recovery->wal;
-    struct disk *disk = recovery->disk;
-    enum error error = disk_make_directory(disk, wal->config.directory);
-    if (error == ERR_OK) error = disk_make_directory(disk, wal->metadata_file.directory);
-    if (error == ERR_OK) error = disk_list(disk, wal->config.directory, collect_segment_file, recovery);
+    enum error error = disk_list(recovery->disk, wal->config.directory, collect_segment_file, recovery);
     if (error != ERR_OK) return record_disk_error(recovery, error);
     error = load_wal_metadata(recovery, wal->log_id);
     if (error == ERR_OK) error = find_segments_in_use(recovery);
@@ -728,6 +726,17 @@ static enum error recover_segments(struct wal_recovery *recovery, struct wal_sca
         const char *separator = result->corruption[0] != 0 ? "; " : ", so it is unknown which segment is the last";
         prefix_diagnostic(result, recovery->metadata_text, separator);
     }
+    return ERR_OK;
+}
+
+static enum error recover_segments(struct wal_recovery *recovery, struct wal_scan_result *result)
+{
+    struct wal *wal = recovery->wal;
+    enum error error = disk_make_directory(recovery->disk, wal->config.directory);
+    if (error == ERR_OK) error = disk_make_directory(recovery->disk, wal->metadata_file.directory);
+    if (error != ERR_OK) return record_disk_error(recovery, error);
+    error = scan_segments(recovery, result);
+    if (error != ERR_OK) return error;
 
     /* If entries may be missing and this member is the only voter, no peer can supply them, and startup will fail.
        Change no file then, so that an operator can repair the WAL. */
@@ -749,30 +758,52 @@ void wal_expect_gap(struct wal *wal)
     wal->expects_gap = true;
 }
 
-enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index base_index, raft_term base_term,
-                       uint32_t base_chain, const struct wal_replay_sink *sink, void *sink_user,
-                       struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES])
+static struct wal_recovery wal_recovery_of(struct wal *wal, uint64_t log_id, bool fresh, struct log_position base,
+                                           const struct wal_replay_sink *sink, void *sink_user,
+                                           char text[static ERROR_TEXT_BYTES])
 {
     CHECK(wal->segment_count == 0 && wal->log_id == 0);
     wal->log_id = log_id;
     text[0] = 0;
-    struct wal_recovery recovery = {
+    return (struct wal_recovery){
         .wal = wal,
         .disk = wal->config.disk,
         .fresh = fresh,
-        .base = {.index = base_index, .term = base_term, .chain = base_chain},
-        .scan = wal_scan_new(log_id, base_index, base_term, base_chain),
+        .base = base,
+        .scan = wal_scan_new(log_id, base.index, base.term, base.chain),
         .slice = mem_alloc_aligned(DISK_ALIGNMENT, RECOVERY_READ_BYTES),
         .sink = sink,
         .sink_user = sink_user,
         .text = text,
-        .last_index = base_index,
-        .committed = base_index,
+        .last_index = base.index,
+        .committed = base.index,
     };
+}
+
+static void wal_recovery_free(struct wal_recovery *recovery)
+{
+    wal_scan_free(recovery->scan);
+    mem_free(recovery->slice);
+    mem_free(recovery->files);
+}
+
+enum error wal_inspect(struct wal *wal, uint64_t log_id, struct log_position base, const struct wal_replay_sink *sink,
+                       void *sink_user, struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES])
+{
+    struct wal_recovery recovery = wal_recovery_of(wal, log_id, false, base, sink, sink_user, text);
+    enum error error = scan_segments(&recovery, result);
+    wal_recovery_free(&recovery);
+    return error;
+}
+
+enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index base_index, raft_term base_term,
+                       uint32_t base_chain, const struct wal_replay_sink *sink, void *sink_user,
+                       struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES])
+{
+    struct log_position base = {.index = base_index, .term = base_term, .chain = base_chain};
+    struct wal_recovery recovery = wal_recovery_of(wal, log_id, fresh, base, sink, sink_user, text);
     enum error error = recover_segments(&recovery, result);
-    wal_scan_free(recovery.scan);
-    mem_free(recovery.slice);
-    mem_free(recovery.files);
+    wal_recovery_free(&recovery);
     if (error != ERR_OK) return error;
     /* Choose the log level. A torn write is normal after a crash, so it is only informational. A corrupt block
        indicates a failing disk, so it deserves a warning even if no entry was lost. */

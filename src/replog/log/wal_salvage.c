@@ -15,7 +15,6 @@ struct wal_salvage {
     raft_index first_index; /* 0 if there is none yet */
     raft_index last_index;
     raft_index commit;
-    uint64_t lost_tail_blocks;
 };
 
 struct salvage_block {
@@ -76,7 +75,14 @@ static void clear_salvaged(struct wal_salvaged *item)
 static bool reserve_batch_range(struct wal_salvage *salvage, raft_index first, raft_index last, raft_term last_term)
 {
     if (first <= salvage->base_index) first = salvage->base_index + 1;
-    if (last < first) return false;
+    if (last < first) {
+        /* The batch has still replaced all later entries, which a deposed leader may have had. */
+        for (raft_index index = wal_salvage_first_index(salvage); index <= salvage->last_index; index++)
+            clear_salvaged(salvaged_at(salvage, index));
+        salvage->first_index = 0;
+        salvage->last_index = salvage->base_index;
+        return false;
+    }
     if (salvage->first_index == 0) salvage->first_index = first;
     if (first < salvage->first_index || last - salvage->first_index >= INDEXES_MAX) return false;
     size_t count = (size_t)(last - salvage->first_index) + 1;
@@ -315,10 +321,7 @@ static uint32_t salvage_batch_at(struct wal_salvage *salvage, const struct salva
     }
     if (guessed) {
         if (segment->blocks[start].state == WAL_BLOCK_UNWRITTEN) return start + ALIGNMENT_BLOCKS;
-        salvage->lost_tail_blocks++;
         if (!guess_header(salvage, segment, start, limit, &header)) return start + ALIGNMENT_BLOCKS;
-    } else {
-        salvage->lost_tail_blocks = 0;
     }
     struct salvage_content content;
     join_batch_content(segment, start, &header, &content);
@@ -366,9 +369,4 @@ const struct wal_salvaged *wal_salvage_entry(const struct wal_salvage *salvage, 
 raft_index wal_salvage_commit(const struct wal_salvage *salvage)
 {
     return salvage->commit;
-}
-
-uint64_t wal_salvage_lost_tail_blocks(const struct wal_salvage *salvage)
-{
-    return salvage->lost_tail_blocks;
 }

@@ -37,8 +37,5 @@ raft_index wal_salvage_last_index(const struct wal_salvage *salvage);
 const struct wal_salvaged *wal_salvage_entry(const struct wal_salvage *salvage, raft_index index);
 /* Returns the highest index known to be committed. Later entries may never have been acknowledged to a client. */
 raft_index wal_salvage_commit(const struct wal_salvage *salvage);
-/* Returns the number of unreadable blocks that may have started a batch after the last readable batch. If the number
-   isn't 0, the WAL may have had entries after wal_salvage_last_index. */
-uint64_t wal_salvage_lost_tail_blocks(const struct wal_salvage *salvage);
 
 #endif

@@ -2,7 +2,6 @@
  * wal_survey.h - tells the WAL's segments in use from its spare files, without decoding any entries.
  *
  * A file that the WAL metadata doesn't list is a spare, unless the WAL has written to it (SEGMENTS IN USE in wal.h).
- * Startup recovery and `coracle backup --data-dir` both decide that here, so they agree on whether entries are lost.
  * This module has no I/O: the caller reads the files.
  */
 #ifndef CORACLE_REPLOG_LOG_WAL_SURVEY_H

@@ -44,7 +44,6 @@ TEST(test_an_intact_log)
         assert_int_equal(wal_salvage_first_index(salvaged), base + 1);
         assert_int_equal(wal_salvage_last_index(salvaged), fixture.log.count);
         assert_int_equal(count_intact(&fixture, salvaged), fixture.log.count - base);
-        assert_int_equal(wal_salvage_lost_tail_blocks(salvaged), 0);
         wal_salvage_free(salvaged);
         fixture_free(&fixture);
     }

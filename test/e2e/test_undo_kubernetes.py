@@ -262,6 +262,8 @@ class VolumeTest(KubernetesCase):
                     self.assertIn("Bring back the claim", self.undo(self.prefix + VOLUME, "--exact", code=1).stderr)
                     self.assertEqual(self.written(), {})
 
+                    if harm == {CLAIM: stored("new")}:
+                        self.put({CLAIM: None})
                     for path in *harm, VOLUME:
                         self.undo(self.prefix + path, "--exact")
                     self.assertEqual(self.written()[VOLUME], self.BOUND[VOLUME])
@@ -293,6 +295,29 @@ class VolumeTest(KubernetesCase):
         self.undo("/registry/", "--only-deleted", "--dry-run", code=1)
         self.assertIn("is a new claim", self.undo("/registry/", "--only-deleted", code=1).stderr)
         self.assertEqual(list(self.written()), ["namespaces/shop"])
+
+    def test_no_form_overwrites_an_object_with_another_uid(self):
+        """Kubernetes would erase the volume of the new claim, or delete the claims that the new StatefulSet owns."""
+        for path in CLAIM, VOLUME, "statefulsets/shop/db":
+            with self.subTest(path):
+                self.put({"statefulsets/shop/db": stored("old")})
+                self.harm({path: stored("new")})
+                self.assertIn("See 'What doesn't return'", self.undo(self.prefix + path, "--exact", code=1).stderr)
+                self.undo("/registry/", code=1 if path == CLAIM else 0)
+                self.assertEqual(self.written(), {})
+
+    def test_a_volume_that_another_claim_has_bound_is_a_failure(self):
+        for uid, marked in ("volume", False), ("volume", True), ("new", False):
+            with self.subTest(uid=uid, marked=marked):
+                self.harm({CLAIM: None, VOLUME: stored(uid, marked, b"PersistentVolumeClaim neighbor-uid")})
+                self.undo("/registry/secrets/", "--only-deleted")
+                for form in ["--namespace=shop"], [self.prefix + VOLUME, "--exact"]:
+                    self.assertIn("bound to another claim now", self.undo(*form, code=1).stderr)
+                self.assertEqual(list(self.written()), [CLAIM])
+
+        for rest in b"PersistentVolumeClaim claim-uid Released", b"Available":
+            self.harm({CLAIM: None, VOLUME: stored("volume", rest=rest)})
+            self.undo("--namespace=shop")
 
     def test_a_claim_whose_owner_does_not_return_is_a_failure(self):
         claim = stored("claim-uid", rest=b"owner-uid")

@@ -497,8 +497,8 @@ const struct call undo_calls[] = {
          "command doesn't bring back pods, missing Nodes or missing volumes. With --exact, the command doesn't\n"
          "check the controllers, and can bring back such an object, too.\n\n"
          "With Kubernetes, the exit code is also 1 if a volume claim was replaced by a new one, if the owner\n"
-         "of a claim doesn't return, or if an object that you revert needs a Namespace or\n"
-         "CustomResourceDefinition that is still missing or marked for deletion.\n",
+         "of a claim doesn't return, if another claim has taken its volume, or if an object that you revert\n"
+         "needs a Namespace or CustomResourceDefinition that is still missing or marked for deletion.\n",
      .examples = "  coracle history app/ --prefix\n"
                  "  coracle undo app/ --to=14:02\n"
                  "  coracle undo app/ --to=-10m --only-deleted --yes\n"

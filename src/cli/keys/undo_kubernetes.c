@@ -167,6 +167,9 @@ bool undo_kubernetes_await_pause(struct undo_plan *plan, struct session *session
 /* The values of undo_step.danger. Each continues a sentence that begins with the key. */
 #define DANGER_NEW_CLAIM                                                                                               \
     "is a new claim, so its pod doesn't get the old volume. See 'What doesn't return' in " UNDO_KUBERNETES_GUIDE
+#define DANGER_NEW_OBJECT                                                                                              \
+    "wasn't written, since it is a new object now, which others may depend on. See 'What doesn't return' "             \
+    "in " UNDO_KUBERNETES_GUIDE
 #define DANGER_UNREADABLE                                                                                              \
     "has changed, but can't be read, so it may still be marked for deletion. Check it with kubectl before you "        \
     "resume the controllers. --exact brings its old version back"
@@ -176,6 +179,8 @@ bool undo_kubernetes_await_pause(struct undo_plan *plan, struct session *session
     "namespace first"
 #define DANGER_RELEASED                                                                                                \
     "wasn't written, since it had already lost its claim then, so Kubernetes would erase it. Go back further"
+#define DANGER_TAKEN                                                                                                   \
+    "wasn't written, since it is bound to another claim now. See 'What doesn't return' in " UNDO_KUBERNETES_GUIDE
 #define DANGER_LOST_OWNER                                                                                              \
     "doesn't return with its old UID, but owns a claim, so Kubernetes would delete that claim. Keep the controllers "  \
     "paused, and see 'What doesn't return' in " UNDO_KUBERNETES_GUIDE
@@ -359,19 +364,22 @@ static const char *reason_to_leave_out(const struct kubernetes_path *path)
     return NULL;
 }
 
-/* Returns true if the plan gives the object its old value, unless its kind has a rule against that. */
-static bool is_reverted(const struct undo_plan *plan, const struct object_pair *pair)
-{
-    bool has_changed = pair->fate == FATE_CHANGED || pair->fate == FATE_UNREADABLE || pair->fate == FATE_REPLACED;
-    return is_chosen(plan, pair) && (is_lost(pair) || (has_changed && !plan->only_deleted));
-}
-
-/* ---- containers ---- */
-
 static bool is_container(const struct kubernetes_path *path)
 {
     return kubernetes_has_kind(path, KUBERNETES_NAMESPACES) || kubernetes_has_kind(path, KUBERNETES_DEFINITIONS);
 }
+
+/* Returns true if the plan gives the object its old value, unless its kind has a rule against that. */
+static bool is_reverted(const struct undo_plan *plan, const struct object_pair *pair)
+{
+    if (!is_chosen(plan, pair)) return false;
+    if (is_lost(pair)) return true;
+    if (plan->only_deleted) return false;
+    if (pair->fate == FATE_REPLACED) return plan->is_exact && is_container(&pair->path);
+    return pair->fate == FATE_CHANGED || pair->fate == FATE_UNREADABLE;
+}
+
+/* ---- containers ---- */
 
 static void remember_container(struct kubernetes_planner *planner, const struct object_pair *pair)
 {
@@ -510,6 +518,27 @@ static const struct old_claim *claim_of_volume(const struct kubernetes_planner *
     return NULL;
 }
 
+/* Lists a volume that the user wants back, but that another claim has bound since. Writing it would give the disk to
+   both. Returns false, and plans nothing, for any other volume. */
+static bool plan_if_volume_is_taken(struct kubernetes_planner *planner, const struct object_pair *pair)
+{
+    if (pair->fate != FATE_CHANGED && pair->fate != FATE_REPLACED && pair->fate != FATE_MARKED) return false;
+    struct bytes value = proto_bytes(pair->now->value);
+    if (!value_contains(value, "PersistentVolumeClaim")) return false;
+
+    struct undo_plan *plan = planner->plan;
+    const struct old_claim *claim = claim_of_volume(planner, pair);
+    if (claim != NULL && value_contains(value, claim->uid)) return false;
+    bool is_wanted =
+        (plan->is_exact && is_chosen(plan, pair)) || (claim != NULL && claim->is_chosen && claim->will_stay);
+    if (!is_wanted) return false;
+
+    struct undo_step *step = undo_plan_list(plan, pair->key, UNDO_LEFT_OUT);
+    step->reason = "another claim has it now";
+    step->danger = DANGER_TAKEN;
+    return true;
+}
+
 static void plan_lost_volume(struct kubernetes_planner *planner, const struct object_pair *pair)
 {
     struct undo_plan *plan = planner->plan;
@@ -582,14 +611,22 @@ static bool holds_data(const struct kubernetes_path *path)
            kubernetes_has_kind(path, KUBERNETES_VOLUMES);
 }
 
+/* Plans an object that stays as it is, although another one had its name at the target revision. */
+static void plan_replacement(struct undo_plan *plan, const struct object_pair *pair)
+{
+    struct undo_step *step = undo_plan_list(plan, pair->key, UNDO_OTHER_UID);
+    if (kubernetes_has_kind(&pair->path, KUBERNETES_CLAIMS)) {
+        step->danger = DANGER_NEW_CLAIM;
+    } else if (plan->is_exact) {
+        step->danger = DANGER_NEW_OBJECT;
+    }
+}
+
 /* Plans an object that isn't lost, for the rule that brings back only lost ones. */
 static void plan_surviving_object(struct undo_plan *plan, const struct object_pair *pair)
 {
     const struct kubernetes_path *path = &pair->path;
-    bool is_claim = kubernetes_has_kind(path, KUBERNETES_CLAIMS);
-    if (pair->fate == FATE_REPLACED) {
-        undo_plan_list(plan, pair->key, UNDO_OTHER_UID)->danger = is_claim ? DANGER_NEW_CLAIM : NULL;
-    } else if (pair->fate == FATE_UNREADABLE && path->kind.size > 0) {
+    if (pair->fate == FATE_UNREADABLE && path->kind.size > 0) {
         undo_plan_list(plan, pair->key, UNDO_UNREADABLE)->danger = holds_data(path) ? DANGER_UNREADABLE : NULL;
     } else if (pair->fate == FATE_NEW && kubernetes_read_metadata(proto_bytes(pair->now->value)).is_marked) {
         undo_plan_list(plan, pair->key, UNDO_TOO_NEW);
@@ -607,6 +644,8 @@ static void plan_chosen_object(struct undo_plan *plan, const struct object_pair 
 
     if (pair->fate == FATE_WAS_BEING_DELETED) {
         undo_plan_list(plan, pair->key, UNDO_WAS_BEING_DELETED)->danger = plan->is_exact ? DANGER_TOO_LATE : NULL;
+    } else if (pair->fate == FATE_REPLACED && !is_reverted(plan, pair)) {
+        plan_replacement(plan, pair);
     } else if (pair->fate == FATE_UNCHANGED || (plan->only_deleted && !is_lost(pair))) {
         plan_surviving_object(plan, pair);
     } else if (needs_exact) {
@@ -638,6 +677,7 @@ static void plan_object(struct kubernetes_planner *planner, struct object_pair *
     /* A claim that belongs to a pod is meant to go with it. */
     bool is_volume = kubernetes_has_kind(&pair->path, KUBERNETES_VOLUMES);
     if (reason == NULL && !is_claim && !is_volume) remember_if_gone(planner, pair);
+    if (is_volume && plan_if_volume_is_taken(planner, pair)) return;
 
     if (reason != NULL) {
         bool would_change = is_lost(pair) || (!plan->only_deleted && !has_same_value(pair));

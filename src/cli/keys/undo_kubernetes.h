@@ -8,10 +8,13 @@
  * write is conditional on that key, because a manager changes it before it starts to work.
  *
  * **The rule** of --only-deleted and --namespace: an object is *lost* if it existed at the target revision and wasn't
- * being deleted, and is now missing or marked for deletion. Each lost object is brought back. An object that has
- * another UID now is never overwritten, and one that can't be read (kubernetes_object.h) returns only if it is missing.
- * An object counts as being deleted if its namespace or its CustomResourceDefinition was, because it would return
- * without them.
+ * being deleted, and is now missing or marked for deletion. Each lost object is brought back. An object that
+ * can't be read (kubernetes_object.h) returns only if it is missing. An object counts as being deleted if its namespace
+ * or its CustomResourceDefinition was, because it would return without them.
+ *
+ * **No undo overwrites an object that has another UID now.** That would delete the new object past its finalizers, and
+ * Kubernetes would then delete what belongs to it, such as a new claim's volume. The exception is a container that
+ * --exact names: its objects refer to it by name, and deleting it first would delete them.
  *
  * **Some kinds stay out,** unless --exact names a key:
  *
@@ -21,7 +24,8 @@
  * - Nodes and PersistentVolumes. They stand for a machine or a disk, which may be gone. A volume would also return with
  *   its old reclaim policy, so Kubernetes might erase it. The deletion of a Node is still canceled. So is that of a
  *   volume whose claim has existed all along, since a driver erases only a volume without a claim. No volume is
- *   written, even with --exact, if its claim will be missing, marked or replaced, or in a namespace that is marked.
+ *   written, even with --exact, if its claim will be missing, marked or replaced, or in a namespace that is marked, or
+ *   if another claim has bound it.
  *
  * Without that rule, an undo deletes new objects, too. But only --exact deletes a claim or a container.
  *

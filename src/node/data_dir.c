@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -142,7 +141,7 @@ bool data_dir_belongs_to_etcd(const struct config *config)
 bool data_dir_is_file_locked(const char *path)
 {
     int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    bool is_locked = fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+    bool is_locked = fd >= 0 && os_disk_is_locked(fd);
     if (fd >= 0) close(fd);
     return is_locked;
 }

@@ -759,6 +759,17 @@ static enum error posix_lock(struct disk *disk, const char *path, struct disk_lo
     return ERR_OK;
 }
 
+bool os_disk_is_locked(int fd)
+{
+    if (TEMP_FAILURE_RETRY(flock(fd, LOCK_SH | LOCK_NB)) == 0) return false;
+    if (errno == EWOULDBLOCK) return true;
+
+    int name_fd = bind_lock_socket(fd);
+    if (name_fd < 0) return errno == EADDRINUSE;
+    close(name_fd);
+    return false;
+}
+
 static void posix_unlock(struct disk *disk, struct disk_lock *lock)
 {
     (void)disk;

@@ -47,6 +47,10 @@ void os_disk_watch_for_copies(struct os_disk *disk, const char *directory);
 /* Describes `errno` in disk->error_text, and returns the matching error. */
 enum error os_disk_fail(struct disk *disk, const char *operation, const char *path);
 
+/* Returns true if a process holds the disk_lock on this open file. Otherwise nobody can take that lock until `fd` is
+   closed, unless the file system lacks locks. */
+bool os_disk_is_locked(int fd);
+
 /* Returns true if the path is on tmpfs or ramfs, whose files don't survive a reboot. */
 bool os_disk_is_in_memory(const char *path);
 

@@ -93,6 +93,24 @@ class ResourceLimitsTest(e2e.TestCase):
         second.start()
         self.assert_exits(second, f"held by process {first.process.pid}")
 
+    @unittest.skipUnless(platform.machine() == "x86_64", "other processors have other numbers of calls")
+    def test_commands_know_without_locks_whether_the_node_runs(self):
+        node, saved = self.denying(self.directory(), ["flock=ENOLCK"]), self.directory() / "saved.snap"
+
+        def run_without_locks(*words):
+            command = sys.executable, DENY_SYSCALLS, "flock=ENOLCK", "--", e2e.BINARY, *words
+            return subprocess.run(command, capture_output=True, text=True)
+
+        node.start()
+        e2e.wait_until_writable(node)
+        self.assertEqual(node.request("POST", "/v1/snapshot").status, 200)
+        self.assertEqual(node.request("PUT", "/v1/data/late", b"after the snapshot").status, 200)
+        self.assertIn("is in use by a node", run_without_locks("debug", "log", node.data_dir).stderr)
+
+        node.kill()
+        self.assertEqual(run_without_locks("backup", saved, f"--data-dir={node.data_dir}").returncode, 0)
+        self.assertIn("after the snapshot", e2e.coracle("get", "late", f"--archive={saved}").stdout)
+
     @unittest.skipUnless(platform.machine() == "x86_64" and not e2e.SANITIZED, "sanitizers need threads of their own")
     def test_a_start_without_threads(self):
         node = self.denying(self.directory(), ["clone=EAGAIN", "clone3=EAGAIN"])

@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <sys/file.h>
 #include <unistd.h>
 
 #include "api/status/backup_status.h"
@@ -27,6 +26,7 @@
 #include "etcd_files/etcd_db.h"
 #include "kv/kv_snapshot.h"
 #include "node/config.h"
+#include "os/disk.h"
 #include "os/loop.h"
 #include "os/overflow.h"
 
@@ -318,7 +318,7 @@ static int save_files(struct backup *backup, bool as_etcd)
     /* A shared lock on the node's lock file keeps the node from starting during the backup. The lock file doesn't exist
        if no node has used this directory. */
     int lock = open(backup->config.lock_file, O_RDONLY | O_CLOEXEC);
-    bool runs = lock >= 0 && flock(lock, LOCK_SH | LOCK_NB) != 0;
+    bool runs = lock >= 0 && os_disk_is_locked(lock);
     bool knows_log =
         backup->paths[DATA_DIR] != NULL || backup->paths[SETTINGS_FILE] != NULL || backup->paths[LOG] != NULL;
     int exit_code;

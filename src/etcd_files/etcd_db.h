@@ -86,7 +86,8 @@ enum error etcd_db_writer_feed(struct etcd_db_writer *writer, struct bytes bytes
                                char text[static ERROR_TEXT_BYTES]);
 void etcd_db_writer_free(struct etcd_db_writer *writer); /* accepts NULL */
 /* Runs one step, and appends its output, if any, to `out`. Returns ERR_CORRUPT_FILE or a disk error, with the file and
-   offset in `text`. After an error, the writer may only be freed. */
+   offset in `text`, or ERR_UNSUPPORTED for a restored cluster whose revisions have yet to jump ahead (KV_CHUNK_JUMP).
+   After an error, the writer may only be freed. */
 enum error etcd_db_writer_step(struct etcd_db_writer *writer, struct disk *disk, struct buffer *out,
                                char text[static ERROR_TEXT_BYTES]);
 bool etcd_db_writer_done(const struct etcd_db_writer *writer);

@@ -384,6 +384,45 @@ class MemberTest(e2e.TestCase):
         self.assertIn("its end is unknown", e2e.coracle("debug", "log", behind.data_dir).stderr)
         self.assertNotEqual(self.backup(behind).returncode, 0)
 
+    def test_an_unfinished_first_snapshot_is_no_loss(self):
+        leader, behind, _ = self.start()
+        self.put(leader, "early", 3)
+        self.nodes.wait_until_equal()
+        behind.kill()
+        self.put(leader, "later", 30, 120_000)
+        self.assertEqual(leader.request("POST", "/v1/snapshot").status, 200)
+        (snapshot,) = leader.data.glob("snapshot/*.snap")
+        (behind.data / "snapshot" / snapshot.name).write_bytes(snapshot.read_bytes()[: 1 << 20])
+        self.assert_intact(behind)
+        self.assertIn("early2", e2e.coracle("get", "", "--prefix", "--keys-only", f"--archive={self.saved}").stdout)
+
+    def test_a_corrupt_header_of_the_snapshot_costs_the_history(self):
+        leader, *_ = self.start({"log-tail-bytes": 0})
+        self.put(leader, "key", 30, 120_000)
+        self.nodes.wait_until_equal()
+        self.assertEqual(leader.request("POST", "/v1/snapshot").status, 200)
+        leader.stop()
+        leader.start()  # this removes the segments that the snapshot covers
+        e2e.wait_until_writable(leader)
+        self.assertEqual(leader.request("POST", "/v1/snapshot").status, 200)
+        leader.kill()
+        (snapshot,) = leader.data.glob("snapshot/*.snap")
+        with open(snapshot, "r+b") as file:
+            file.seek(40)
+            file.write(b"x" * 4)
+        self.assert_reports_loss(leader, "snapshot: the older versions of keys")
+
+    def test_a_restored_member_is_not_converted_before_its_revisions_have_jumped(self):
+        leader, *_ = self.start()
+        self.put(leader, "key", 3)
+        self.assertEqual(e2e.coracle("backup", self.saved, f"--endpoints={leader.endpoint()}").returncode, 0)
+        leader.kill()
+        leader.wipe()
+        self.assertEqual(e2e.coracle("restore", self.saved, *leader.command()[2:]).returncode, 0)
+        done = self.backup(leader, "--format=etcd")
+        self.assertEqual(done.returncode, 1, done)
+        self.assertIn("revisions haven't jumped ahead yet", done.stderr)
+
     def test_the_batch_that_replaced_a_deposed_leaders_entries_is_corrupt(self):
         deposed, leader = self.depose_leader(6)
         self.put(leader, "later", 6)

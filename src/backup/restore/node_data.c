@@ -32,6 +32,7 @@ struct found_snapshot {
     char *path; /* owned; NULL if there is none */
     struct snapshot_header header;
     bool intact;
+    bool may_be_unfinished; /* there is no metadata file, as while a node writes or receives its first snapshot */
 };
 
 #define READ_BLOCK_BYTES (1024u * 1024)
@@ -136,6 +137,7 @@ struct snapshot_search {
     const char *directory;
     const struct observer *observer;
     struct snapshot_metadata metadata; /* epoch is 0 if the metadata can't be read */
+    bool lacks_metadata_file;
     struct found_snapshot *intact, *corrupt;
 };
 
@@ -145,7 +147,7 @@ static void read_snapshot_metadata(struct snapshot_search *search)
     struct buffer file = {0};
     uint64_t generation;
     char corruption[SLOT_CORRUPTION_BYTES];
-    slots_file_read(search->disk, path, &file);
+    search->lacks_metadata_file = slots_file_read(search->disk, path, &file) == ERR_NO_FILE;
     if (snapshot_metadata_decode(buffer_bytes(&file), &search->metadata, &generation, corruption) != ERR_OK)
         search->metadata.epoch = 0;
     buffer_free(&file);
@@ -215,7 +217,8 @@ static void visit_snapshot(void *user, const char *name)
     memcpy(own_name, name, size);
     own_name[size] = '\0';
     if (!snapshot_name_parse(own_name, &epoch)) return;
-    struct found_snapshot found = {.path = path_join(search->directory, name)};
+    struct found_snapshot found = {.path = path_join(search->directory, name),
+                                   .may_be_unfinished = search->lacks_metadata_file};
     bool known = examine_snapshot(search, epoch, &found);
     /* If a snapshot is incomplete and is newer than the one that the metadata file names, the node stopped while
        writing it. Ignore that snapshot: the WAL still has all entries that it would cover. */
@@ -378,6 +381,8 @@ static enum error load_corrupt_snapshot(struct chunk_scanner *chunks, struct sna
         buffer_append_byte(salvage->missing, '\n');
         salvage->users_lost |= salvage->last_key.size == 0;
     }
+    /* Even if only the header was corrupt, the history is dropped. */
+    if (salvage->missing->size == 0) buffer_append_string(salvage->missing, "snapshot: the older versions of keys\n");
     if (error == ERR_OK) error = load_salvaged_users(salvage);
     if (error == ERR_OK && !salvage->has_dedup) error = load_empty_dedup(salvage->replog);
     return error == ERR_OK ? load_placeholders(salvage) : error;
@@ -708,9 +713,10 @@ static void load_node_state(struct node_data_reader *reading)
     snapshots_find(reading->disk, reading->config->snapshot_directory, reading->observer, &intact, &corrupt);
     read_log(reading, &intact.header);
     const struct node_data_report *report = reading->report;
-    bool is_contiguous = report->first_index == intact.header.index + 1 && report->last_index >= corrupt.header.index;
+    bool is_covered = report->first_index == intact.header.index + 1 && report->last_index >= corrupt.header.index;
+    bool is_unfinished = corrupt.may_be_unfinished && reading->salvage == NULL;
     bool loaded = false;
-    if (corrupt.path != NULL && !is_contiguous) {
+    if (corrupt.path != NULL && !is_covered && !is_unfinished) {
         loaded = load_found_snapshot(reading, &corrupt);
         if (loaded) read_log(reading, &corrupt.header);
     }

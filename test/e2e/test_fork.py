@@ -3,7 +3,7 @@
 import shutil
 
 from support import cluster as e2e
-from support.members import Machines, wait_for_members, wait_for_obstacle, wait_until_durable
+from support.members import FAST, Machines, members, wait_for_members, wait_for_obstacle, wait_until_durable
 
 IGNORED = "this node doesn't fork"
 ALONE = "removed all other members"
@@ -85,6 +85,51 @@ class ForkTest(e2e.TestCase):
         survivor.flags.append("--force-new-cluster")
         self.start_until(survivor, ALONE)
         self.assert_value(survivor, "second")
+
+    def fork_a_member_that_is_behind_its_configuration(self):
+        """Returns the fork. Its snapshot has a configuration of the old cluster, with a higher index than those of the fork."""
+        self.machines = Machines(self, 5, {**FAST, "log-tail-bytes": 0, "compression": "off"}, secret=True)
+        behind, second, third = self.machines.bootstrap(3)
+        for value in ["v" * 200_000] * 10 + ["kept"]:  # more than one segment, so that a snapshot replaces the log's beginning
+            self.put(behind, value)
+        wait_until_durable(behind)
+        behind.stop()
+
+        for _ in range(100):
+            self.put(second, "missed")
+        added = self.machines.join(self.machines.nodes[3], "node-4", [second])
+        e2e.wait_until_writable(added)
+        for node in second, third, added:
+            node.kill()
+
+        # Without a quorum, the second member passes on its configuration, but no entries.
+        second.start()
+        behind.start()
+        e2e.wait_until(lambda: len(members(behind)) == 4, "it has learned of the new member")
+        second.kill()
+        behind.stop()
+        behind.flags.append("--snapshot-log-bytes=1MiB")
+        self.start_until(behind, "created a snapshot")
+        behind.stop()
+
+        behind.flags[-1] = "--force-new-cluster"  # with the default size, the fork makes no snapshot of its own
+        self.start_until(behind, ALONE)
+        self.assert_value(behind, "kept")
+        return behind
+
+    def test_a_snapshot_from_before_the_fork_does_not_undo_it_at_a_restart(self):
+        fork = self.fork_a_member_that_is_behind_its_configuration()
+        fork.stop()
+        self.start_until(fork, IGNORED)
+        wait_for_members([fork])
+        self.assert_value(fork, "kept")
+
+    def test_a_snapshot_from_before_the_fork_does_not_remove_a_new_member(self):
+        fork = self.fork_a_member_that_is_behind_its_configuration()
+        added = self.machines.join(self.machines.nodes[4], "node-5", [fork])
+        wait_for_members([fork, added])
+        self.assertIn("installed a snapshot", added.log())
+        self.assert_value(added, "kept")
 
     def test_a_wiped_node_with_the_flag_joins_and_does_not_fork_later(self):
         wiped, *_ = nodes = self.begin()

@@ -190,6 +190,18 @@ enum error replog_load_validate(struct replog *replog)
     return error;
 }
 
+/*
+ * Returns true if the snapshot has a configuration that isn't part of this member's history. A member that catches up
+ * learns configurations before it has their entries, and saves them in its snapshots. If it is then forked, its log
+ * never gets those entries. Such a configuration has a higher index than the fork's, and would undo the fork.
+ */
+static bool fork_has_dropped_members(const struct replog *replog, const struct snapshot_header *header)
+{
+    const struct configuration *own =
+        replog->raft != NULL ? raft_committed_members(replog->raft) : replog->config.raft.members;
+    return header->members.index > header->index && header->members.fork_id != own->fork_id;
+}
+
 /* Replaces the old state by the loaded one. */
 static void replog_commit_load(struct replog *replog)
 {
@@ -207,7 +219,7 @@ static void replog_commit_load(struct replog *replog)
     replog->apply_hash = header->apply_hash;
     replog->snapshot_index = header->index;
     replog->snapshot_position = header->position;
-    if (header->members.index > 0) replog->members = header->members;
+    if (header->members.index > 0 && !fork_has_dropped_members(replog, header)) replog->members = header->members;
     replog->log_bytes_since_snapshot = 0;
     replog->log_bytes_at_begin = 0;
     replog->size_at_snapshot = replog_snapshot_estimate(replog);

@@ -360,6 +360,23 @@ class ArchiveTest(archiver.TestCase):
         self.files("copy")[-1].unlink()
         self.assertIn("users, roles or quotas changed after the base backup", self.restore_stderr())
 
+    def test_a_lease_of_the_base_backup_outlives_its_keys(self):
+        """As that of a session which has taken a lock, and released it."""
+        self.start()
+        lease = call(self.node, "lease/grant", {"TTL": 777})["ID"]
+        writer = self.archiver().wait_for_base_backups(1)
+        put(self.node, "lock", lease=lease)
+        writer.wait_until_safe()
+        self.command("del", "lock")
+        writer.wait_until_safe().stop()
+
+        self.node.stop()
+        self.node.wipe()
+        self.assertEqual(e2e.coracle("restore", self.target, *self.node.command()[2:]).returncode, 0)
+        self.node.start()
+        e2e.wait_until_writable(self.node)
+        self.assertEqual(call(self.node, "lease/leases", {}).get("leases"), [{"ID": lease}])
+
     def test_restores_that_differ_in_a_ttl_do_not_form_one_cluster(self):
         self.start()
         self.archiver().wait_for_base_backups(1).stop()

@@ -27,7 +27,9 @@ struct archive_state {
     store_revision snapshot_revision;
     struct store *store;
     struct store_loader *loader;
-    struct store *later_leases; /* the leases that replayed changes refer to; a TTL of 0 means unknown */
+    /* These two stores hold only leases. The TTLs are from all files that were read, even from after the target. */
+    struct store *archived_ttls;
+    struct store *later_leases; /* those that aren't in the base backup, but that a replayed change refers to */
     struct buffer dedup;        /* the payload of SNAPSHOT_CHUNK_DEDUP */
     struct buffer others; /* the snapshot chunks between the leases and the keys, each as u8 type, u32 size, payload */
     bool lacks_users;
@@ -99,6 +101,7 @@ void archive_state_free(struct archive_state *state)
     if (state == NULL) return;
     if (state->loader != NULL) store_loader_free(state->loader);
     store_free(state->store);
+    store_free(state->archived_ttls);
     store_free(state->later_leases);
     buffer_free(&state->dedup);
     buffer_free(&state->others);
@@ -118,8 +121,8 @@ static void collect_lease_ttls(struct archive_state *state, struct bytes records
 {
     struct reader reader = reader_of(records);
     for (uint64_t id, ttl_s; change_next_lease(&reader, &id, &ttl_s);) {
-        store_lease_grant(state->later_leases, id, (int64_t)ttl_s);
-        store_lease_find(state->later_leases, id)->ttl_s = (int64_t)ttl_s;
+        store_lease_grant(state->archived_ttls, id, (int64_t)ttl_s);
+        store_lease_find(state->archived_ttls, id)->ttl_s = (int64_t)ttl_s;
     }
 }
 
@@ -173,16 +176,29 @@ static void finalize_leases(struct archive_state *state)
     struct buffer expired_ids = {0};
     for (size_t i = 0; i < store_lease_count(state->store); i++) {
         struct lease *lease = store_lease_at(state->store, i);
-        const struct lease *later = store_lease_find(state->later_leases, lease->id);
+        const struct lease *archived = store_lease_find(state->archived_ttls, lease->id);
+        bool has_ttl = archived != NULL && archived->ttl_s > 0;
+        bool is_later = store_lease_find(state->later_leases, lease->id) != NULL;
         lease->remaining_s = 0;
-        if (later != NULL && later->ttl_s > 0) lease->ttl_s = later->ttl_s;
-        state->guessed_lease_count += later != NULL && later->ttl_s == 0 && lease->key_count > 0;
-        if (lease->key_count == 0 && (later != NULL || lease->is_key_bound)) buffer_append_u64(&expired_ids, lease->id);
+        if (has_ttl) lease->ttl_s = archived->ttl_s;
+        state->guessed_lease_count += is_later && !has_ttl && lease->key_count > 0;
+        if (lease->key_count == 0 && (is_later || lease->is_key_bound)) buffer_append_u64(&expired_ids, lease->id);
     }
     for (uint64_t at = 0, deleted; at < expired_ids.size; at += sizeof(uint64_t)) {
         store_lease_revoke(state->store, get_u64(expired_ids.data + at), &deleted);
     }
     buffer_free(&expired_ids);
+}
+
+/* Returns a hash of the leases' IDs and TTLs, in any order. It is 0 if there is no lease. */
+static uint64_t hash_of_leases(struct store *store)
+{
+    uint64_t hash = 0;
+    for (size_t i = 0; i < store_lease_count(store); i++) {
+        const struct lease *lease = store_lease_at(store, i);
+        hash += random_mix(lease->id ^ random_mix((uint64_t)lease->ttl_s));
+    }
+    return hash;
 }
 
 static const char *format_time_ms(uint64_t time_ms, char out[static CALENDAR_TEXT_BYTES])
@@ -260,6 +276,7 @@ static enum error replay_from(struct replay *replay, const struct base_backup *b
         .newest_timeline = replay->archive->newest.timeline,
         .highest_revision = highest_archived_revision(replay->archive),
         .store = store_new(),
+        .archived_ttls = store_new(),
         .later_leases = store_new(),
         .complete_until_ms = backup->started_at_ms,
     };
@@ -276,7 +293,7 @@ static enum error replay_from(struct replay *replay, const struct base_backup *b
     /* The ID of a restored cluster follows from this one, so restores with different results can't form one cluster. A
        TTL may be in a later file than its revision, which only some restores to that revision read. */
     state->header.snapshot_id =
-        random_mix((backup->id + state->guessed_lease_count) ^ random_mix(replay->revision)) | 1;
+        random_mix((backup->id + hash_of_leases(state->store)) ^ random_mix(replay->revision)) | 1;
     return ERR_OK;
 }
 

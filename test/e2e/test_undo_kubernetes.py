@@ -125,6 +125,7 @@ class RuleTest(KubernetesCase):
 
     def test_some_kinds_return_only_with_exact(self):
         paths = ["pods/shop/a", "events/shop/a", "leases/shop/a", "ipaddresses/10.0.0.1", "volumeattachments/a", "endpointslices/shop/a", "minions/a", VOLUME]
+        paths += ["mutatingwebhookconfigurations/a", "validatingwebhookconfigurations/a"]
         before = {path: stored(path) for path in paths} | {"namespaces/shop": stored("shop")}
         for form in ["/registry/", "--only-deleted"], ["/registry/"], ["--namespace=shop"], ["--all"], ["/reg", "--only-deleted"], ["/registry"]:
             with self.subTest(form):
@@ -334,6 +335,11 @@ class VolumeTest(KubernetesCase):
                     self.put({CLAIM: None, owner: None})  # or deletes the new owner
                     self.undo("/registry/", "--only-deleted")
                     self.put({owner: None})
+
+    def test_one_failure_hides_no_other(self):
+        scratch, owner = "persistentvolumeclaims/blog/scratch", "statefulsets/shop/db"
+        self.accident({scratch: stored("a"), CLAIM: stored("b", rest=b"owner-uid"), owner: stored("owner-uid")}, {scratch: stored("c"), owner: stored("d")})
+        self.assertRegex(self.undo("/registry/", "--only-deleted", code=1).stderr, f"{scratch} is a new claim.*\n.*{owner} doesn't return")
 
     def test_the_owners_of_other_claims_and_pods_are_no_failure(self):
         before = {"statefulsets/blog/db": stored("set-uid"), "persistentvolumeclaims/blog/data": stored("a", rest=b"set-uid"), "namespaces/shop": stored("shop")}

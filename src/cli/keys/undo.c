@@ -166,6 +166,14 @@ static int undo_execute(struct call_run *run, struct undo_plan *plan)
 static int undo_report_endangered_data(const struct call_run *run, const struct undo_plan *plan)
 {
     cli_flush();
+    int exit_code = CLI_OK;
+    for (size_t i = 0; i < plan->count; i++) {
+        const struct undo_step *step = &plan->steps[i];
+        if (step->danger == NULL) continue;
+        exit_code = cli_fail(CLI_FAILED, "not everything is back: %.*s %s", (int)step->key.size,
+                             (const char *)step->key.data, step->danger);
+    }
+
     struct bytes key;
     if (!undo_kubernetes_find_lost_container(plan, run->session, &key))
         return remote_fail(run->session, "the result couldn't be checked");
@@ -176,13 +184,7 @@ static int undo_report_endangered_data(const struct call_run *run, const struct 
                         (int)key.size, (const char *)key.data);
     }
 
-    for (size_t i = 0; i < plan->count; i++) {
-        const struct undo_step *step = &plan->steps[i];
-        if (step->danger == NULL) continue;
-        return cli_fail(CLI_FAILED, "not everything is back: %.*s %s", (int)step->key.size,
-                        (const char *)step->key.data, step->danger);
-    }
-    return CLI_OK;
+    return exit_code;
 }
 
 /* Prints the plan, and applies it after confirmation. Returns the exit code. */

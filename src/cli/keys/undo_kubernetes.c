@@ -163,6 +163,7 @@ bool undo_kubernetes_await_pause(struct undo_plan *plan, struct session *session
 /* ---- the plan ---- */
 
 #define DESCRIBES_PRESENT "they only describe the present"
+#define WEBHOOK_NEEDS_PODS "use --exact once the webhook's pods run"
 
 /* The values of undo_step.danger. Each continues a sentence that begins with the key. */
 #define DANGER_NEW_CLAIM                                                                                               \
@@ -193,6 +194,8 @@ static const struct {
     const char *kind, *reason;
 } left_out_kinds[] = {
     {"pods/", "their controllers create new pods, and other pods stay gone"},
+    {"mutatingwebhookconfigurations/", WEBHOOK_NEEDS_PODS},
+    {"validatingwebhookconfigurations/", WEBHOOK_NEEDS_PODS},
     {"events/", "events expire anyway"},
     {"endpointslices/", "Services with a selector get new ones"},
     {"services/endpoints/", "Services with a selector get new ones"},

@@ -20,6 +20,8 @@
  *
  * - Pods. A kubelet isn't paused, and would run them at once: a storage driver would erase released volumes before their
  *   claims are back.
+ * - The configurations of admission webhooks. Until a webhook's pods run, it would reject the writes of all namespaces,
+ *   possibly even the one that ends the pause.
  * - Kinds that only describe the present, such as Leases and the addresses of pods.
  * - Nodes and PersistentVolumes. They stand for a machine or a disk, which may be gone. A volume would also return with
  *   its old reclaim policy, so Kubernetes might erase it. The deletion of a Node is still canceled. So is that of a

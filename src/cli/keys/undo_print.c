@@ -259,10 +259,9 @@ static void append_kubernetes_warnings(const struct undo_plan *plan, struct buff
                                   "kind fail.\n");
     }
     if (writes_volume) {
-        buffer_append_string(out,
-                             "Warning: a volume returns with its old reclaim policy. If that is Delete, and its "
-                             "claim is missing,\nKubernetes erases the disk. Set the volume to Retain again before "
-                             "you resume the controllers.\n");
+        buffer_append_string(out, "Warning: a volume returns with its old reclaim policy. If that is Delete, and its "
+                                  "claim is missing,\nKubernetes erases the disk. Set the volume to Retain again right "
+                                  "after the undo.\n");
     }
     if (undo_plan_change_count(plan) > 0) {
         buffer_append_string(

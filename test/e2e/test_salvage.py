@@ -396,6 +396,31 @@ class MemberTest(e2e.TestCase):
         self.assert_intact(behind)
         self.assertIn("early2", e2e.coracle("get", "", "--prefix", "--keys-only", f"--archive={self.saved}").stdout)
 
+    def test_only_the_snapshot_that_the_node_would_load_is_saved(self):
+        other, *_ = self.start()
+        self.put(other, "foreign", 30)
+        self.assertEqual(other.request("POST", "/v1/snapshot").status, 200)
+        member, *_ = self.start()
+        self.put(member, "own", 3)
+        self.assertEqual(member.request("POST", "/v1/snapshot").status, 200)
+        member.kill()
+        for name in "snapshot-0000000000000001.snap.damaged-1", "snapshot-0000000000000002.snap":
+            shutil.copy(*other.data.glob("snapshot/*.snap"), member.data / "snapshot" / name)
+        (member.data / "snapshot/metadata").unlink()
+        self.assert_intact(member)
+        self.assertIn("own2", e2e.coracle("get", "", "--prefix", "--keys-only", f"--archive={self.saved}").stdout)
+
+    def test_later_writes_that_fail_without_a_lost_entry_are_reported(self):
+        member, *_ = self.start()
+        lease = int.from_bytes(b"lease-id", "little")
+        self.assertEqual(member.request("POST", "/v3/lease/grant", {"ID": lease, "TTL": 1000}).status, 200)
+        (segment,) = (path for path in member.data.glob("log/*.seg") if b"lease-id" in path.read_bytes())
+        for _ in range(5):
+            self.assertEqual(member.request("POST", "/v3/kv/put", {"key": "a2V5", "lease": lease}).status, 200)
+        member.kill()
+        segment.write_bytes(segment.read_bytes().replace(b"lease-id", b"xxxxxxxx", 1))
+        self.assert_reports_loss(member, r"log: later changes .* now fail: 5 \(the first is entry \d+: lease not found\)")
+
     def test_a_corrupt_header_of_the_snapshot_costs_the_history(self):
         leader, *_ = self.start({"log-tail-bytes": 0})
         self.put(leader, "key", 30, 120_000)

@@ -25,6 +25,15 @@ class UpgradeTest(TestCase):
         self.assertIn(f"upgraded to release {NEXT_RELEASE}", late.log())
         e2e.wait_until(lambda: f"late runs release {THIS_RELEASE}" in member.log(), "the member names the release, too")
 
+    def test_the_files_of_the_next_release_are_not_backed_up(self):
+        machines = Machines(self, 1)
+        machines.nodes[0].binary = e2e.BINARY_CHECKED_NEXT
+        (member,) = machines.bootstrap(1)
+        member.stop()
+        done = e2e.coracle("backup", self.directory() / "saved.snap", f"--data-dir={member.data_dir}")
+        self.assertEqual(done.returncode, 1, done)
+        self.assertIn(f"these files are of release {NEXT_RELEASE}", done.stderr)
+
     def test_a_new_node_has_the_newest_format(self):
         machines = Machines(self, 1)
         node = machines.start(machines.nodes[0], "node-1")

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/random.h"
+#include "base/release.h"
 #include "kv/kv.h"
 #include "kv/kv_snapshot.h"
 #include "node/data_dir.h"
@@ -32,7 +33,6 @@ struct found_snapshot {
     char *path; /* owned; NULL if there is none */
     struct snapshot_header header;
     bool intact;
-    bool may_be_unfinished; /* there is no metadata file, as while a node writes or receives its first snapshot */
 };
 
 #define READ_BLOCK_BYTES (1024u * 1024)
@@ -137,7 +137,7 @@ struct snapshot_search {
     const char *directory;
     const struct observer *observer;
     struct snapshot_metadata metadata; /* epoch is 0 if the metadata can't be read */
-    bool lacks_metadata_file;
+    uint64_t cluster_id;               /* 0 if unknown */
     struct found_snapshot *intact, *corrupt;
 };
 
@@ -147,7 +147,7 @@ static void read_snapshot_metadata(struct snapshot_search *search)
     struct buffer file = {0};
     uint64_t generation;
     char corruption[SLOT_CORRUPTION_BYTES];
-    search->lacks_metadata_file = slots_file_read(search->disk, path, &file) == ERR_NO_FILE;
+    slots_file_read(search->disk, path, &file);
     if (snapshot_metadata_decode(buffer_bytes(&file), &search->metadata, &generation, corruption) != ERR_OK)
         search->metadata.epoch = 0;
     buffer_free(&file);
@@ -217,23 +217,31 @@ static void visit_snapshot(void *user, const char *name)
     memcpy(own_name, name, size);
     own_name[size] = '\0';
     if (!snapshot_name_parse(own_name, &epoch)) return;
-    struct found_snapshot found = {.path = path_join(search->directory, name),
-                                   .may_be_unfinished = search->lacks_metadata_file};
+    struct found_snapshot found = {.path = path_join(search->directory, name)};
     bool known = examine_snapshot(search, epoch, &found);
+    /* The node would never load a quarantined file, which may even be from before a restore. */
+    if (strlen(name) > size) found.intact = false;
+    bool is_foreign =
+        search->cluster_id != 0 && found.header.cluster_id != 0 && found.header.cluster_id != search->cluster_id;
     /* If a snapshot is incomplete and is newer than the one that the metadata file names, the node stopped while
        writing it. Ignore that snapshot: the WAL still has all entries that it would cover. */
     bool is_unfinished = !found.intact && search->metadata.epoch > 0 && epoch > search->metadata.epoch;
-    if (known && !is_unfinished) keep_if_newer(found.intact ? search->intact : search->corrupt, &found);
+    if (known && !is_foreign && !is_unfinished) keep_if_newer(found.intact ? search->intact : search->corrupt, &found);
     found_snapshot_free(&found);
 }
 
 /* Finds the newest intact snapshot, and the newest corrupt one if that is even newer. Either may be absent. The caller
    frees both with found_snapshot_free. */
-static void snapshots_find(struct disk *disk, const char *directory, const struct observer *observer,
-                           struct found_snapshot *intact, struct found_snapshot *corrupt)
+static void snapshots_find(struct disk *disk, const char *directory, uint64_t cluster_id,
+                           const struct observer *observer, struct found_snapshot *intact,
+                           struct found_snapshot *corrupt)
 {
-    struct snapshot_search search = {
-        .disk = disk, .directory = directory, .observer = observer, .intact = intact, .corrupt = corrupt};
+    struct snapshot_search search = {.disk = disk,
+                                     .directory = directory,
+                                     .observer = observer,
+                                     .cluster_id = cluster_id,
+                                     .intact = intact,
+                                     .corrupt = corrupt};
     *intact = *corrupt = (struct found_snapshot){.path = NULL};
     read_snapshot_metadata(&search);
     disk_list(disk, directory, visit_snapshot, &search);
@@ -469,6 +477,9 @@ struct node_data_reader {
     struct wal_salvage *salvage;
     struct offline_log log; /* replays the salvaged entries, renumbered to skip the lost ones */
     uint64_t placeholder_count;
+    uint64_t rejected_count; /* intact commands after a loss that the replay has rejected */
+    raft_index first_rejected_index;
+    enum error first_rejection;
 };
 
 /* ---- identity ---- */
@@ -637,14 +648,18 @@ static void salvage_log(struct node_data_reader *reading, raft_index base_index)
     if (reading->salvage == NULL) reading->salvage = wal_salvage_new(*log_id, base_index);
 }
 
+static struct log_position position_of_snapshot(const struct snapshot_header *header)
+{
+    return (struct log_position){.index = header->index, .term = header->term, .chain = header->chain};
+}
+
 /* Reads the entries after the snapshot, and sets the report's indexes. Sets reading->salvage if some may be missing. */
 static void read_log(struct node_data_reader *reading, const struct snapshot_header *snapshot)
 {
     struct node_data_report *report = reading->report;
     wal_salvage_free(reading->salvage);
     reading->salvage = NULL;
-    scan_log(reading,
-             (struct log_position){.index = snapshot->index, .term = snapshot->term, .chain = snapshot->chain});
+    scan_log(reading, position_of_snapshot(snapshot));
     if (reading->scanned.result.outcome != WAL_UNCERTAIN) {
         report->first_index = snapshot->index + 1;
         report->last_index = snapshot->index + reading->scanned.count;
@@ -704,19 +719,19 @@ static bool load_found_snapshot(struct node_data_reader *reading, struct found_s
 
 /*
  * Chooses the snapshot on which the WAL is replayed, and loads it. The first choice is the newest intact snapshot, if
- * the WAL has all entries from there to any newer corrupt snapshot. Otherwise, the order of preference is: the readable
- * part of that corrupt snapshot, the intact snapshot despite the gap, and an empty state.
+ * the WAL after it is complete, or at least reaches any newer corrupt snapshot. Otherwise, the order of preference is:
+ * the readable part of that corrupt snapshot, the intact snapshot despite the gap, and an empty state.
  */
 static void load_node_state(struct node_data_reader *reading)
 {
     struct found_snapshot intact, corrupt, none = {.path = NULL};
-    snapshots_find(reading->disk, reading->config->snapshot_directory, reading->observer, &intact, &corrupt);
+    snapshots_find(reading->disk, reading->config->snapshot_directory, reading->identity.cluster_id, reading->observer,
+                   &intact, &corrupt);
     read_log(reading, &intact.header);
     const struct node_data_report *report = reading->report;
     bool is_covered = report->first_index == intact.header.index + 1 && report->last_index >= corrupt.header.index;
-    bool is_unfinished = corrupt.may_be_unfinished && reading->salvage == NULL;
     bool loaded = false;
-    if (corrupt.path != NULL && !is_covered && !is_unfinished) {
+    if (corrupt.path != NULL && reading->salvage != NULL && !is_covered) {
         loaded = load_found_snapshot(reading, &corrupt);
         if (loaded) read_log(reading, &corrupt.header);
     }
@@ -832,6 +847,23 @@ static void report_uncertain_log(struct node_data_reader *reading)
                              scan->corruption);
 }
 
+/* After a loss, an intact command may fail although it once succeeded: its lease, its user or the end of an alarm may
+   have been lost. Such commands are counted. */
+static void replay_entry(struct node_data_reader *reading, const struct entry *entry)
+{
+    struct bytes payload = entry_payload_bytes(entry);
+    struct entry *copy = entry_new(entry_type_of(entry), payload.size);
+    if (payload.size > 0) memcpy(entry_payload(copy), payload.data, payload.size);
+    offline_log_apply(&reading->log, copy, entry_term(entry));
+    if (reading->report->missing.size == 0 || entry_type_of(entry) != ENTRY_COMMAND) return;
+
+    offline_log_revision(&reading->log); /* applies the entry now */
+    enum error error = kv_last_error(reading->log.kv);
+    if (error == ERR_OK || reading->rejected_count++ > 0) return;
+    reading->first_rejected_index = entry_index(entry);
+    reading->first_rejection = error;
+}
+
 static void replay_log(struct node_data_reader *reading)
 {
     struct node_data_report *report = reading->report;
@@ -846,10 +878,7 @@ static void replay_log(struct node_data_reader *reading)
                           report->last_index + 1 - report->first_index);
         struct wal_salvaged item = log_entry_at(reading, index);
         if (item.whole) {
-            struct bytes payload = entry_payload_bytes(item.entry);
-            struct entry *copy = entry_new(entry_type_of(item.entry), payload.size);
-            if (payload.size > 0) memcpy(entry_payload(copy), payload.data, payload.size);
-            offline_log_apply(&reading->log, copy, entry_term(item.entry));
+            replay_entry(reading, item.entry);
             continue;
         }
         raft_index last = index;
@@ -858,6 +887,13 @@ static void replay_log(struct node_data_reader *reading)
         index = last;
     }
 
+    if (reading->rejected_count > 0) {
+        buffer_append_format(&report->missing,
+                             "log: later changes that may have depended on what is missing, and now fail: %" PRIu64
+                             " (the first is entry %" PRIu64 ": %s)\n",
+                             reading->rejected_count, reading->first_rejected_index,
+                             error_text(reading->first_rejection));
+    }
     if (reading->is_recovering && !reading->is_only_suspected) {
         buffer_append_string(&report->missing,
                              "log: entries that this member had lost, and hadn't fetched from the others yet\n");
@@ -938,6 +974,15 @@ enum error node_data_read(const struct config *config, snapshot_chunk_consumer *
     os_disk_init(&disk);
     read_node_identity(&reading);
     report->identity = reading.identity;
+    if (reading.identity.members.release > release_of(version_string())) {
+        /* The replay would skip the commands that this release doesn't know. */
+        char release[RELEASE_TEXT_BYTES];
+        release_format(reading.identity.members.release, release);
+        os_disk_destroy(&disk);
+        return error_format(text, ERR_BAD_VERSION,
+                            "these files are of release %s; read them with that release or a later one", release);
+    }
+
     load_node_state(&reading);
     report->lacks_state = lacks_state(&reading);
     enum error error = report->lacks_state ? ERR_WITNESS : replay_and_write(&reading, text);
@@ -951,28 +996,15 @@ enum error node_data_read(const struct config *config, snapshot_chunk_consumer *
     return error;
 }
 
-/* Returns the last entry of the snapshot that the metadata names, or zeros. Reads only the snapshot's header. */
-static struct log_position read_snapshot_position(const struct node_data_reader *reading)
-{
-    char text[ERROR_TEXT_BYTES], *path = snapshot_file_newest(reading->config->snapshot_directory, text);
-    struct chunk_scanner chunks;
-    struct snapshot_chunk chunk;
-    struct snapshot_header header;
-    struct log_position position = {0};
-    if (path != NULL && chunks_open(&chunks, reading->disk, path, NULL, "checking") == ERR_OK) {
-        if (chunks_next(&chunks, &chunk) && snapshot_header_decode(chunk.payload, &header))
-            position = (struct log_position){.index = header.index, .term = header.term, .chain = header.chain};
-        chunks_close(&chunks);
-    }
-    mem_free(path);
-    return position;
-}
-
 /* Returns false if the member may have acknowledged later entries. Its own cluster wouldn't count it then, either. */
 static bool find_log_end(struct node_data_reader *reading, struct log_end *out)
 {
     const struct raft_state *identity = &reading->identity;
-    struct log_position snapshot = read_snapshot_position(reading);
+    struct found_snapshot intact, corrupt;
+    snapshots_find(reading->disk, reading->config->snapshot_directory, identity->cluster_id, NULL, &intact, &corrupt);
+    struct log_position snapshot = position_of_snapshot(&intact.header);
+    found_snapshot_free(&intact);
+    found_snapshot_free(&corrupt);
     scan_log(reading, identity->base.index > snapshot.index ? identity->base : snapshot);
 
     const struct wal_scan_result *scan = &reading->scanned.result;

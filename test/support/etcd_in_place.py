@@ -111,10 +111,9 @@ class Machines(Hosts):
         command = self.page.block("ExecStart", "ini").partition("ExecStart=/usr/bin/")[2].replace("\\\n", "").strip()
         command = command.replace("etcd-1", f"etcd-{i}").replace("10.0.0.11", f"10.0.0.1{i}")
         command += " --bcrypt-cost=4 --initial-cluster-token=first --initial-cluster=" + ",".join(f"etcd-{j}=https://10.0.0.1{j}:2380" for j in (1, 2, 3))
-        command = self.localize(command)  # first, because the clone may be in /var
         if program == "etcd":
             command = command.replace("coracle etcd", f"{self.programs}/etcd").replace("--initial-cluster-state=existing", "")
-        (member.root / "unit").write_text(command)
+        (member.root / "unit").write_text(self.localize(command))
 
     def shell(self, host, commands):
         """Runs commands that may fail. Like an interactive shell, it continues after a failure."""

@@ -166,7 +166,8 @@ class Hosts:
 
     def localize(self, text):
         text = re.sub(r"\b(10\.0\.0\.\d+|localhost):\d+", lambda address: f"127.0.0.1:{self.port(address[0])}", text)
-        return re.sub(r"(?<![\w.])/(etc|var|usr/local/bin)/", r"../\1/", text)
+        outside_clone = f"(?!{re.escape(str(e2e.REPOSITORY))}/)"  # it may be in /var, too
+        return re.sub(rf"(?<![\w.]){outside_clone}/(etc|var|usr/local/bin)/", r"../\1/", text)
 
     def wait_until_ready(self):
         for host in self.hosts:

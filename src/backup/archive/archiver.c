@@ -94,7 +94,6 @@ static void record_written_file(struct archiver *archiver)
         archiver->audit_at_ms = 0;
     archiver->status.size_bytes += archiver->write.pack.size;
     archiver->status.is_writer = true;
-    archiver->last_write_ms = archiver->now.monotonic_ms - archiver->write.built_ms;
     archiver->write.lists_backup = archiver->write.expires = false;
     buffer_free(&archiver->write.pack);
 }
@@ -553,6 +552,8 @@ static void write_change_file(struct archiver *archiver)
         return;
     }
     archiver_record_target_success(archiver);
+    /* Also if another archiver was faster. On a slow target, two of them may overtake each other at every write. */
+    archiver->last_write_ms = archiver->now.monotonic_ms - archiver->write.built_ms;
     if (!archiver_wrote_head(archiver)) {
         yield_to_other_archiver(archiver);
         return;

@@ -13,7 +13,7 @@
 /* A record's header, type and checksum, and the size of its data, lie within this many bytes. */
 #define RECORD_BEGINNING_BYTES 24u
 
-enum record_type { METADATA = 1, ENTRY = 2, CHECKSUM = 4, SNAPSHOT = 5 }; /* other types are ignored */
+enum record_type { METADATA = 1, ENTRY = 2, HARD_STATE = 3, CHECKSUM = 4, SNAPSHOT = 5 };
 
 static enum error etcd_wal_set_corrupt(size_t offset, const char *what, char *text)
 {
@@ -183,7 +183,9 @@ static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, 
     if (record->type == METADATA)
         return etcd_wal_set_metadata(wal, etcd_record_unpack(&etcd_files__metadata__descriptor, data, scratch), begin,
                                      text);
-    if (record->type != SNAPSHOT) return ERR_OK;
+    if (record->type == HARD_STATE) return ERR_OK;
+    /* The checksum doesn't cover the type, so this may have been an entry. */
+    if (record->type != SNAPSHOT) return etcd_wal_set_corrupt(begin, "a record has an unknown type", text);
     return etcd_wal_add_snapshot(wal, etcd_record_unpack(&etcd_files__snapshot__descriptor, data, scratch), begin,
                                  text);
 }

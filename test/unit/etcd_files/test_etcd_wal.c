@@ -262,6 +262,21 @@ TEST(test_a_snapshot_replaces_a_longer_log_of_another_term)
     buffer_free(&file);
 }
 
+TEST(test_a_record_of_an_unknown_type_may_have_been_the_last_entry)
+{
+    char text[ERROR_TEXT_BYTES];
+    struct etcd_wal wal = {.count = 0};
+    struct buffer file = {.data = NULL};
+    checksum = 0;
+    begin_file(&file);
+    append_entry(&file, 1, 5, "five");
+    append_record(&file, ENTRY | 4, bytes_of_string("\x10\x01\x18\x06"));
+
+    assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&file), text), ERR_CORRUPT_FILE);
+    etcd_wal_free(&wal);
+    buffer_free(&file);
+}
+
 TEST(test_corruption)
 {
     char text[ERROR_TEXT_BYTES];

@@ -336,6 +336,20 @@ class VolumeTest(KubernetesCase):
                     self.undo("/registry/", "--only-deleted")
                     self.put({owner: None})
 
+    def test_exact_gives_no_claim_an_owner_that_is_gone(self):
+        owner = "statefulsets/shop/db"
+        self.accident({CLAIM: stored("claim-uid", rest=b"owner-uid"), owner: stored("owner-uid")}, {CLAIM: stored("claim-uid")})
+        self.assertIn("its owner isn't back", self.undo(self.prefix + CLAIM, "--exact", code=1).stdout)
+        self.assertEqual(self.written(), {})
+
+        for path in owner, CLAIM:
+            self.undo(self.prefix + path, "--exact")
+        self.assertEqual(list(self.written()), [owner, CLAIM])
+
+    def test_a_volume_that_was_created_again_is_listed_with_its_claim(self):
+        self.harm({CLAIM: None, VOLUME: stored("new")})
+        self.assertRegex(self.undo("--namespace=shop").stdout, rf"created again.*\nleave +/registry/{VOLUME}  \(the volume of /registry/{CLAIM}\)")
+
     def test_one_failure_hides_no_other(self):
         scratch, owner = "persistentvolumeclaims/blog/scratch", "statefulsets/shop/db"
         self.accident({scratch: stored("a"), CLAIM: stored("b", rest=b"owner-uid"), owner: stored("owner-uid")}, {scratch: stored("c"), owner: stored("d")})

@@ -493,6 +493,15 @@ static bool owns_chosen_claim(const struct kubernetes_planner *planner, const st
     return false;
 }
 
+static void leave_out_writes(struct undo_plan *plan, const char *reason)
+{
+    for (size_t i = 0; i < plan->count; i++) {
+        if (!undo_step_writes(&plan->steps[i])) continue;
+        plan->steps[i].action = UNDO_LEFT_OUT;
+        plan->steps[i].reason = reason;
+    }
+}
+
 /* The garbage collector deletes a claim whose owner is gone, even if a new object has the owner's name. This must wait
    until all keys were seen, because an owner may sort before or after its claim. */
 static void flag_lost_owners(const struct kubernetes_planner *planner)
@@ -506,6 +515,9 @@ static void flag_lost_owners(const struct kubernetes_planner *planner)
         while (next < sorted_count && bytes_compare(plan->steps[next].key, object->key) < 0) next++;
         bool is_listed = next < sorted_count && bytes_equal(plan->steps[next].key, object->key);
         (is_listed ? &plan->steps[next] : undo_plan_list(plan, object->key, UNDO_OUTSIDE))->danger = DANGER_LOST_OWNER;
+
+        /* The only chosen key is that claim, and nothing ensures that the controllers are paused. */
+        if (plan->is_exact) leave_out_writes(plan, "its owner isn't back");
     }
     undo_plan_sort_by_key(plan);
 }
@@ -693,6 +705,10 @@ static void plan_object(struct kubernetes_planner *planner, struct object_pair *
         plan_chosen_object(plan, pair);
     } else if (is_lost(pair)) {
         undo_plan_list(plan, pair->key, UNDO_OUTSIDE);
+    } else if (is_volume && pair->fate == FATE_REPLACED) {
+        /* A chosen claim binds to the new volume by its name, whatever is on that disk now. */
+        const struct old_claim *claim = claim_of_volume(planner, pair);
+        if (claim != NULL && claim->is_chosen) undo_plan_list(plan, pair->key, UNDO_OTHER_UID)->claim_key = claim->key;
     } else if (pair->fate == FATE_UNREADABLE && holds_data(&pair->path) && !plan->is_exact) {
         /* It isn't chosen, but chosen objects may depend on it. An encrypted volume doesn't even tell its claim. */
         undo_plan_list(plan, pair->key, UNDO_UNREADABLE)->danger = DANGER_UNREADABLE;

@@ -102,7 +102,8 @@ static const struct {
      "version back:"},
     {UNDO_WAS_BEING_DELETED, true, "Objects that were already being deleted. To get them back, go back further:"},
     {UNDO_TOO_NEW, true, "Objects that are being deleted, but didn't exist yet. To keep them, use a later revision:"},
-    {UNDO_OUTSIDE, true, "Lost objects outside the chosen keys. An undo of the whole prefix includes them:"},
+    {UNDO_OUTSIDE, true,
+     "Lost objects outside the chosen keys. An undo of the whole prefix includes them, except Nodes and volumes:"},
 };
 
 static bool is_in_group(const struct undo_step *step, const struct undo_step *model)

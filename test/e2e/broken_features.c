@@ -5,6 +5,7 @@
  *      ring       an io_uring can be created, but not polled
  *      open       files can't be opened with O_DIRECT
  *      transfer   they can be opened, but neither read nor written
+ *      sector     a sector of each snapshot can be read twice, and never again
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -52,8 +53,21 @@ int open64(const char *path, int flags, ...)
     return flags & O_DIRECT && fails("open") ? -1 : REAL(open64)(path, flags, mode);
 }
 
+#define WEAK_SECTOR_OFFSET 1500000
+
+static bool is_worn_out(int fd, size_t size, off64_t offset)
+{
+    static unsigned read_count;
+    char link[32], target[512] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    bool is_snapshot = readlink(link, target, sizeof target - 1) > 0 && strstr(target, "/snapshot/snapshot-") != NULL;
+    bool has_sector = offset <= WEAK_SECTOR_OFFSET && WEAK_SECTOR_OFFSET < offset + (off64_t)size;
+    return is_snapshot && has_sector && ++read_count > 2;
+}
+
 ssize_t pread64(int fd, void *data, size_t size, off64_t offset)
 {
+    if (is_worn_out(fd, size, offset) && fails("sector")) return -1;
     return is_direct(fd) && fails("transfer") ? -1 : REAL(pread64)(fd, data, size, offset);
 }
 

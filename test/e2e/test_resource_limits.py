@@ -39,6 +39,11 @@ class ResourceLimitsTest(e2e.TestCase):
     def denying(self, work_dir, denials):
         return self.node(work_dir, [sys.executable, DENY_SYSCALLS, *denials, "--"])
 
+    def build_broken_features(self):
+        library = self.directory() / "broken_features.so"
+        e2e.run("cc", "-shared", "-fPIC", "-o", library, e2e.REPOSITORY / "test/e2e/broken_features.c", "-ldl")
+        return library
+
     def assert_keeps_data(self, node):
         for i in range(2):
             node.start()
@@ -61,8 +66,7 @@ class ResourceLimitsTest(e2e.TestCase):
 
     @unittest.skipUnless(platform.machine() == "x86_64" and not e2e.SANITIZED, "sanitizers must be loaded first")
     def test_features_that_fail_late(self):
-        library = self.directory() / "broken_features.so"
-        e2e.run("cc", "-shared", "-fPIC", "-o", library, e2e.REPOSITORY / "test/e2e/broken_features.c", "-ldl")
+        library = self.build_broken_features()
         for feature, number in ("ring", errno.EPERM), ("open", errno.EOPNOTSUPP), ("open", errno.EPERM), ("transfer", errno.EOPNOTSUPP):
             with self.subTest(f"{feature}: {errno.errorcode[number]}"):
                 broken = ["env", f"LD_PRELOAD={library}", f"BROKEN_FEATURE={feature}", f"BROKEN_ERRNO={number}"]
@@ -70,6 +74,22 @@ class ResourceLimitsTest(e2e.TestCase):
                 self.assert_keeps_data(node)
                 if f"broken: {feature}" not in node.log():
                     self.skipTest("this system lacks the feature anyway")
+
+    @unittest.skipUnless(not e2e.SANITIZED, "sanitizers must be loaded first")
+    def test_a_backup_fails_if_a_sector_of_the_snapshot_wears_out_after_its_check(self):
+        node = self.node(self.directory(), flags=["--compression=off"])
+        node.start()
+        e2e.wait_until_writable(node)
+        for i in range(30):
+            revision = node.request("PUT", f"/v1/data/{i}", b"v" * 120_000).json()["revision"]
+        self.assertEqual(node.request("POST", "/v3/kv/compaction", {"revision": revision}).status, 200)
+        self.assertEqual(node.request("POST", "/v1/snapshot").status, 200)
+        node.stop()
+
+        broken = {"LD_PRELOAD": str(self.build_broken_features()), "BROKEN_FEATURE": "sector", "BROKEN_ERRNO": str(errno.EIO)}
+        done = e2e.coracle("backup", self.directory() / "saved.snap", f"--data-dir={node.data_dir}", environment=broken)
+        self.assertIn("broken: sector", done.stderr)
+        self.assertEqual(done.returncode, 1, done.stdout)
 
     @unittest.skipUnless(e2e.mounts_work(), "nothing can be mounted")
     def test_a_file_system_without_a_size_is_not_full(self):

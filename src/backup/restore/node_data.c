@@ -396,14 +396,16 @@ static enum error load_corrupt_snapshot(struct chunk_scanner *chunks, struct sna
     return error == ERR_OK ? load_placeholders(salvage) : error;
 }
 
+/* Fails if a chunk is missing after all: a failing disk may not return the same data twice. */
 static enum error load_intact_snapshot(struct chunk_scanner *chunks, struct replog *replog)
 {
     struct snapshot_chunk chunk;
-    enum error error = ERR_OK;
-    while (error == ERR_OK && chunks_next(chunks, &chunk) && chunk.type != SNAPSHOT_CHUNK_END) {
-        error = replog_load_chunk(replog, chunk.type, chunk.payload);
+    while (chunks_next(chunks, &chunk) && !chunks->lost) {
+        if (chunk.type == SNAPSHOT_CHUNK_END) return ERR_OK;
+        enum error error = replog_load_chunk(replog, chunk.type, chunk.payload);
+        if (error != ERR_OK) return error;
     }
-    return error;
+    return ERR_CORRUPT_FILE;
 }
 
 /* Loads the snapshot into a replog that hasn't been booted. Appends a line to `missing` for each loss. Returns
@@ -1031,10 +1033,12 @@ enum error node_data_log_end(const struct config *config, struct log_end *out, c
                              "no data of a member can be read in %.500s; check the path and your permissions",
                              config->data_dir);
     } else if (!find_log_end(&reading, out)) {
-        error = error_format(text, ERR_CORRUPT_FILE,
-                             "the log in %.500s is incomplete or corrupt, or the member hadn't caught up after a loss "
-                             "or a copy, so its end is unknown; `coracle backup --allow-corrupt` lists what is missing",
-                             config->log_directory);
+        const char *cause = reading.scanned.result.corruption;
+        error =
+            error_format(text, ERR_CORRUPT_FILE,
+                         "the log in %.500s is incomplete or corrupt, or the member hadn't caught up after a loss "
+                         "or a copy, so its end is unknown%s%s; `coracle backup --allow-corrupt` lists what is missing",
+                         config->log_directory, cause[0] != 0 ? ": " : "", cause);
     }
     node_data_reader_free(&reading);
     os_disk_destroy(&disk);

@@ -190,9 +190,6 @@ static int check_backup_file(const struct backup *backup)
     printf("  keys %" PRIu64 "   revision %" PRId64 "   index %" PRIu64 "   term %" PRIu64 "\n", summary.key_count,
            summary.header.position, summary.header.index, summary.header.term);
     if (summary.lacks_users) puts("  without users and roles; saving them requires the root role");
-    if (backup->has_only_snapshot) {
-        puts("  without the writes after the node's newest snapshot; omit --data-dir to include them");
-    }
     if (backup->report.commit_index < backup->report.last_index) {
         printf("  possibly uncommitted: entries after index %" PRIu64
                " may be writes that were never acknowledged, or that the other nodes have overwritten\n",
@@ -336,6 +333,11 @@ static int save_files(struct backup *backup, bool as_etcd)
         exit_code = new_file_create(backup->path, json, write_files, backup);
     }
     if (exit_code == CLI_OK && as_etcd) exit_code = new_file_create(backup->path, json, write_as_etcd, backup);
+    if (exit_code == CLI_OK && backup->has_only_snapshot) {
+        fputs("coracle: warning: saved without the writes after the node's newest snapshot; omit --data-dir to include "
+              "them\n",
+              stderr);
+    }
     if (lock >= 0) close(lock);
     return exit_code;
 }

@@ -384,6 +384,22 @@ class MemberTest(e2e.TestCase):
         self.assertIn("its end is unknown", e2e.coracle("debug", "log", behind.data_dir).stderr)
         self.assertNotEqual(self.backup(behind).returncode, 0)
 
+    def test_a_start_without_an_identity_leaves_the_log_readable(self):
+        leader, member, _ = self.start()
+        self.assertEqual(member.request("POST", "/v1/snapshot").status, 200)
+        self.put(leader, "late", 5)
+        self.nodes.wait_until_equal()
+        for node in self.nodes.nodes:
+            node.kill()
+        for name in "state", "log/metadata":
+            (member.data / name).unlink()
+        member.start()
+        e2e.wait_until((member.data / "state").exists, "it has saved a new state")
+        member.kill()
+
+        self.assert_reports_loss(member, "log: entries after")
+        self.assertIn("late3", e2e.coracle("get", "", "--prefix", "--keys-only", f"--archive={self.saved}").stdout)
+
     def test_an_unfinished_first_snapshot_is_no_loss(self):
         leader, behind, _ = self.start()
         self.put(leader, "early", 3)

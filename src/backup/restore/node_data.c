@@ -497,6 +497,8 @@ static void read_node_identity(struct node_data_reader *reading)
     slots_file_read(reading->disk, reading->config->raft_state_file, &file);
     if (raft_state_decode(buffer_bytes(&file), &state, &generation, corruption) == ERR_OK) {
         reading->identity = state;
+        /* A node that has lost its identity writes such a state at its start. Its log has the old ID. */
+        if (state.cluster_id == 0) reading->identity.log_id = 0;
         reading->is_recovering = state.recovering;
         reading->is_only_suspected = state.suspected;
     } else {

@@ -114,7 +114,7 @@ class DoctorTest(e2e.TestCase):
         code, text = self.doctor()
         has_majority = len(self.nodes) - len(truth.cut_off) > len(self.nodes) // 2
         full = [node for node in truth.full if has_majority and node not in truth.cut_off]
-        names_full_disks = all(re.search(rf"The disks? of [^.]*{node.name}", text) for node in full)
+        names_full_disks = all(re.search(rf"The disks? of [^.]*{node.name}[^.]* (full|free)\b", text) for node in full)
         stops_writes = has_majority and len(self.nodes) - len(truth.cut_off) - len(full) <= len(self.nodes) // 2
 
         if truth.cut_off or knows_full_disks:

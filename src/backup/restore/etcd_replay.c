@@ -111,14 +111,13 @@ static enum etcd_verdict read_role_change(const struct etcd_replay *replay,
         return ETCD_ACCEPTS;
     case REQUEST(AUTH_ROLE_GRANT_PERMISSION):
         return read_permission_grant(replay, request->auth_role_grant_permission, out);
-    case REQUEST(AUTH_ROLE_REVOKE_PERMISSION):
+    default:
+        CHECK(request->request_case == REQUEST(AUTH_ROLE_REVOKE_PERMISSION));
         *out = (struct users_change){ROLE_REVOKE, .name = proto_bytes(request->auth_role_revoke_permission->role)};
         out->permission.key = proto_bytes(request->auth_role_revoke_permission->key);
         out->permission.range_end = proto_bytes(request->auth_role_revoke_permission->range_end);
         /* The import may have left this very permission out. */
         return replay->facts.has_redundant_permission ? ETCD_UNCERTAIN : ETCD_ACCEPTS;
-    default:
-        CHECK(false);
     }
 }
 

@@ -2,7 +2,6 @@
 
 #include <sys/param.h>
 
-#include "base/check.h"
 #include "kv/permissions.h"
 #include "kv/quota.h"
 #include "store/store_leases.h"
@@ -89,9 +88,9 @@ static enum etcd_verdict judge_op_access(const struct etcd_rules_input *input, c
     case TXN_DELETE:
         return judge_delete_access(input, &op->delete);
     case TXN_NESTED:
-        return in_some_releases(judge_txn_access(input, &op->nested));
+        break;
     }
-    CHECK(false);
+    return in_some_releases(judge_txn_access(input, &op->nested));
 }
 
 static enum etcd_verdict judge_txn_access(const struct etcd_rules_input *input, const struct txn *txn)

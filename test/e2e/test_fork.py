@@ -131,6 +131,26 @@ class ForkTest(e2e.TestCase):
         self.assertIn("installed a snapshot", added.log())
         self.assert_value(added, "kept")
 
+    def test_a_node_that_joins_does_not_load_a_snapshot_of_the_other_side(self):
+        survivor, old, other = self.begin()
+        survivor.stop()
+        for _ in range(60):
+            self.put(old, "abandoned")
+        self.assertEqual(old.request("POST", "/v1/snapshot").status, 200)
+        old.kill()
+        other.kill()
+        survivor.flags.append("--force-new-cluster")
+        self.start_until(survivor, ALONE)
+        self.put(survivor, "fork")
+
+        # The snapshots outlive the data directory if they are on another disk, with --snapshot-path.
+        snapshots = (old.data / "snapshot").rename(old.directory / "snapshots")
+        old.wipe()
+        self.machines.join(old, old.name, [survivor], f"--snapshot-path={snapshots}")
+        wait_for_members([survivor, old])
+        self.assert_value(old, "fork")
+        self.assertTrue(list(snapshots.glob("*.snap.incomplete-1")))
+
     def test_a_wiped_node_with_the_flag_joins_and_does_not_fork_later(self):
         wiped, *_ = nodes = self.begin()
         wiped.kill()

@@ -1,9 +1,12 @@
 #include "replog/join/membership.h"
 
 #include "base/check.h"
+#include "base/mem.h"
 #include "base/probe.h"
 #include "base/random.h"
 #include "base/release.h"
+#include "replog/files/disk_tools.h"
+#include "replog/files/snapshot_format.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -529,6 +532,55 @@ static const struct configured_member *find_own_entry(const struct membership *m
     return self;
 }
 
+struct leftover_snapshots {
+    char **paths;
+    size_t count, capacity;
+    const char *directory;
+};
+
+static void collect_leftover_snapshot(void *user, const char *name)
+{
+    struct leftover_snapshots *found = user;
+    uint64_t epoch;
+    if (!snapshot_name_parse(name, &epoch) && strcmp(name, "metadata") != 0) return;
+    MEM_APPEND(found->paths, found->count, found->capacity, path_join(found->directory, name));
+}
+
+/*
+ * A node that enters a cluster starts a new log, and must not build it on a snapshot that it had before. That snapshot
+ * may be from the other side of a fork, which has the same cluster ID. The node would then serve the other side's data,
+ * and confirm all entries up to the snapshot's index without having them.
+ */
+static enum error quarantine_leftover_snapshots(const struct membership *membership, char text[static ERROR_TEXT_BYTES])
+{
+    struct disk *disk = membership->ports->disk;
+    struct leftover_snapshots found = {.directory = membership->config->snapshot_directory};
+    enum error error = disk_list(disk, found.directory, collect_leftover_snapshot, &found);
+    for (size_t i = 0; i < found.count; i++) {
+        char *quarantined = NULL;
+        if (error == ERR_OK) error = disk_quarantine(disk, found.paths[i], "incomplete", &quarantined);
+        if (error == ERR_OK) {
+            logger_warn(membership->ports->logger,
+                        "quarantined a snapshot file from before this node lost its identity", "file=%s", quarantined);
+        }
+        mem_free(quarantined);
+        mem_free(found.paths[i]);
+    }
+    mem_free(found.paths);
+
+    if (error == ERR_OK) error = disk_sync_directory(disk, found.directory);
+    return error == ERR_OK ? ERR_OK : error_format(text, error, "%s", disk->error_text);
+}
+
+/* Saves the state with which this node has entered its cluster. */
+static enum error save_entered_state(const struct membership *membership, char text[static ERROR_TEXT_BYTES])
+{
+    /* Only a node that has found data files at its first start lacks a nonce (recovery/startup_recovery.c). */
+    enum error error =
+        membership->state->bootstrap_nonce == 0 ? quarantine_leftover_snapshots(membership, text) : ERR_OK;
+    return error == ERR_OK ? state_file_save_now(membership->state_file, membership->state, text) : error;
+}
+
 static enum error try_to_join(struct membership *membership, char text[static ERROR_TEXT_BYTES])
 {
     struct raft_state *state = membership->state;
@@ -549,7 +601,7 @@ static enum error try_to_join(struct membership *membership, char text[static ER
     PROBE(MEMBER_JOINED);
     logger_info(membership->ports->logger, "joined the cluster", "cluster_id=%016" PRIx64 " member=%016" PRIx64,
                 state->cluster_id, state->member);
-    return state_file_save_now(membership->state_file, state, text);
+    return save_entered_state(membership, text);
 }
 
 /* Makes this node request to join, under a new ID. This happens if the cluster was bootstrapped without the node, or has
@@ -607,7 +659,7 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
     raft_state_record_initial_members(&membership->members, state);
     state->recovering = decision.wiped;
     state->no_vote_before_term = decision.wiped ? 1 : 0;
-    enum error error = state_file_save_now(membership->state_file, state, text);
+    enum error error = save_entered_state(membership, text);
     if (error != ERR_OK) return error;
     if (decision.wiped) {
         PROBE(WIPED_MEMBER_JOINED);

@@ -124,9 +124,9 @@ void membership_contacts(const struct membership *membership, struct configurati
 
 /*
  * Bootstraps or joins the cluster if enough peers are known; otherwise does nothing. Once it has succeeded,
- * state->cluster_id is nonzero and saved to disk.
+ * state->cluster_id is nonzero and saved to disk, and any snapshots from before are quarantined.
  *
- * Errors, described in `text`, are those of state_file_save_now.
+ * Errors, described in `text`, are those of state_file_save_now and of the disk.
  */
 enum error membership_bootstrap_or_join(struct membership *membership, char text[static ERROR_TEXT_BYTES]);
 

@@ -19,6 +19,10 @@
  * 2. The same configuration is appended to the log, as an entry that also makes the revision jump. If a crash loses the
  *    entry, the next start finds a configuration that its log lacks, and repeats this step.
  *
+ * Snapshots from before the fork stay in use, so a snapshot's fork ID doesn't tell whether it belongs to this history.
+ * Instead, a node that joins sets its old snapshots aside (join/membership.c), and a configuration that the fork has
+ * dropped is never taken from one (core/replog_snapshot.c).
+ *
  * A FORGOTTEN FLAG
  *
  * Operators leave --force-new-cluster in their unit files, where it would remove all members at each restart. So the

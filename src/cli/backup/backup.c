@@ -281,13 +281,29 @@ static int write_etcd_snapshot(struct etcd_db_writer *writer, struct disk *sourc
     return written && new_file_append(file, bytes_of(digest, sizeof digest)) ? CLI_OK : CLI_FAILED;
 }
 
-/* Converts the backup just written at backup->path to etcd's snapshot format. */
+/* Converts a backup to etcd's snapshot format. `user` is its path. */
 static int write_as_etcd(void *user, struct new_file *file)
 {
-    const struct backup *backup = user;
-    struct etcd_db_writer *writer = etcd_db_writer_new(backup->path);
+    struct etcd_db_writer *writer = etcd_db_writer_new(user);
     int exit_code = write_etcd_snapshot(writer, file->disk, file);
     etcd_db_writer_free(writer);
+    return exit_code;
+}
+
+/* Saves what `write` produces, which is in Coracle's format. A failed conversion leaves an older file at the path as it
+   was. */
+static int save_in_format(struct backup *backup, new_file_writer *write, bool as_etcd)
+{
+    bool json = backup->run->remote.json;
+    if (!as_etcd) return new_file_create(backup->path, json, write, backup);
+
+    char *unconverted = mem_format("%s.unconverted-%ld", backup->path, (long)getpid());
+    int exit_code = new_file_create(unconverted, json, write, backup);
+    if (exit_code == CLI_OK) {
+        exit_code = new_file_create(backup->path, json, write_as_etcd, unconverted);
+        unlink(unconverted);
+    }
+    mem_free(unconverted);
     return exit_code;
 }
 
@@ -330,9 +346,8 @@ static int save_files(struct backup *backup, bool as_etcd)
             reject_witness(json, "these files belong to a witness, whose snapshot may be very old; stop it and use "
                                  "--data-dir, so that its log is saved too");
     } else {
-        exit_code = new_file_create(backup->path, json, write_files, backup);
+        exit_code = save_in_format(backup, write_files, as_etcd);
     }
-    if (exit_code == CLI_OK && as_etcd) exit_code = new_file_create(backup->path, json, write_as_etcd, backup);
     if (exit_code == CLI_OK && backup->has_only_snapshot) {
         fputs("coracle: warning: saved without the writes after the node's newest snapshot; omit --data-dir to include "
               "them\n",
@@ -385,9 +400,7 @@ static int write_etcd_files(void *user, struct new_file *file)
 static int save_etcd_files(struct backup *backup, bool as_etcd)
 {
     if (backup->allows_corrupt) return cli_fail(CLI_USAGE, "--allow-corrupt can't read the data of an etcd");
-    bool json = backup->run->remote.json;
-    int exit_code = new_file_create(backup->path, json, write_etcd_files, backup);
-    return exit_code == CLI_OK && as_etcd ? new_file_create(backup->path, json, write_as_etcd, backup) : exit_code;
+    return save_in_format(backup, write_etcd_files, as_etcd);
 }
 
 /* ---- from an archive ---- */

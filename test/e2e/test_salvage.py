@@ -384,6 +384,9 @@ class MemberTest(e2e.TestCase):
         self.assertIn("its end is unknown", e2e.coracle("debug", "log", behind.data_dir).stderr)
         self.assertNotEqual(self.backup(behind).returncode, 0)
 
+        (behind.data / "snapshot/metadata").write_bytes(b"x" * 16384)
+        self.assert_reports_loss(behind, "log: entries after")
+
     def test_a_start_without_an_identity_leaves_the_log_readable(self):
         leader, member, _ = self.start()
         self.assertEqual(member.request("POST", "/v1/snapshot").status, 200)
@@ -435,7 +438,18 @@ class MemberTest(e2e.TestCase):
             self.assertEqual(member.request("POST", "/v3/kv/put", {"key": "a2V5", "lease": lease}).status, 200)
         member.kill()
         segment.write_bytes(segment.read_bytes().replace(b"lease-id", b"xxxxxxxx", 1))
-        self.assert_reports_loss(member, r"log: later changes .* now fail: 5 \(the first is entry \d+: lease not found\)")
+        self.assert_reports_loss(member, r"log: later changes .* aren't saved: 5 \(the first is entry \d+: lease not found\)")
+
+    def test_the_loss_of_an_entry_may_have_left_authentication_off(self):
+        member, *_ = self.start()
+        for path, body in ("user/add", {"name": "root", "password": "secret"}), ("user/grant", {"user": "root", "role": "root"}):
+            self.assertEqual(member.request("POST", f"/v3/auth/{path}", body).status, 200)
+        self.put(member, "lost-key", 1)
+        self.put(member, "later", 1)
+        member.kill()
+        (segment,) = (path for path in member.data.glob("log/*.seg") if b"lost-key" in path.read_bytes())
+        segment.write_bytes(segment.read_bytes().replace(b"lost-key", b"xxxxxxxx"))
+        self.assert_reports_loss(member, "log: possibly `auth enable`")
 
     def test_a_corrupt_header_of_the_snapshot_costs_the_history(self):
         leader, *_ = self.start({"log-tail-bytes": 0})
@@ -460,7 +474,9 @@ class MemberTest(e2e.TestCase):
         leader.kill()
         leader.wipe()
         self.assertEqual(e2e.coracle("restore", self.saved, *leader.command()[2:]).returncode, 0)
+        self.saved.write_text("an older backup")
         done = self.backup(leader, "--format=etcd")
+        self.assertEqual([path.read_text() for path in self.saved.parent.iterdir()], ["an older backup"])
         self.assertEqual(done.returncode, 1, done)
         self.assertIn("revisions haven't jumped ahead yet", done.stderr)
 

@@ -137,7 +137,8 @@ struct snapshot_search {
     const char *directory;
     const struct observer *observer;
     struct snapshot_metadata metadata; /* epoch is 0 if the metadata can't be read */
-    uint64_t cluster_id;               /* 0 if unknown */
+    bool is_metadata_corrupt;
+    uint64_t cluster_id; /* 0 if unknown */
     struct found_snapshot *intact, *corrupt;
 };
 
@@ -147,9 +148,11 @@ static void read_snapshot_metadata(struct snapshot_search *search)
     struct buffer file = {0};
     uint64_t generation;
     char corruption[SLOT_CORRUPTION_BYTES];
-    slots_file_read(search->disk, path, &file);
-    if (snapshot_metadata_decode(buffer_bytes(&file), &search->metadata, &generation, corruption) != ERR_OK)
+    bool exists = slots_file_read(search->disk, path, &file) != ERR_NO_FILE;
+    if (snapshot_metadata_decode(buffer_bytes(&file), &search->metadata, &generation, corruption) != ERR_OK) {
         search->metadata.epoch = 0;
+        search->is_metadata_corrupt = exists;
+    }
     buffer_free(&file);
     mem_free(path);
 }
@@ -549,7 +552,7 @@ static void scanned_log_on_commit(void *user, raft_index commit, uint64_t uncomp
     log->commit = commit;
 }
 
-/* Returns true if a snapshot that can't be used had entries that the scanned log lacks. A member that has got its
+/* Returns true if a snapshot that can't be used may have had entries that the scanned log lacks. A member that has got its
    snapshot from the leader can have such a log, without any gap in it. */
 static bool log_ends_before_snapshot(const struct node_data_reader *reading)
 {
@@ -557,6 +560,7 @@ static bool log_ends_before_snapshot(const struct node_data_reader *reading)
     read_snapshot_metadata(&search);
     const struct snapshot_metadata *snapshot = &search.metadata;
     const struct wal_scan_result *scan = &reading->scanned.result;
+    if (search.is_metadata_corrupt) return reading->scanned.base_index == 0; /* there was one, up to an unknown index */
     return snapshot->epoch > 0 &&
            incarnation_log_is_newer(snapshot->term, snapshot->index, scan->last_term, scan->last_index);
 }
@@ -893,11 +897,15 @@ static void replay_log(struct node_data_reader *reading)
 
     if (reading->rejected_count > 0) {
         buffer_append_format(&report->missing,
-                             "log: later changes that may have depended on what is missing, and now fail: %" PRIu64
+                             "log: later changes that fail without the missing data, and aren't saved: %" PRIu64
                              " (the first is entry %" PRIu64 ": %s)\n",
                              reading->rejected_count, reading->first_rejected_index,
                              error_text(reading->first_rejection));
     }
+    offline_log_revision(&reading->log); /* applies pending entries */
+    const struct users *users = kv_users(reading->log.kv);
+    if (report->entries_lost > 0 && users_root(users) != 0 && !users->enabled)
+        buffer_append_string(&report->missing, "log: possibly `auth enable`; authentication is off in this backup\n");
     if (reading->is_recovering && !reading->is_only_suspected) {
         buffer_append_string(&report->missing,
                              "log: entries that this member had lost, and hadn't fetched from the others yet\n");

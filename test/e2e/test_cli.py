@@ -373,6 +373,7 @@ class KeysTest(CommandLine):
         self.run_ok("put", "late", "v")
         keys = int(self.run_ok("get", "", "--prefix", "--count-only"))
         self.assertIn(f"keys {keys - 1} ", self.run_ok("backup", work_dir / "saved", data))
+        self.assertIn("without the writes after", e2e.coracle("backup", work_dir / "saved", data, "--json").stderr)
         saved = self.run_ok("backup", work_dir / "saved", "--format=etcd")
         self.assertEqual(node.stop(), 0)
         self.run_ok("backup", work_dir / "saved", data)

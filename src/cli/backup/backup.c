@@ -101,6 +101,7 @@ int snapshot_save(struct session *session, bool json, const char *path, bool as_
 /* The maximum number of attempts to read a node's newest snapshot. An attempt fails if the running node replaces the
    snapshot file after we have read its name from the snapshot metadata, but before we open it. */
 #define ATTEMPTS 5
+#define ONLY_SNAPSHOT_TEXT "without the writes after the node's newest snapshot; omit --data-dir to include them"
 
 /* The node settings that locate its files. */
 enum node_path { DATA_DIR, SETTINGS_FILE, LOG, LOG_METADATA, RAFT_STATE, SNAPSHOTS, NODE_PATH_COUNT };
@@ -190,6 +191,7 @@ static int check_backup_file(const struct backup *backup)
     printf("  keys %" PRIu64 "   revision %" PRId64 "   index %" PRIu64 "   term %" PRIu64 "\n", summary.key_count,
            summary.header.position, summary.header.index, summary.header.term);
     if (summary.lacks_users) puts("  without users and roles; saving them requires the root role");
+    if (backup->has_only_snapshot) puts("  " ONLY_SNAPSHOT_TEXT);
     if (backup->report.commit_index < backup->report.last_index) {
         printf("  possibly uncommitted: entries after index %" PRIu64
                " may be writes that were never acknowledged, or that the other nodes have overwritten\n",
@@ -348,11 +350,9 @@ static int save_files(struct backup *backup, bool as_etcd)
     } else {
         exit_code = save_in_format(backup, write_files, as_etcd);
     }
-    if (exit_code == CLI_OK && backup->has_only_snapshot) {
-        fputs("coracle: warning: saved without the writes after the node's newest snapshot; omit --data-dir to include "
-              "them\n",
-              stderr);
-    }
+    bool prints_summary = !json && !new_file_is_stdout(backup->path);
+    if (exit_code == CLI_OK && backup->has_only_snapshot && !prints_summary)
+        fputs("coracle: warning: saved " ONLY_SNAPSHOT_TEXT "\n", stderr);
     if (lock >= 0) close(lock);
     return exit_code;
 }

@@ -144,6 +144,9 @@ TEST_WITH(blocks_keep_their_content_and_are_counted_wherever_they_move, begin, e
         if (step % 100 == 0) shortage = (enum mem_shortage)random_below(&random, MEM_EXHAUSTED + 1);
         if (step % 1000 == 0) committed_bytes_max = random_below(&random, RANGE_BYTES);
         size_t i = random_below(&random, BLOCK_COUNT), size = random_below(&random, 2u << random_below(&random, 21));
+#ifdef __SANITIZE_THREAD__
+        if (size == 0) size = 1; /* it says that an empty block has one usable byte, but reports a read of that byte */
+#endif
         assert_filled(blocks[i], sizes[i], (uint8_t)i);
         if (random_chance(&random, 500)) {
             blocks[i] = mem_realloc(blocks[i], size);

@@ -192,7 +192,8 @@ class CatchingUpTest(e2e.TestCase):
         self.assertTrue(result["canceled"], result)
         self.assertNotIn("events", result)
         self.assertEqual(send(late, None, "GET", LOCAL_READ).status, 401)
-        self.assertGreater(send(late, ROOT, "GET", "/v1/cluster").json()["first_index"], last_index + 10)
+        late.user = ROOT
+        self.assertGreater(e2e.wait_until(late.cluster, "root can log in")["first_index"], last_index + 10)
 
 
 if __name__ == "__main__":

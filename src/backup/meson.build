@@ -23,6 +23,7 @@ backup_sources = files(
     'restore/etcd_data.c',
     'restore/etcd_replay.c',
     'restore/etcd_rules.c',
+    'restore/found_snapshot.c',
     'restore/node_data.c',
     'restore/offline_log.c',
     'restore/restore.c',

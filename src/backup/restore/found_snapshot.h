@@ -1,0 +1,35 @@
+/*
+ * found_snapshot.h - finds the snapshots in the directory of a stopped node, and loads one, or the readable parts of a
+ * corrupt one. No file is changed.
+ */
+#ifndef CORACLE_BACKUP_RESTORE_FOUND_SNAPSHOT_H
+#define CORACLE_BACKUP_RESTORE_FOUND_SNAPSHOT_H
+
+#include "backup/restore/snapshot_file.h"
+#include "port/disk.h"
+#include "replog/core/replog.h"
+
+struct found_snapshot {
+    char *path; /* owned; NULL if there is none */
+    struct snapshot_header header;
+    bool intact;
+};
+
+/* Reads the file that names the node's current snapshot. Fails with ERR_NO_FILE or ERR_CORRUPT_FILE, and then sets
+   `out` to all zeros. */
+enum error found_snapshot_read_metadata(struct disk *disk, const char *directory, struct snapshot_metadata *out);
+
+/* Finds the newest intact snapshot, and the newest corrupt one if that is even newer. Either may be absent. Skips the
+   snapshots of other clusters, unless `cluster_id` is 0. The caller frees both with found_snapshot_free. */
+void found_snapshot_search(struct disk *disk, const char *directory, uint64_t cluster_id,
+                           const struct observer *observer, struct found_snapshot *intact,
+                           struct found_snapshot *corrupt);
+
+/* Loads the snapshot into a replog that hasn't been booted. Appends a line to `missing` for each loss. Returns
+   ERR_CORRUPT_FILE if the snapshot is unusable. */
+enum error found_snapshot_load(struct disk *disk, const struct found_snapshot *snapshot, struct replog *replog,
+                               const struct observer *observer, struct buffer *missing);
+
+void found_snapshot_free(struct found_snapshot *snapshot);
+
+#endif

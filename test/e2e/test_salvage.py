@@ -278,6 +278,10 @@ class MemberTest(e2e.TestCase):
             for i in range(count):
                 self.assertEqual(client.put(f"{prefix}{i}", "v" * size).status, 200)
 
+    def wait_until_logged(self, node, text):
+        """Returns the segment that contains `text`. Two other members can commit an entry before this one has written it, even if it leads."""
+        return e2e.wait_until(lambda: [path for path in node.data.glob("log/*.seg") if text in path.read_bytes()], f"its log has {text}")[0]
+
     def backup(self, node, *flags):
         return e2e.coracle("backup", self.saved, f"--data-dir={node.data_dir}", *flags)
 
@@ -391,7 +395,7 @@ class MemberTest(e2e.TestCase):
         leader, member, _ = self.start()
         self.assertEqual(member.request("POST", "/v1/snapshot").status, 200)
         self.put(leader, "late", 5)
-        self.nodes.wait_until_equal()
+        self.wait_until_logged(member, b"late4")
         for node in self.nodes.nodes:
             node.kill()
         for name in "state", "log/metadata":
@@ -406,7 +410,7 @@ class MemberTest(e2e.TestCase):
     def test_an_unfinished_first_snapshot_is_no_loss(self):
         leader, behind, _ = self.start()
         self.put(leader, "early", 3)
-        self.nodes.wait_until_equal()
+        self.wait_until_logged(behind, b"early2")
         behind.kill()
         self.put(leader, "later", 30, 120_000)
         self.assertEqual(leader.request("POST", "/v1/snapshot").status, 200)
@@ -433,9 +437,11 @@ class MemberTest(e2e.TestCase):
         member, *_ = self.start()
         lease = int.from_bytes(b"lease-id", "little")
         self.assertEqual(member.request("POST", "/v3/lease/grant", {"ID": lease, "TTL": 1000}).status, 200)
-        (segment,) = (path for path in member.data.glob("log/*.seg") if b"lease-id" in path.read_bytes())
+        segment = self.wait_until_logged(member, b"lease-id")
         for _ in range(5):
             self.assertEqual(member.request("POST", "/v3/kv/put", {"key": "a2V5", "lease": lease}).status, 200)
+        self.put(member, "last", 1)
+        self.wait_until_logged(member, b"last0")
         member.kill()
         segment.write_bytes(segment.read_bytes().replace(b"lease-id", b"xxxxxxxx", 1))
         self.assert_reports_loss(member, r"log: later changes .* aren't saved: 5 \(the first is entry \d+: lease not found\)")
@@ -445,9 +451,10 @@ class MemberTest(e2e.TestCase):
         for path, body in ("user/add", {"name": "root", "password": "secret"}), ("user/grant", {"user": "root", "role": "root"}):
             self.assertEqual(member.request("POST", f"/v3/auth/{path}", body).status, 200)
         self.put(member, "lost-key", 1)
+        segment = self.wait_until_logged(member, b"lost-key")
         self.put(member, "later", 1)
+        self.wait_until_logged(member, b"later0")
         member.kill()
-        (segment,) = (path for path in member.data.glob("log/*.seg") if b"lost-key" in path.read_bytes())
         segment.write_bytes(segment.read_bytes().replace(b"lost-key", b"xxxxxxxx"))
         self.assert_reports_loss(member, "log: possibly `auth enable`")
 

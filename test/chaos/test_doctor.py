@@ -101,17 +101,18 @@ class DoctorTest(e2e.TestCase):
 
     # ---- the judge ----
 
-    def doctor(self):
-        """Returns the exit code, and the output in one line."""
+    def doctor(self, first=None):
+        """Returns the exit code, and the output in one line. Of reports that are equally severe, the doctor shows that of the first endpoint."""
         self.members.assert_alive()
-        endpoints = ",".join(node.endpoint() for node in random.sample(self.nodes, len(self.nodes)))
+        nodes = sorted(random.sample(self.nodes, len(self.nodes)), key=lambda node: node is not first)
+        endpoints = ",".join(node.endpoint() for node in nodes)
         done = e2e.coracle("doctor", f"--endpoints={endpoints}", "--timeout=3000", environment={"CORACLE_USER": ROOT})
         self.last_output = f"--endpoints={endpoints}\n{done.stdout}{done.stderr}"
         return done.returncode, " ".join((done.stdout + done.stderr).split())
 
-    def judge(self, truth, knows_full_disks):
+    def judge(self, truth, knows_full_disks, first=None):
         """Runs the doctor once. Returns True if it names each full disk that the majority can know of, and says if these stop the writes."""
-        code, text = self.doctor()
+        code, text = self.doctor(first)
         has_majority = len(self.nodes) - len(truth.cut_off) > len(self.nodes) // 2
         full = [node for node in truth.full if has_majority and node not in truth.cut_off]
         names_full_disks = all(re.search(rf"The disks? of [^.]*{node.name}[^.]* (full|free)\b", text) for node in full)
@@ -147,6 +148,9 @@ class DoctorTest(e2e.TestCase):
 
         # A member that is cut off must show at once. A full disk shows once its node has looked at it.
         self.wait_for_doctor(lambda: self.judge(truth, knows_full_disks=False), "the doctor names the full disks")
+        if truth.full:  # the other members learn of it from the node's next report, up to half a second later
+            for node in (node for node in self.nodes if node not in truth.cut_off):
+                self.wait_for_doctor(lambda node=node: self.judge(truth, knows_full_disks=True, first=node), f"{node.name} knows the full disks")
         deadline = time.monotonic() + HOLD_S
         while time.monotonic() < deadline:
             self.assertTrue(self.judge(truth, knows_full_disks=True), self.last_output)

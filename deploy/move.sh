@@ -76,7 +76,7 @@ on_all "$stop"
 echo "3. Finding the newest log"
 entries=$(last_entries)
 echo "$entries"
-[ "$(sed 's/ term=.*//' <<<"$entries" | uniq | wc -l)" = 1 ] || fail "these are members of different clusters, or of different forks"
+[ "$(awk -F ' term=' '{ print $1 }' <<<"$entries" | uniq | wc -l)" = 1 ] || fail "these are members of different clusters, or of different forks"
 newest=${entries##* }
 
 echo "4. Converting the data of $newest"

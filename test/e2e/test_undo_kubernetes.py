@@ -325,7 +325,8 @@ class VolumeTest(KubernetesCase):
         for owner in "statefulsets/shop/db", "acme.io/databases/shop/db", "acme.io/tenants/db":
             for new, form in (stored("new"), ["/registry/"]), (stored("new"), [self.prefix + CLAIM]), (None, [self.prefix + CLAIM]):
                 with self.subTest(owner=owner, new=new, form=form):
-                    self.accident({CLAIM: claim, owner: stored("owner-uid"), "namespaces/shop": stored("shop")}, {owner: new, "namespaces/shop": stored("shop")})
+                    namespace = {"namespaces/shop": stored("shop")}
+                    self.accident({CLAIM: claim, owner: stored("owner-uid")} | namespace, {owner: new} | namespace)
                     for more in [], ["--dry-run"]:
                         self.assertIn(f"{owner} doesn't return with its old UID", self.undo(*form, "--only-deleted", *more, code=1).stderr)
 
@@ -356,8 +357,9 @@ class VolumeTest(KubernetesCase):
         self.assertRegex(self.undo("/registry/", "--only-deleted", code=1).stderr, f"{scratch} is a new claim.*\n.*{owner} doesn't return")
 
     def test_the_owners_of_other_claims_and_pods_are_no_failure(self):
-        before = {"statefulsets/blog/db": stored("set-uid"), "persistentvolumeclaims/blog/data": stored("a", rest=b"set-uid"), "namespaces/shop": stored("shop")}
-        self.accident(before | {"pods/shop/job": stored("pod-uid"), CLAIM: stored("b", rest=b"pod-uid")}, {"persistentvolumeclaims/blog/data": stored("a", rest=b"set-uid")})
+        other_claim = {"persistentvolumeclaims/blog/data": stored("a", rest=b"set-uid")}
+        shop = {"namespaces/shop": stored("shop"), "pods/shop/job": stored("pod-uid"), CLAIM: stored("b", rest=b"pod-uid")}
+        self.accident({"statefulsets/blog/db": stored("set-uid")} | other_claim | shop, other_claim)
         self.undo("--namespace=shop")
 
     def test_an_unreadable_change_is_a_failure(self):

@@ -476,8 +476,12 @@ static void slow_check_draw(struct slow_check *check)
     }
 
     for (unsigned i = 0; i < cluster->node_count; i++) cluster->nodes[i].priority = 0;
-    /* A narrow or lossy link may be good enough for a follower. Then only the priorities' own pause keeps leadership away. */
-    if (check->fault.part <= SIM_SLOW_DELAY) cluster->config.member.priority_pause = TIME_NS_PER_S;
+    /* A short pause shows that health alone keeps leadership away from the victim. A narrow or lossy link may be good
+       enough for a follower, so it gets the usual pause. Mild throttling may go unnoticed for a while. Its pause is just
+       long enough that a suspended priority outlasts the fault. */
+    bool may_go_unnoticed = check->pattern == SLOW_THROTTLED && !is_very_slow(check);
+    if (check->fault.part <= SIM_SLOW_DELAY)
+        cluster->config.member.priority_pause = (may_go_unnoticed ? 5 : 1) * TIME_NS_PER_S;
     cluster->config.member.steady_time = TIME_NS_PER_S;
     if (random_chance(random, 500) && !cluster->nodes[check->victim].witness)
         cluster->nodes[check->victim].priority = 100;

@@ -44,6 +44,7 @@ replog_sources = files(
     'join/startup_verification.c',
     'log/wal.c',
     'log/wal_append.c',
+    'log/wal_chain.c',
     'log/wal_format.c',
     'log/wal_read.c',
     'log/wal_recovery.c',

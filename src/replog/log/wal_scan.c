@@ -12,208 +12,13 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "replog/log/wal_chain.h"
 
 #define HEADER_BLOCKS (WAL_SEGMENT_HEADER_BYTES / WAL_BLOCK_BYTES)
 #define ALIGNMENT_BLOCKS (WAL_BATCH_ALIGNMENT / WAL_BLOCK_BYTES)
 /* An upper bound on the number of batches in a segment. If a segment is missing, this many batch numbers are skipped,
    so that none is reused. */
 #define MISSING_SEGMENT_BATCHES ((uint64_t)1 << 20)
-
-/*
- * ---- The verified log ----
- *
- * This part tracks entries rather than blocks. The verified log starts after the base, the snapshot's last entry. A
- * batch that continues the chain of a verified entry extends the log, after truncating it if necessary. The batch's
- * first index says what it replaces, and its chain value says what precedes it. So a valid batch vouches for the entire
- * log as of its writing, even if earlier blocks are corrupt.
- *
- *          base        anchor                      last
- *      ──────┤ … committed ├─── may be replaced ─────┤
- *
- * The anchor is the last entry that can't change: initially the base, later the last committed entry. Chain values
- * below it are discarded, so a batch that starts at or below the anchor can't be checked where it starts. Such batches
- * are followed as a side branch, which must match the anchor when it gets there. A side branch with another term at the
- * base's index was superseded by an installed snapshot, as was everything that continues it.
- */
-
-struct wal_chain_link {
-    raft_term term;
-    uint32_t chain;
-};
-
-/* Where the most recently scanned batch or segment header ended: on the verified log, or on one of two kinds of side
-   branch (see "The verified log" above). */
-enum wal_chain_branch { BRANCH_VERIFIED, BRANCH_BELOW_ANCHOR, BRANCH_SUPERSEDED };
-
-struct wal_chain {
-    struct log_position base;
-    struct log_position anchor;
-    struct log_position last;
-    enum wal_chain_branch branch;
-    struct log_position side;     /* the last entry of the side branch; unused if `branch` is BRANCH_VERIFIED */
-    struct wal_chain_link *links; /* one for each entry in (anchor, last], starting at links[links_begin] */
-    size_t links_begin;
-    size_t links_end;
-    size_t links_capacity;
-};
-
-enum wal_chain_verdict {
-    CHAIN_APPENDS,   /* follows the last verified entry */
-    CHAIN_TRUNCATES, /* follows an earlier verified entry, and replaces the later ones */
-    /* The batch or header precedes the anchor, or was superseded by a snapshot. It is ignored, and doesn't indicate
-       lost entries. */
-    CHAIN_SIDE_BRANCH,
-    CHAIN_REJECTED,
-};
-
-/* Returns the term and chain value of entry `index` in the verified log. `index` must be between anchor.index and
-   last.index, inclusive. */
-static struct log_position chain_position_at(const struct wal_chain *log_chain, raft_index index)
-{
-    CHECK(index >= log_chain->anchor.index && index <= log_chain->last.index);
-    if (index == log_chain->anchor.index) return log_chain->anchor;
-    const struct wal_chain_link *link =
-        &log_chain->links[log_chain->links_begin + (index - log_chain->anchor.index - 1)];
-    return (struct log_position){.index = index, .term = link->term, .chain = link->chain};
-}
-
-/* Truncates the verified log after `index`, which must be in [anchor, last]. */
-static void chain_truncate_after(struct wal_chain *log_chain, raft_index index)
-{
-    log_chain->last = chain_position_at(log_chain, index);
-    log_chain->links_end = log_chain->links_begin + (index - log_chain->anchor.index);
-}
-
-static void chain_append_entry(struct wal_chain *log_chain, const struct entry *entry)
-{
-    CHECK(entry_index(entry) == log_chain->last.index + 1);
-    size_t count = log_chain->links_end - log_chain->links_begin;
-    if (log_chain->links_end == log_chain->links_capacity && log_chain->links_begin > count) {
-        memcpy(log_chain->links, log_chain->links + log_chain->links_begin, count * sizeof *log_chain->links);
-        log_chain->links_begin = 0;
-        log_chain->links_end = count;
-    }
-    MEM_GROW(log_chain->links, log_chain->links_end, log_chain->links_capacity);
-    log_chain->links[log_chain->links_end++] =
-        (struct wal_chain_link){.term = entry_term(entry), .chain = entry_chain(entry)};
-    log_chain->last = (struct log_position){entry_index(entry), entry_term(entry), entry_chain(entry)};
-}
-
-static void raise_anchor(struct wal_chain *log_chain, raft_index commit)
-{
-    raft_index index = commit < log_chain->last.index ? commit : log_chain->last.index;
-    if (index <= log_chain->anchor.index) return;
-    struct log_position anchor = chain_position_at(log_chain, index);
-    log_chain->links_begin += index - log_chain->anchor.index;
-    log_chain->anchor = anchor;
-}
-
-static bool continues_side_branch(const struct wal_chain *log_chain, raft_index previous)
-{
-    return log_chain->branch == BRANCH_SUPERSEDED && log_chain->side.index == previous;
-}
-
-/* Checks how a segment header connects to the verified log. A header alone never truncates the log. On rejection, sets
-   *reason to a static string. */
-static enum wal_chain_verdict wal_chain_check_header(struct wal_chain *log_chain,
-                                                     const struct wal_segment_header *header, const char **reason)
-{
-    struct log_position previous = {header->first_index - 1, header->previous_term, header->previous_chain};
-    if (previous.index < log_chain->anchor.index) {
-        log_chain->branch = BRANCH_BELOW_ANCHOR;
-        log_chain->side = previous;
-        return CHAIN_SIDE_BRANCH;
-    }
-    if (previous.index <= log_chain->last.index) {
-        struct log_position ours = chain_position_at(log_chain, previous.index);
-        if (ours.term == previous.term && ours.chain == previous.chain) {
-            if (previous.index != log_chain->last.index) return CHAIN_TRUNCATES;
-            log_chain->branch = BRANCH_VERIFIED;
-            return CHAIN_APPENDS;
-        }
-    }
-    if (continues_side_branch(log_chain, previous.index) && log_chain->side.term == previous.term &&
-        log_chain->side.chain == previous.chain) {
-        return CHAIN_SIDE_BRANCH;
-    }
-    *reason = previous.index > log_chain->last.index ? "preceding entries are missing"
-                                                     : "its chain checksum doesn't match the preceding entry";
-    return CHAIN_REJECTED;
-}
-
-static void advance_side_branch(struct wal_chain *log_chain, enum wal_chain_branch branch,
-                                const struct wal_batch *batch)
-{
-    const struct entry *last = batch->entries[batch->entry_count - 1];
-    log_chain->branch = branch;
-    log_chain->side = (struct log_position){entry_index(last), entry_term(last), entry_chain(last)};
-}
-
-/* Appends the batch's entries, except the first `skip`, to the verified log, which must end directly before them. */
-static void chain_append_batch(struct wal_chain *log_chain, const struct wal_batch *batch, uint32_t skip)
-{
-    for (uint32_t i = skip; i < batch->entry_count; i++) chain_append_entry(log_chain, batch->entries[i]);
-    log_chain->branch = BRANCH_VERIFIED;
-    raise_anchor(log_chain, batch->commit);
-}
-
-/* Applies a batch to the verified log. After CHAIN_APPENDS or CHAIN_TRUNCATES, the log ends with this batch. */
-static enum wal_chain_verdict wal_chain_apply_batch(struct wal_chain *log_chain, const struct wal_batch *batch,
-                                                    const char **reason)
-{
-    const struct entry *first = batch->entries[0];
-    raft_index previous = batch->first_index - 1;
-    struct log_position *anchor = &log_chain->anchor;
-
-    if (previous >= anchor->index) {
-        if (previous <= log_chain->last.index) {
-            struct log_position ours = chain_position_at(log_chain, previous);
-            if (entry_follows(first, ours.chain) && entry_term(first) >= ours.term) {
-                bool truncates = previous < log_chain->last.index;
-                chain_truncate_after(log_chain, previous);
-                chain_append_batch(log_chain, batch, 0);
-                return truncates ? CHAIN_TRUNCATES : CHAIN_APPENDS;
-            }
-        }
-        if (continues_side_branch(log_chain, previous) && entry_follows(first, log_chain->side.chain)) {
-            advance_side_branch(log_chain, BRANCH_SUPERSEDED, batch);
-            return CHAIN_SIDE_BRANCH;
-        }
-        *reason = previous > log_chain->last.index ? "preceding entries are missing"
-                                                   : "its chain checksum doesn't match the preceding entry";
-        return CHAIN_REJECTED;
-    }
-
-    if (log_chain->branch != BRANCH_VERIFIED && log_chain->side.index == previous &&
-        !entry_follows(first, log_chain->side.chain)) {
-        *reason = "its chain checksum doesn't match the preceding entry";
-        return CHAIN_REJECTED;
-    }
-    if (batch->last_index < anchor->index) {
-        advance_side_branch(log_chain, BRANCH_BELOW_ANCHOR, batch);
-        return CHAIN_SIDE_BRANCH;
-    }
-    const struct entry *ours = batch->entries[anchor->index - batch->first_index];
-    if (entry_term(ours) == anchor->term && entry_chain(ours) == anchor->chain) {
-        bool truncates = anchor->index < log_chain->last.index;
-        if (truncates && batch->last_index == anchor->index) {
-            /* The batch ends exactly at the anchor (the last committed entry), so it doesn't replace the verified
-               entries after the anchor. */
-            advance_side_branch(log_chain, BRANCH_BELOW_ANCHOR, batch);
-            return CHAIN_SIDE_BRANCH;
-        }
-        chain_truncate_after(log_chain, anchor->index);
-        chain_append_batch(log_chain, batch, (uint32_t)(anchor->index - batch->first_index) + 1);
-        return truncates ? CHAIN_TRUNCATES : CHAIN_APPENDS;
-    }
-    if (log_chain->last.index == log_chain->base.index && entry_term(ours) != anchor->term) {
-        advance_side_branch(log_chain, BRANCH_SUPERSEDED, batch);
-        return CHAIN_SIDE_BRANCH;
-    }
-    *reason = log_chain->last.index == log_chain->base.index ? "it conflicts with the snapshot"
-                                                             : "it conflicts with committed entries";
-    return CHAIN_REJECTED;
-}
 
 /* ---- The scan ---- */
 
@@ -332,15 +137,14 @@ struct wal_scan *wal_scan_new(uint64_t log_id, raft_index base_index, raft_term 
     struct wal_scan *scan = mem_alloc_zero(sizeof *scan);
     scan->log_id = log_id;
     scan->next_number = 1;
-    struct log_position base = {base_index, base_term, base_chain};
-    scan->log_chain = (struct wal_chain){.base = base, .anchor = base, .last = base};
+    wal_chain_init(&scan->log_chain, (struct log_position){base_index, base_term, base_chain});
     return scan;
 }
 
 void wal_scan_free(struct wal_scan *scan)
 {
     if (scan == NULL) return;
-    mem_free(scan->log_chain.links);
+    wal_chain_free(&scan->log_chain);
     wal_batch_free(&scan->batch);
     buffer_free(&scan->content);
     buffer_free(&scan->text);

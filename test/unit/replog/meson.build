@@ -46,6 +46,7 @@ replog_tests = [
     'slots',
     'slow_members',
     'snapshot_format',
+    'snapshot_stats',
     'snapshot_store',
     'snapshot_transfer',
     'snapshots_while_serving',

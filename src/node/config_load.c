@@ -44,10 +44,8 @@ static void record_given_settings(struct config *config)
 /* ---- flags ---- */
 
 /* The number of flags that aren't settings, such as --check and --version. */
-#define REQUEST_COUNT 5u
+#define REQUEST_COUNT 4u
 #define FLAG_COUNT (REQUEST_COUNT + settings_count)
-
-#define INSTEAD_OF_FORCE_START "if the quorum is lost, start the node without it, and run `coracle recover`"
 
 /* Returns the word that stands for the setting's value in --help, or NULL for a switch. */
 static const char *placeholder(const struct setting *setting)
@@ -76,7 +74,6 @@ static struct option_row *build_flag_rows(struct config *config, struct flag_val
         OPT_SWITCH("check", &config->check,
                    "Validate the settings, the cluster configuration and the paths, and exit."),
         OPT_SWITCH("version", &config->version, NULL),
-        OPT_REMOVED("force-start", INSTEAD_OF_FORCE_START),
     };
     struct option_row *rows = mem_alloc(FLAG_COUNT * sizeof *rows);
     memcpy(rows, requests, sizeof requests);
@@ -146,9 +143,6 @@ static bool is_service_link(struct config *config, const struct setting *setting
 
 static void config_apply_environment(struct config *config, char *const *environment, struct buffer *problems)
 {
-    if (environment_get(environment, "CORACLE_FORCE_START") != NULL)
-        config_add_problem(problems, "CORACLE_FORCE_START: this setting was removed; " INSTEAD_OF_FORCE_START);
-
     const char *in_k8s = environment_get(environment, "RUNNING_IN_K8S_ENV");
     if (in_k8s != NULL) {
         if (strcmp(in_k8s, "true") == 0 || strcmp(in_k8s, "1") == 0) {
@@ -204,14 +198,6 @@ static const char *expected_json_type(enum setting_kind kind)
 static void config_apply_field(struct config *config, const char *file, const char *field, const json_t *value,
                                struct buffer *problems)
 {
-    if (strcmp(field, "force_start") == 0) {
-        /* A file that release 0.7 has printed with --print-config has this field, and must not stop an upgrade. */
-        if (!json_is_false(value))
-            config_add_problem(problems, "force_start: this setting was removed (in %s); " INSTEAD_OF_FORCE_START,
-                               file);
-        return;
-    }
-
     const struct setting *setting = settings_find_field(field);
     if (setting == NULL) {
         const char *nearest = settings_nearest_field(field);

@@ -205,14 +205,6 @@ TEST(a_kubernetes_service_link_is_no_port)
     config_free(&config);
 }
 
-TEST(a_removed_setting_may_stay_in_the_file_if_it_is_off)
-{
-    own_directory_write("c.json", "{\"node_id\": \"a\", \"force_start\": false}");
-    struct config config;
-    load_good(&config, "--config-file=c.json", "");
-    config_free(&config);
-}
-
 TEST(flags_accept_values_in_both_forms)
 {
     struct config config;
@@ -330,15 +322,6 @@ static const struct bad_case bad_cases[] = {
      "cluster_mode: is neither true nor false (\"perhaps\", from RUNNING_IN_K8S_ENV); give true or false\n"},
     {"--id=a\n--force-new-cluster=yes", "", NULL,
      "force_new_cluster: is neither true nor false (yes, from --force-new-cluster); give true or false\n"},
-    {"--id=a\n--force-start", "", NULL,
-     "--force-start: this flag was removed; "
-     "if the quorum is lost, start the node without it, and run `coracle recover`\n"},
-    {"--id=a", "CORACLE_FORCE_START=true", NULL,
-     "CORACLE_FORCE_START: this setting was removed; "
-     "if the quorum is lost, start the node without it, and run `coracle recover`\n"},
-    {"--id=a\n--config-file=c.json", "", "{\"force_start\": true}",
-     "force_start: this setting was removed (in c.json); "
-     "if the quorum is lost, start the node without it, and run `coracle recover`\n"},
     {"--id=a\n--max-request-bytes=65MiB", "", NULL,
      "max_request_bytes: is out of range (65MiB, from --max-request-bytes); give bytes, KiB, MiB or GiB, from 1KiB to "
      "64MiB\n"},

@@ -438,6 +438,14 @@ bool configuration_has_removed(const struct configuration *members, member_id id
     return false;
 }
 
+bool configuration_is_freshly_restored(const struct configuration *members)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (!public_key_is_none(&members->items[i].key)) return false;
+    }
+    return members->policy == ADMISSION_UNDECIDED;
+}
+
 void configuration_forget_removal(struct configuration *members, member_id id)
 {
     uint32_t kept = 0;

@@ -214,6 +214,9 @@ bool configuration_has_removed(const struct configuration *members, member_id id
 /* Takes a member off the list of removed ones, if it is there. */
 void configuration_forget_removal(struct configuration *members, member_id id);
 
+/* Returns true if the configuration is still exactly as a restore wrote it, with no member's key and no policy. */
+bool configuration_is_freshly_restored(const struct configuration *members);
+
 /* Draws another fork_id, which always differs from the present one. */
 void configuration_fork(struct configuration *members, uint64_t random);
 

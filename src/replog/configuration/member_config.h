@@ -65,6 +65,8 @@ struct member_config {
     const struct private_key *secret; /* derived from the cluster secret */
     const struct join_token *token;
     bool only_nodes_connect; /* TLS admits only the cluster's nodes, by the name or host in their certificates */
+    /* Admit no node by its address, whatever the cluster's policy. Any machine on the network might have taken it. */
+    bool distrusts_addresses;
     /* Both make the member start as a fork (recovery/fork.h). The first is the operator's setting, which acts only once.
        The second is set for one start, after member_wants_fork. */
     bool force_new_cluster, fork_requested;

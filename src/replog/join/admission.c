@@ -207,7 +207,7 @@ static struct admission_decision decide_by_credentials(const struct admission_ru
 
     if (removed != 0) return (struct admission_decision){.member = removed, .error = ERR_REMOVED};
 
-    if (!rules->stale && !token.has_expired) {
+    if (!rules->stale && !rules->distrusts_addresses && !token.has_expired) {
         struct admission_decision decision = decide_by_address(rules, evidence, claim);
         if (decision.credential != NOT_ADMITTED) return decision;
     }
@@ -222,6 +222,7 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
     enum admission_credential credential = decision.credential;
     CHECK((credential == NOT_ADMITTED) == (decision.error != ERR_OK));
     if (rules->only_pinned_keys) CHECK(credential == NOT_ADMITTED || credential == ADMITTED_BY_KEY);
+    if (rules->distrusts_addresses) CHECK(credential != ADMITTED_BY_ADDRESS);
 
     /* A node that may have missed a change of the policy, or the use of a join token, trusts neither. */
     if (rules->stale) CHECK(credential != ADMITTED_BY_ADDRESS);

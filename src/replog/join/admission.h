@@ -18,7 +18,8 @@
  *      address          any listed member or pod                                   ADDRESSES
  *
  * "Address" means that this node dialed the listed address itself, and found the peer's key there. Join tokens are
- * verified in join_token.c.
+ * verified in join_token.c. A node whose settings distrust addresses admits nobody by the last two rows. That isn't
+ * replicated, so the operator can take it back.
  *
  * Whenever a key becomes a voter's, the leader signs a *voucher* for it, and stores that in the configuration. Nodes
  * send all their vouchers in the handshake. A voucher counts if it is newer than this node's configuration, and if its
@@ -60,6 +61,7 @@ struct admission_rules {
     uint32_t join_token_member_count;
     bool has_log;
     bool has_users;
+    bool distrusts_addresses; /* see member_config */
     bool stale;
     /* Admit only public keys that the configuration records; set during startup verification
        (startup_verification.h). */

@@ -82,16 +82,6 @@ static void apply_configured_addresses(const struct member_config *config, membe
     }
 }
 
-/* Returns true if the configuration is still exactly as a restore from a backup wrote it. In that case, this node can't
-   have missed a change to it. */
-static bool is_freshly_restored(const struct configuration *members)
-{
-    for (uint32_t i = 0; i < members->count; i++) {
-        if (!public_key_is_none(&members->items[i].key)) return false;
-    }
-    return members->policy == ADMISSION_UNDECIDED;
-}
-
 void membership_init(struct membership *membership)
 {
     const struct member_config *config = membership->config;
@@ -109,7 +99,8 @@ void membership_init(struct membership *membership)
         return;
     }
 
-    membership->stale = state->past_incarnation_count > 0 && !is_freshly_restored(&state->members);
+    /* A node can't have missed a change to a configuration that is still as its restore wrote it. */
+    membership->stale = state->past_incarnation_count > 0 && !configuration_is_freshly_restored(&state->members);
     const struct public_key *replicated = &state->members.secret_key;
     if (config->secret != NULL && !public_key_is_none(replicated) &&
         !public_key_equal(replicated, &membership->secret_key)) {
@@ -178,6 +169,7 @@ struct admission_rules membership_rules(const struct membership *membership)
                                     .join_token_member_count = config->token != NULL ? config->token->member_count : 0,
                                     .has_log = membership_has_log(membership),
                                     .has_users = membership->has_users,
+                                    .distrusts_addresses = config->distrusts_addresses,
                                     .stale = membership->stale,
                                     .now_s = (uint64_t)(loop_wall_clock(loop) / TIME_NS_PER_S)};
 }

@@ -322,6 +322,17 @@ TEST(test_what_holds_for_all_combinations)
     }
 }
 
+TEST(test_a_node_that_distrusts_addresses_decides_all_else_alike)
+{
+    for (size_t i = 0; i < SITUATION_COUNT * ARRAY_COUNT(with_log); i++) {
+        const struct row *row = &with_log[i / SITUATION_COUNT];
+        char expected = row->expected[i % SITUATION_COUNT];
+        enter_with_log(i % SITUATION_COUNT);
+        rules.distrusts_addresses = true;
+        assert_int_equal(outcome(row->proven, row->claim), expected == 'A' ? '-' : expected);
+    }
+}
+
 TEST(test_a_token_is_used_up_once_a_key_is_committed)
 {
     begin(ADMISSION_CREDENTIALS, 0);

@@ -1,7 +1,7 @@
 project(
     'coracle',
     'c',
-    version: '0.10.0',
+    version: '0.11.0',
     license: 'Apache-2.0',
     meson_version: '>=1.0.0',
     default_options: [
@@ -29,8 +29,8 @@ add_project_arguments(
 )
 # The oldest releases from which a cluster can be upgraded to this one: with all nodes stopped, and while it serves. See
 # docs/reference/compatibility.md.
-oldest_release = '0.8'
-oldest_rolling_release = '0.9'
+oldest_release = '0.4'
+oldest_rolling_release = '0.10'
 
 if get_option('simulation')
     add_project_arguments('-DCORACLE_SIMULATION', language: 'c')

@@ -3,7 +3,7 @@
 name: coracle
 
 x-node: &node
-  image: localhost/coracle:0.10.0
+  image: localhost/coracle:0.11.0
   command:
     - serve
     - --cluster-config-path=/etc/coracle/cluster.json

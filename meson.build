@@ -27,9 +27,7 @@ add_project_arguments(
     ),
     language: 'c',
 )
-# The oldest releases from which a cluster can be upgraded to this one: with all nodes stopped, and while it serves. See
-# docs/reference/compatibility.md.
-oldest_release = '0.4'
+# The oldest release from which a cluster can be upgraded to this one while it serves. See docs/reference/compatibility.md.
 oldest_rolling_release = '0.10'
 
 if get_option('simulation')

@@ -31,7 +31,6 @@ base_sources += configure_file(
     output: 'version.c',
     configuration: {
         'version': meson.project_version(),
-        'oldest_release': oldest_release,
         'oldest_rolling_release': oldest_rolling_release,
     },
 )
@@ -42,7 +41,6 @@ next_version_source = configure_file(
     output: 'next_version.c',
     configuration: {
         'version': '@0@.@1@.0'.format(version_numbers[0], version_numbers[1].to_int() + 1),
-        'oldest_release': '@0@.@1@'.format(version_numbers[0], version_numbers[1]),
         'oldest_rolling_release': '@0@.@1@'.format(version_numbers[0], version_numbers[1]),
     },
 )

@@ -29,9 +29,6 @@ const char *version_string(void);
 /* Returns the value of HTTP's User-Agent header, such as "coracle/0.5.0" (RFC 9110 §10.1.5). */
 const char *version_user_agent(void);
 
-/* Returns the oldest release whose data directories this binary starts from, such as "0.4". */
-const char *version_oldest_release(void);
-
 /* Returns the oldest release from which a cluster can be upgraded to this binary node by node, while it serves, such as
    "0.5" (docs/reference/compatibility.md). */
 const char *version_oldest_rolling_release(void);

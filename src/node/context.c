@@ -114,7 +114,6 @@ void context_server_config(const struct config *config, const struct configurati
     out->member.names_initial_members = !out->member.may_join && config->cluster_config_path != NULL;
     out->member.lenient = !config->strict_reconfig_check;
     out->member.version = version;
-    out->member.oldest_release = version_oldest_release();
     out->member.oldest_peer_release = version_oldest_rolling_release();
     out->member.witness_log_bytes_max = out->member.snapshot_log_bytes_min;
 }

@@ -1,5 +1,5 @@
 """Tests that docs/reference/compatibility.md names tests that exist, and versions that these tests use; and that the binary, the page and the baseline
-agree on the oldest release for an upgrade."""
+agree on the oldest release for a rolling upgrade."""
 
 # needs: git
 
@@ -108,7 +108,7 @@ class OldestReleaseTest(unittest.TestCase):
     version = json.loads(e2e.coracle("version", "--json").stdout)
 
     def test_the_page_says_what_the_binary_says(self):
-        self.assertIn([THIS_RELEASE, self.version["oldest_rolling_upgrade"], self.version["oldest_upgrade"]], rows("release"))
+        self.assertIn([THIS_RELEASE, self.version["oldest_rolling_upgrade"]], rows("release"))
 
     def test_the_baseline_is_one_full_commit_id(self):
         self.assertRegex(baseline.COMMIT, r"\A[0-9a-f]{40}\Z")

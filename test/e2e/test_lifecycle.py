@@ -898,7 +898,7 @@ class CommandsTest(e2e.TestCase):
         text = self.run_ok("version")
         fields = json.loads(self.run_ok("version", "--json"))
         self.assertEqual(self.run_ok("--version"), f"coracle {fields['coracle']}\n")
-        lines = "coracle {coracle}\nrolling upgrade from: {oldest_rolling_upgrade} or later\nupgrade with all nodes stopped from: {oldest_upgrade} or later\n"
+        lines = "coracle {coracle}\nrolling upgrade from: {oldest_rolling_upgrade} or later\n"
         self.assertEqual(text, lines.format(**fields))
         for asked in (("version", "--help"), ("help", "version")):
             self.assertIn("Usage: coracle version", self.run_ok(*asked))

@@ -1,4 +1,4 @@
-"""Tests that the backups since 0.4 and archives since 0.5 restore, and that data directories start, unless they are too old for an upgrade.
+"""Tests that the backups since 0.4 and archives since 0.5 restore, and that the data directories of all releases start.
 Each directory test/e2e/data/RELEASE gets these cases. test/e2e/data/make.py describes the fixtures."""
 
 import ctypes
@@ -14,11 +14,6 @@ from support.upgrades import THIS_RELEASE
 CLONE_NEWNET = 0x40000000
 DATA = e2e.REPOSITORY / "test/e2e/data"
 RELEASES = sorted(path.name for path in DATA.glob("[0-9]*.[0-9]*"))
-OLDEST_UPGRADE = json.loads(e2e.coracle("version", "--json").stdout)["oldest_upgrade"]
-
-
-def numbers(release):
-    return tuple(map(int, release.split(".")))
 
 
 def setUpModule():
@@ -52,19 +47,6 @@ class Fixture:
             shutil.move(self.files / node.name, node.data_dir)
         use_listed_ports(members)
         return members
-
-    def assert_rejects(self, node, release, release_to_run):
-        """The node says what to do, and changes no file, so that the release in between can still use them."""
-
-        def files():
-            return {path: path.read_bytes() for path in node.data.rglob("*") if path.is_file() and path.suffix != ".lock"}
-
-        before = files()
-        node.start()
-        node.exit_expected = True
-        self.assertEqual(node.wait(), 1)
-        self.assertRegex(node.log(), f"the cluster is at release {release}, .* first run release {release_to_run} on all nodes")
-        self.assertTrue(before and files() == before)
 
     def restored(self, name, *flags, size=1):
         members = self.new_cluster(size)
@@ -169,6 +151,14 @@ class Archives(Fixture):
     def test_an_archive_restores_its_first_timeline(self):
         self.assert_has_state(self.restored_archive("--timeline=1"), "abandoned")
 
+    def test_an_archive_is_continued_from_the_data_directories(self):
+        members = self.with_data_directories().start()
+        archiver = Archiver(self, self.files / "archive", members.endpoints(), *self.encryption, *self.login)
+        self.output(members.nodes[0], "put", "new", "value")
+        archiver.wait_until_safe().stop()
+        self.assertEqual(e2e.coracle("get", "new", f"--archive={self.files}/archive", *self.encryption).stdout, "value\n")
+        self.assert_has_state(self.restored_archive(f"--revision={self.contents['earlier']['revision']}"), "earlier")
+
 
 class RetiredArchives(Fixture):
     """For 0.4."""
@@ -184,26 +174,36 @@ class RetiredArchives(Fixture):
         self.assertEqual({path: path.read_bytes() for path in archive.iterdir()}, before)
 
 
-class Upgrades(Fixture):
-    """For the releases from which this one upgrades."""
+class DataDirectories(Fixture):
+    """For every release."""
 
-    def test_data_directories_start_and_the_archive_is_continued(self):
+    def finish_upgrade(self, node):
+        e2e.wait_until(lambda: self.response(node, self.user, "POST", "/v1/cluster/upgrade").status == 200, "the upgrade is finished")
+
+    def restart(self, members):
+        for node in members.nodes:
+            node.kill()
+        members.start()
+
+    def test_data_directories_start_with_everything_and_take_writes(self):
         members = self.with_data_directories().start()
+        first = members.nodes[0]
         self.assert_has_state(members, "now")
         self.assert_has_history(members)
 
-        archiver = Archiver(self, self.files / "archive", members.endpoints(), *self.encryption, *self.login)
-        self.output(members.nodes[0], "put", "new", "value")
-        archiver.wait_until_safe().stop()
-        self.assertEqual(e2e.coracle("get", "new", f"--archive={self.files}/archive", *self.encryption).stdout, "value\n")
-        self.assert_has_state(self.restored_archive(f"--revision={self.contents['earlier']['revision']}"), "earlier")
-
-        # The files that this release has written must start, too.
-        expected = self.keys(members.nodes[0])
+        # The files that this release has written must start, too: beside the old snapshot, and with a new one.
+        self.output(first, "put", "new", "before the upgrade is finished")
+        self.restart(members)
+        self.assertEqual(self.output(first, "get", "new"), "before the upgrade is finished\n")
+        self.finish_upgrade(first)
+        self.output(first, "del", "new")
         for node in members.nodes:
-            node.kill()
-        for node in members.start().nodes:
-            self.assertEqual(self.keys(node), expected)
+            self.assertEqual(self.response(node, self.user, "POST", "/v1/snapshot").status, 200)
+        self.restart(members)
+        self.assert_has_state(members, "now")
+        for node in members.nodes:
+            self.assertEqual(self.keys(node, f"--at={self.contents['earlier']['time']}"), self.contents["earlier"]["kvs"])
+            self.assertEqual(node.cluster()["cluster_release"], THIS_RELEASE)
 
     def test_finishing_the_upgrade_keeps_auth_tokens(self):
         if not self.user:
@@ -215,21 +215,11 @@ class Upgrades(Fixture):
         token = self.response(issuer, None, "POST", "/v3/auth/authenticate", {"name": "root", "password": "root-password"}).json()["token"]
         request = "POST", "/v3/auth/user/list", {}, {"Authorization": token}
         self.assertEqual(self.response(other, None, *request).status, 200)
-        e2e.wait_until(lambda: self.response(other, self.user, "POST", "/v1/cluster/upgrade").status == 200, "the upgrade is finished")
+        self.finish_upgrade(other)
         self.assertEqual(self.response(other, None, *request).status, 200)
 
 
-class SkippedRelease(Fixture):
-    """For the releases before this one."""
-
-    def test_a_release_that_would_skip_one_rejects_the_data_directories(self):
-        node = self.with_data_directories().nodes[0]
-        is_too_old = numbers(self.RELEASE) < numbers(OLDEST_UPGRADE)
-        node.binary = e2e.BINARY if is_too_old else e2e.BINARY_CHECKED_NEXT
-        self.assert_rejects(node, self.RELEASE, OLDEST_UPGRADE if is_too_old else THIS_RELEASE)
-
-
-class UpgradedBefore(Upgrades):
+class UpgradedBefore(DataDirectories):
     """The directories of 0.5, after 0.6 to 0.8 have run on them (data/make_upgraded.py). Their snapshots and logs still have configurations of 0.5."""
 
     RELEASE = "0.5"
@@ -241,8 +231,11 @@ class UpgradedBefore(Upgrades):
             shutil.move(directory, self.files)
         return super().with_data_directories()
 
-    def test_an_unfinished_upgrade_is_rejected(self):
-        self.assert_rejects(self.with_data_directories("unfinished").nodes[0], "0.7", OLDEST_UPGRADE)
+    def test_an_unfinished_upgrade_starts(self):
+        """Only the first member is from before the upgrade to 0.8 was finished. The others are as 0.5 has left them."""
+        members = self.with_data_directories("unfinished").start()
+        self.assert_has_state(members, "now")
+        self.finish_upgrade(members.nodes[0])
 
     def test_a_new_member_and_a_wiped_one_receive_the_old_snapshot_and_entries(self):
         first, _, wiped = nodes = self.with_data_directories().start().nodes
@@ -277,8 +270,7 @@ def define_cases(release, name):
         Backups: True,
         Archives: release != "0.4",
         RetiredArchives: release == "0.4",
-        Upgrades: numbers(release) >= numbers(OLDEST_UPGRADE),
-        SkippedRelease: release != THIS_RELEASE,
+        DataDirectories: True,
     }
     title = f"Release_{release.replace('.', '_')}_{name}"
     globals()[title] = type(title, (*filter(applies.get, applies), e2e.TestCase), {"RELEASE": release, "NAME": name})

@@ -45,7 +45,7 @@ bool member_config_accepts_peer(const struct member_config *config, const char *
     release_format(release, name);
     snprintf(text, ERROR_TEXT_BYTES,
              "%.100s runs release %s, but version %s only works with members of %s or later: first run release %s on "
-             "all nodes, and then `coracle upgrade finish`",
+             "all nodes, or stop all nodes and upgrade them together",
              node_id, name, config->version, config->oldest_peer_release, config->oldest_peer_release);
     return false;
 }
@@ -57,12 +57,7 @@ bool member_config_is_compatible(const struct member_config *config, const struc
     const struct configured_member *listed = configuration_find(members, self);
     bool is_witness = member_config_self(config)->witness;
     release_format(members->release, release);
-    if (members->release != 0 && members->release < release_of(config->oldest_release)) {
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "the cluster is at release %s, but version %s only upgrades clusters at %s or later: first run "
-                 "release %s on all nodes, and then `coracle upgrade finish`",
-                 release, config->version, config->oldest_release, config->oldest_release);
-    } else if (members->release > member_config_release(config)) {
+    if (members->release > member_config_release(config)) {
         snprintf(text, ERROR_TEXT_BYTES,
                  "the cluster was upgraded to release %s, but this binary is version %s and cannot read all of its "
                  "data: start %s or a later release",
@@ -116,7 +111,6 @@ void member_config_defaults(struct member_config *config)
         .steady_time = 5 * TIME_NS_PER_S,
         .recover_flag = "",
         .version = "0",
-        .oldest_release = "0",
         .oldest_peer_release = "0",
     };
 }

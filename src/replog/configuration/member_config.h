@@ -76,7 +76,6 @@ struct member_config {
     bool names_initial_members; /* `members` comes from a file that an operator wrote for all nodes */
     time_ns steady_time;
     const char *version;             /* of this binary, such as "1.2.3" */
-    const char *oldest_release;      /* the oldest cluster release that this binary supports, such as "1.1" */
     const char *oldest_peer_release; /* the oldest release that a peer's binary may have */
 };
 
@@ -100,7 +99,7 @@ uint32_t member_config_release(const struct member_config *config);
 bool member_config_accepts_peer(const struct member_config *config, const char *node_id, const char *version,
                                 char text[static ERROR_TEXT_BYTES]);
 /* Checks that this node can run with the configuration `members`. Returns false, with an explanation in `text`, if:
-   - this binary is too old or too new for the cluster's release;
+   - this binary is too old for the cluster's release;
    - the configuration and the settings disagree on whether `self` is a witness. */
 bool member_config_is_compatible(const struct member_config *config, const struct configuration *members,
                                  member_id self, char text[static ERROR_TEXT_BYTES]);

@@ -180,10 +180,6 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     out->suspected = out->recovering && (flags & IS_SUSPECTED) != 0;
     out->stopped = stopped == 1;
     out->removed = removed == 1;
-    /* A raft state written by a release before 0.4 has no further fields. Accept it as valid, so that startup doesn't
-       treat it as corrupt and repair it. member_config_is_compatible rejects it later, with a message that explains how
-       to upgrade. */
-    if (reader_left(&reader) == 0) return true;
     struct bytes key = reader_bytes(&reader, KEY_BYTES);
     if (!reader.failed) memcpy(out->key.bytes, key.data, KEY_BYTES);
     if (reader_left(&reader) == BASE_BYTES) {

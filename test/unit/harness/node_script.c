@@ -290,7 +290,7 @@ static void configure(struct script_node *node)
     config->force_new_cluster = option("force") != NULL;
     config->outlives_removal = option("stays") != NULL;
     config->version = option("next") != NULL ? "0.8.0" : "0.7.0";
-    if (option("next=only") != NULL) config->oldest_release = config->oldest_peer_release = "0.8";
+    if (option("next=only") != NULL) config->oldest_peer_release = "0.8";
     if (option("rpc=") != NULL) config->rpc_timeout = atoi(option("rpc=")) * TIME_NS_PER_MS;
     config->upgrade_wait = UPGRADE_WAIT;
     config->log_directory = "/data/log";

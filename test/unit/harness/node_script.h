@@ -14,7 +14,8 @@
  *                               `token`: with the join token of the last `add`; `learner`: it joins as one;
  *                               `etcd`: the addresses are only assumed, as in etcd's flags, and ignore `point`;
  *                               `force`: force_new_cluster; `stays`: outlives_removal;
- *                               `next`: the next release, which finishes an upgrade after 20 s, or with `only` can't;
+ *                               `next`: the next release, which finishes an upgrade after 20 s; with `only`, it
+ *                               rejects peers of this one;
  *                               `uncached`: it reads applied entries for peers from its files;
  *                               `rpc`: rpc_timeout; `own`: the settings list this node there, whatever it listens on
  *     stop HOST…                shuts down in order, or shows why the member has failed

@@ -456,11 +456,9 @@ TEST(test_forks_reject_each_other)
     end_with_log();
 }
 
-/* The cluster's data may be older than the oldest binary that can be a peer. */
 TEST(test_a_peer_that_is_too_old_for_a_rolling_upgrade_is_rejected)
 {
     begin_with_log(0);
-    config.oldest_release = "0.8";
     config.oldest_peer_release = "0.9";
     struct peer_identity peer = peer_of(2, CLUSTER);
     peer.hello.member = 2;

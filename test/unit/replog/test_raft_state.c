@@ -61,29 +61,6 @@ TEST(the_flags_of_release_0_7_still_decode)
     buffer_free(&payload);
 }
 
-/* If such a state counted as corrupt, the node would replace it, instead of telling its operator how to upgrade. */
-TEST(a_state_from_before_0_4_is_rejected_by_its_release)
-{
-    static struct raft_state old, read;
-    old = example;
-    old.members.release = 3;
-    struct buffer payload = {0};
-    raft_state_append_payload(&old, &payload);
-    assert_true(raft_state_decode_payload(bytes_of(payload.data, payload.size - KEY_BYTES), &read));
-    buffer_free(&payload);
-
-    static struct member_config config;
-    member_config_defaults(&config);
-    config.version = "0.5.0";
-    config.oldest_release = "0.4";
-    strcpy(config.node_id, "node-1");
-    config.members = (struct configuration){.count = 1, .items = {{.id = 2, .node_id = "node-1"}}};
-    char text[ERROR_TEXT_BYTES];
-    assert_false(member_config_is_compatible(&config, &read.members, read.member, text));
-    assert_non_null(strstr(text, "the cluster is at release 0.3"));
-    assert_non_null(strstr(text, "first run release 0.4 on all nodes"));
-}
-
 /* Returns the maximum number of members, with names and hosts of the maximum length. */
 static struct configuration most_members(void)
 {

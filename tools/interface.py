@@ -42,7 +42,7 @@ def is_promised_route(path):
 Flag = collections.namedtuple("Flag", "letter name value alias default help")
 Setting = collections.namedtuple("Setting", "flag field variables values")
 
-NOT_SETTINGS = ("config-file", "print-config", "check")  # the other flags of `coracle serve`
+NOT_SETTINGS = ("config-file", "print-config", "check", "init")  # the other flags of `coracle serve`
 
 
 def flags_of(one):

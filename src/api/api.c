@@ -46,6 +46,12 @@ bool api_awaits_auth(const struct api *api)
     return api->host->requires_auth && api->caught_up && api_has_store(api) && !kv_users(api->kv)->enabled;
 }
 
+bool api_rejects_all_remote_clients(const struct api *api)
+{
+    return api->host->login_need == API_LOGIN_NEEDED_BY_ALL_REMOTE && api->caught_up && api_has_store(api) &&
+           !kv_users(api->kv)->enabled;
+}
+
 enum error api_check_state(const struct api *api, enum api_needs needs)
 {
     if (needs == API_NEEDS_NOTHING) return ERR_OK;

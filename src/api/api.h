@@ -58,6 +58,13 @@ struct api_encryption {
 };
 enum { API_CLIENT_PORT, API_MEMBER_PORT, API_PORT_COUNT };
 
+/* Which clients a node serves only while authentication is on (server/remote_clients.c). Member reports have the number. */
+enum api_login_need {
+    API_LOGIN_NEEDED_BY_NONE,
+    API_LOGIN_NEEDED_BY_FORWARDED, /* those of its proxies; other remote clients have certificates */
+    API_LOGIN_NEEDED_BY_ALL_REMOTE,
+};
+
 /* What runs the node. Diagnostics suggest commands that fit it. */
 struct platform {
     enum platform_kind {
@@ -90,11 +97,12 @@ struct api_host {
     struct slow_members slow; /* api.refresh_host updates it */
     bool is_out_of_service;   /* member_is_out_of_service */
     bool shutting_down;
-    time_ns wall_clock, wall_clock_start;  /* Unix time now, and at startup */
-    bool is_witness;                       /* the node stores neither keys nor users */
-    bool has_console;                      /* serves the pages in src/console */
-    bool serves_as_learner;                /* a learner accepts all requests, like a follower */
-    bool requires_auth;                    /* the node has a root password; see api_awaits_auth */
+    time_ns wall_clock, wall_clock_start; /* Unix time now, and at startup */
+    bool is_witness;                      /* the node stores neither keys nor users */
+    bool has_console;                     /* serves the pages in src/console */
+    bool serves_as_learner;               /* a learner accepts all requests, like a follower */
+    bool requires_auth;                   /* the node has a root password; see api_awaits_auth */
+    enum api_login_need login_need;
     bool has_peer_ca;                      /* peers are verified against a CA */
     bool uses_jwt;                         /* auth tokens are JSON Web Tokens, signed with a key from a file */
     bool encrypts_members;                 /* peer URLs may use https:// */
@@ -224,6 +232,16 @@ bool api_is_unavailable(const struct api *api);
    enabling it (server_config.root_password). */
 bool api_awaits_auth(const struct api *api);
 #define API_AWAITS_AUTH_TEXT "the node has a root_password_file, and serves no data until authentication is on"
+
+/* Returns true if the node has caught up, authentication is off, and all remote clients need a login. It isn't ready
+   then, so a rolling upgrade or restart stops before the next node locks its clients out, too. */
+bool api_rejects_all_remote_clients(const struct api *api);
+#define API_CLOSED_SECTION "A node is closed to other hosts"
+#define API_CLOSED_REMEDY                                                                                              \
+    "run `coracle auth enable` on this node's host, or restart the node with root_password_file. Or, if you trust "    \
+    "every "                                                                                                           \
+    "host that can reach it, restart it with CORACLE_TRUSTED_NETWORK=true. See '" API_CLOSED_SECTION "' in "           \
+    "docs/guides/troubleshooting.md"
 
 /*
  * Checks whether the node's state allows serving a request. Every request passes this check before it starts.

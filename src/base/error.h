@@ -122,7 +122,9 @@
     /* memory */ \
     X(ERR_NO_MEMORY,              "no_memory",               "memory is full; delete keys, or give the members more memory",        507,  8, false, SCOPE_REQUEST) \
     /* clones */ \
-    X(ERR_WRONG_ADDRESS,          "wrong_address",           "the node wasn't found at the member's address",                       403,  7, false, SCOPE_CONNECTION)
+    X(ERR_WRONG_ADDRESS,          "wrong_address",           "the node wasn't found at the member's address",                       403,  7, false, SCOPE_CONNECTION) \
+    /* closed nodes */ \
+    X(ERR_CLOSED,                 "closed",                  "this node rejects remote clients while authentication is off; see its log", 503, 14, true, SCOPE_REQUEST)
 /* clang-format on */
 
 enum error_scope { SCOPE_REQUEST, SCOPE_CONNECTION, SCOPE_NODE };

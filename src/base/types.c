@@ -47,6 +47,17 @@ bool address_is_ipv6(const char *host)
     return inet_pton(AF_INET6, host, &address) == 1;
 }
 
+struct bytes address_host(const char *address)
+{
+    const char *colon = strrchr(address, ':');
+    return bytes_trim(bytes_of(address, colon != NULL ? (size_t)(colon - address) : strlen(address)), "[]");
+}
+
+bool address_is_loopback(const char *address)
+{
+    return strncmp(address, "127.", 4) == 0 || strcmp(address, "::1") == 0 || strncmp(address, "[::1]", 5) == 0;
+}
+
 uint64_t address_origin(const char *address)
 {
     char host[ADDRESS_TEXT_BYTES];

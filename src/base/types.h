@@ -56,6 +56,10 @@ void address_format(char *out, size_t size, const char *host, uint16_t port);
 bool address_parse_port(struct bytes text, uint16_t *port);
 /* Returns true if the host is an IPv6 address, without brackets. */
 bool address_is_ipv6(const char *host);
+/* Returns the host of a "host:port" string, without brackets. The result borrows from `address`. */
+struct bytes address_host(const char *address);
+/* Returns true if `address`, an IP address in its canonical form with or without a port, is a loopback address. */
+bool address_is_loopback(const char *address);
 /* Returns a hash that identifies the host in a "host:port" string, as written by address_format. IPv6 addresses in the
    same /64 get the same hash, since one host can usually use any of them. */
 uint64_t address_origin(const char *address);

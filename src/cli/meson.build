@@ -63,6 +63,7 @@ cli_sources = files(
     'run/cert_files.c',
     'run/cluster.c',
     'run/local_cluster.c',
+    'run/lone_store.c',
     'run/serve.c',
     'screen.c',
     'table.c',

@@ -28,7 +28,7 @@ enum error kv_prepare_proposal(const struct kv *kv, const struct caller *caller,
 {
     *work = 0;
     if (entry_type_of(*entry) != ENTRY_COMMAND) return permissions_check_admin(kv->users, caller);
-    if (!kv->users->enabled && command_is_plain_put(*entry)) return ERR_OK;
+    if (!kv->users->enabled && !caller->needs_login && command_is_plain_put(*entry)) return ERR_OK;
     struct arena arena = {.chunks = NULL};
     struct command command;
     enum error error = command_decode(*entry, &arena, &command);

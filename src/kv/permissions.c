@@ -123,11 +123,11 @@ enum error permissions_error_for(const struct caller *caller, enum error error)
     return error == ERR_ANONYMOUS && caller->unchecked ? ERR_NOT_READY : error;
 }
 
-/* Finds the caller's user. While authentication is disabled, sets *out to NULL and returns ERR_OK. */
+/* Finds the caller's user. While authentication is disabled, sets *out to NULL. */
 static enum error caller_find_user(const struct users *users, const struct caller *caller, const struct user **out)
 {
     *out = NULL;
-    if (!users->enabled) return ERR_OK;
+    if (!users->enabled) return caller->needs_login ? ERR_CLOSED : ERR_OK;
     if (caller->problem != ERR_OK) return caller->problem;
     if (caller->user == 0) return permissions_error_for(caller, ERR_ANONYMOUS);
     *out = users_find_id(users, caller->user);
@@ -354,7 +354,7 @@ static enum error authorize_txn(struct authorization *check, const struct txn *t
 enum error permissions_check_command(struct users *users, const struct store *store, const struct caller *caller,
                                      const struct command *command)
 {
-    if (!users->enabled) return ERR_OK;
+    if (!users->enabled) return permissions_identify(users, caller);
     struct authorization check = {.users = users, .store = store, .caller = caller};
     switch (command->kind) {
     case COMMAND_PUT:

@@ -3,7 +3,8 @@
  * the users and roles that decide it.
  *
  * A request is authorized when it arrives, and its command again when it is applied, so revoking a permission also
- * affects requests in flight. While authentication is disabled, every request is allowed.
+ * affects requests in flight. While authentication is disabled, every request is allowed, except those
+ * of a client that needs a login.
  *
  * Authorization comes before any look at the keys, even one that only estimates a cost (api_store_if_permitted in
  * api/api.h says why). The exception is a lease: as in etcd, its keys decide which permissions a request needs.
@@ -34,6 +35,7 @@ struct caller {
        arrived. If authentication is enabled by the time that permissions are checked, the request fails with
        ERR_NOT_READY, so that the client retries. */
     bool unchecked;
+    bool needs_login; /* the client gets nothing while authentication is disabled (server/remote_clients.c) */
     /* How to treat the client; see server/known_clients.h. */
     bool waits_for_ready;    /* an unavailable member keeps its streams open, and lets its requests wait */
     bool takes_progress;     /* a watch that is ended gets a progress notification first */
@@ -51,8 +53,8 @@ static inline uint64_t caller_owner(const struct caller *caller)
 }
 
 /*
- * permissions_identify and the permissions_check functions return ERR_OK while authentication is disabled. Otherwise
- * their errors are: caller->problem if it is set; ERR_ANONYMOUS without credentials; ERR_BAD_AUTH_TOKEN if the user no
+ * While authentication is disabled, permissions_identify and the permissions_check functions return ERR_CLOSED if the
+ * caller needs a login, and ERR_OK if not. While it is enabled, their errors are: caller->problem if it is set; ERR_ANONYMOUS without credentials; ERR_BAD_AUTH_TOKEN if the user no
  * longer exists; ERR_STALE_AUTH_TOKEN if keys are accessed with a stale JSON Web Token; ERR_DENIED if the user lacks
  * the permission.
  */

@@ -54,7 +54,8 @@ const struct setting settings_table[] = {
 
     {.flag = "single-node", .field = "single_node",
      SWITCH(single_node), .default_text = "false",
-     .help = "Run a single node without any other setting, and print what to try next. The default name is \"one\"."},
+     .help = "Run a single node without any other setting, and print what to try next. The default name is \"one\". "
+             "An empty data directory becomes a new store, without --init."},
 
     {.flag = "api-port", .field = "api_port",
      PORT(api_port), .default_text = "7777",
@@ -68,6 +69,12 @@ const struct setting settings_table[] = {
      TEXT(listen_host), .placeholder = "HOST",
      .help = "Address to listen on, for both ports. Defaults to loopback, unless the cluster configuration lists "
              "another address for this node."},
+
+    {.flag = "trusted-network", .field = "trusted_network",
+     SWITCH(trusted_network), .default_text = "false",
+     .help = "Declare that every host which can reach this node may read and change all data. Without it, a node that "
+             "listens beyond loopback needs TLS and credentials for its clients, and admits no node by its address "
+             "alone. Whatever protection is configured still applies."},
 
     {.flag = "listen-metrics-urls", .field = "listen_metrics_urls",
      TEXT(listen_metrics_urls), .placeholder = "URL,…",
@@ -99,7 +106,7 @@ const struct setting settings_table[] = {
     {.flag = "cluster-config-path", .field = "cluster_config_path", .environment = "CLUSTER_CONFIG_PATH",
      PATH(cluster_config_path),
      .help = "File (in mode k8s, directory) that lists the cluster's initial members. With neither this setting "
-             "nor --join, this node forms a single-node cluster."},
+             "nor --join, this node is a single-node cluster, which --init creates."},
 
     {.flag = "join", .field = "join",
      TEXT(join), .placeholder = "HOST:PORT,…",

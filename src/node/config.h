@@ -148,6 +148,7 @@ struct config {
     const char *node_id;
     uint16_t api_port, rpc_port;
     const char *listen_host, *listen_metrics_urls, *trusted_proxies;
+    bool trusted_network;
 
     bool single_node, witness, strict_reconfig_check;
     enum cluster_mode cluster_mode;
@@ -180,12 +181,12 @@ struct config {
     char *log_metadata_file;
     char *raft_state_file;
     char *snapshot_directory;
-    char *lock_file;                         /* located next to the Raft state file, which holds this node's identity */
-    struct buffer warnings;                  /* one line for each valid but unusual setting */
-    struct buffer given;                     /* lines of name=value pairs for all non-default settings, to be logged */
-    struct config_front_end front_end;       /* all zero for `coracle serve` */
-    bool runs_as_etcd;                       /* the settings come from the flags of `coracle etcd` */
-    bool print_config, check, help, version; /* flags that select an action other than serving */
+    char *lock_file;                   /* located next to the Raft state file, which holds this node's identity */
+    struct buffer warnings;            /* one line for each valid but unusual setting */
+    struct buffer given;               /* lines of name=value pairs for all non-default settings, to be logged */
+    struct config_front_end front_end; /* all zero for `coracle serve` */
+    bool runs_as_etcd;                 /* the settings come from the flags of `coracle etcd` */
+    bool print_config, check, init, help, version; /* flags that select an action other than serving */
 };
 
 /* Sets the defaults that don't depend on other settings. config_load begins with this. */

@@ -44,7 +44,7 @@ static void record_given_settings(struct config *config)
 /* ---- flags ---- */
 
 /* The number of flags that aren't settings, such as --check and --version. */
-#define REQUEST_COUNT 4u
+#define REQUEST_COUNT 5u
 #define FLAG_COUNT (REQUEST_COUNT + settings_count)
 
 /* Returns the word that stands for the setting's value in --help, or NULL for a switch. */
@@ -73,6 +73,10 @@ static struct option_row *build_flag_rows(struct config *config, struct flag_val
                    "Print the effective settings and their sources as JSON, and exit."),
         OPT_SWITCH("check", &config->check,
                    "Validate the settings, the cluster configuration and the paths, and exit."),
+        OPT_SWITCH(
+            "init", &config->init,
+            "Create the empty store of a single-node cluster, and exit. The files get the data directory's owner. "
+            "Existing data is never changed."),
         OPT_SWITCH("version", &config->version, NULL),
     };
     struct option_row *rows = mem_alloc(FLAG_COUNT * sizeof *rows);

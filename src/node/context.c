@@ -18,6 +18,7 @@
 #include "node/audit_writer.h"
 #include "node/credentials.h"
 #include "node/data_dir.h"
+#include "node/exposure.h"
 #include "node/join_k8s.h"
 #include "node/memory_budget.h"
 #include "node/pod.h"
@@ -27,6 +28,7 @@
 #include "os/crypto/crypto.h"
 #include "os/disk.h"
 #include "os/disk_queue.h"
+#include "os/file.h"
 #include "os/limits.h"
 #include "os/log_output.h"
 #include "os/loop.h"
@@ -116,6 +118,7 @@ void context_server_config(const struct config *config, const struct configurati
     out->member.version = version;
     out->member.oldest_peer_release = version_oldest_rolling_release();
     out->member.witness_log_bytes_max = out->member.snapshot_log_bytes_min;
+    exposure_apply(config, out);
 }
 
 /* ---- logging ---- */
@@ -227,28 +230,6 @@ static void context_release_memory(void *user)
     os_release_free_memory();
 }
 
-/* Returns true if other hosts can connect to the client port without TLS. */
-static bool is_exposed(const struct member_urls *listen)
-{
-    for (uint32_t i = 0; i < listen->count; i++) {
-        if (!listen->items[i].https && !join_host_is_loopback(listen->items[i].host)) return true;
-    }
-    return false;
-}
-
-/* Returns true if other hosts can connect without a certificate from a trusted CA. */
-static bool accepts_unverified_hosts(const struct config *config, enum tls_port port, const struct member_urls *listen)
-{
-    bool is_optional = port == TLS_PEER_PORT && config->peer_tls.is_optional;
-    if (tls_config_requires_certificates(config, port) && !is_optional) {
-        return port == TLS_CLIENT_PORT && is_exposed(listen);
-    }
-    for (uint32_t i = 0; i < listen->count; i++) {
-        if (!join_host_is_loopback(listen->items[i].host)) return true;
-    }
-    return false;
-}
-
 static struct api_encryption certificate_status(const struct os_tls *tls)
 {
     struct os_tls_report report = tls != NULL ? os_tls_report(tls) : (struct os_tls_report){0};
@@ -257,24 +238,6 @@ static struct api_encryption certificate_status(const struct os_tls *tls)
                                    .certificate_days_left = (double)(report.ends_at - (int64_t)time(NULL)) / 86400,
                                    .reloads_failed = report.rejected_reloads,
                                    .handshakes_closed = report.closed_handshakes};
-}
-
-static void warn_about_missing_tls(struct context *context)
-{
-    const struct config *config = context->config;
-    if (is_exposed(&context->server_config.listen)) {
-        logger_warn(context->logger, "remote clients can connect without TLS",
-                    "port=api_port remedy=\"give --cert-file and --key-file, or --auto-tls\"");
-    }
-    if (config->peer_tls.is_optional) {
-        logger_warn(context->logger, "peer certificates are optional",
-                    "remedy=\"remove %s once all members have their certificates\"",
-                    setting_name(NAME_OF_PEER_TLS_OPTIONAL, config->runs_as_etcd));
-    } else if (tls_config_is_enabled(config, TLS_PEER_PORT) &&
-               !tls_config_requires_certificates(config, TLS_PEER_PORT)) {
-        logger_warn(context->logger, "certificates of connecting peers aren't verified",
-                    "remedy=\"give --peer-cert-file, --peer-key-file and --peer-trusted-ca-file\"");
-    }
 }
 
 static struct platform detect_platform(const struct config *config)
@@ -306,29 +269,21 @@ static char *recover_data_flag(const struct config *config)
     const char *path = has_own_path ? config->raft_state_file : config->data_dir;
     if (strchr(path, '\'') != NULL) return mem_copy_string("");
 
-    char *here = path[0] == '/' ? NULL : getcwd(NULL, 0);
-    char *absolute = here != NULL ? path_join(here, path) : mem_copy_string(path);
+    char *absolute = os_absolute_path(path);
     bool is_plain = true;
     for (const char *at = absolute; *at != '\0'; at++) is_plain &= *at == '/' || member_url_is_host_byte((uint8_t)*at);
     char *flag =
         mem_format(is_plain ? "--%s=%s" : "--%s='%s'", has_own_path ? "raft-state-path" : "data-dir", absolute);
     mem_free(absolute);
-    free(here);
     return flag;
 }
 
 static void context_refresh_host(void *user, struct api_host *host)
 {
     const struct context *context = user;
-    const struct server_config *server = &context->server_config;
     host->encryption[API_CLIENT_PORT] = certificate_status(context->client_tls);
     host->encryption[API_MEMBER_PORT] = certificate_status(context->member_tls);
-    host->encryption[API_CLIENT_PORT].is_exposed = is_exposed(&server->listen);
-    host->encryption[API_CLIENT_PORT].is_unguarded =
-        accepts_unverified_hosts(context->config, TLS_CLIENT_PORT, &server->listen);
-    host->encryption[API_MEMBER_PORT].is_unguarded =
-        server->member.secret == NULL &&
-        accepts_unverified_hosts(context->config, TLS_PEER_PORT, &server->member.listen);
+    exposure_report(context->config, &context->server_config, host->encryption);
     struct os_usage usage = os_usage();
     struct rlimit files;
     host->resident_bytes = usage.resident_bytes;
@@ -595,7 +550,7 @@ static enum error context_start_net(void *user, char text[static ERROR_TEXT_BYTE
         context_free_tls(context);
         return ERR_CONFIG;
     }
-    warn_about_missing_tls(context);
+    exposure_log_gaps(context->config, &context->server_config, context->logger);
     limit_handshakes(context, context->server_config.memory_limit_bytes);
     context->net = os_net_new(context->loop, context->logger);
     context->member_net = new_tls_port(context, context->member_tls);

@@ -104,6 +104,52 @@ char *data_dir_failed_restore_marker(const struct config *config)
     return NULL;
 }
 
+static void note_data_file(void *user, const char *name)
+{
+    if (own_files_is_data(name)) *(bool *)user = true;
+}
+
+bool data_dir_has_files(const struct config *config)
+{
+    bool found = access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0;
+    struct os_disk disk;
+    os_disk_init(&disk);
+    disk_list(&disk.port, config->log_directory, note_data_file, &found);
+    disk_list(&disk.port, config->snapshot_directory, note_data_file, &found);
+    os_disk_destroy(&disk);
+    return found;
+}
+
+enum error data_dir_read_state(struct disk *disk, const char *path, struct raft_state *out)
+{
+    uint8_t *file = mem_alloc(SLOT_COUNT * SLOT_BYTES);
+    size_t size = 0;
+    uint64_t generation;
+    char corruption[SLOT_CORRUPTION_BYTES];
+    enum error error = disk_read_file(disk, path, 0, file, SLOT_COUNT * SLOT_BYTES, &size);
+    if (error == ERR_OK) error = raft_state_decode(bytes_of(file, size), out, &generation, corruption);
+    mem_free(file);
+    return error;
+}
+
+enum data_dir_content data_dir_inspect(const struct config *config)
+{
+    if (!data_dir_has_files(config)) return DATA_DIR_NO_MEMBER;
+
+    struct os_disk disk;
+    os_disk_init(&disk);
+    struct raft_state *state = mem_alloc_zero(sizeof *state);
+    enum data_dir_content content = DATA_DIR_MEMBER;
+    if (data_dir_read_state(&disk.port, config->raft_state_file, state) == ERR_OK) {
+        if (state->members.count > 1 && configuration_is_freshly_restored(&state->members))
+            content = DATA_DIR_RESTORED_MEMBER;
+        if (state->cluster_id == 0) content = DATA_DIR_NO_MEMBER;
+    }
+    mem_free(state);
+    os_disk_destroy(&disk);
+    return content;
+}
+
 /* etcd names a WAL file after two numbers, as in "0000000000000000-0000000000000000.wal". */
 static void note_etcd_wal_file(void *user, const char *name)
 {

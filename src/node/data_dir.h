@@ -12,6 +12,7 @@
 
 #include "node/config.h"
 #include "port/disk.h"
+#include "replog/files/raft_state.h"
 
 /* Returns true if a node with the default paths gives this name to one of its files. Anything else in its directories
    is somebody else's. */
@@ -27,6 +28,19 @@ enum error data_dir_finish_restore(const struct config *config, struct disk *dis
 /* Returns the path of the restore marker file if a restore began but never completed, and otherwise NULL. The caller
    owns the path. */
 char *data_dir_failed_restore_marker(const struct config *config);
+
+/* Returns true if any of a node's files exists: its Raft state, its WAL, or a snapshot. */
+bool data_dir_has_files(const struct config *config);
+
+/* Reads the Raft state file at `path`, without a lock. Errors are those of disk_read_file and raft_state_decode. */
+enum error data_dir_read_state(struct disk *disk, const char *path, struct raft_state *out);
+
+enum data_dir_content {
+    DATA_DIR_NO_MEMBER,       /* no files, or those of a node that hasn't entered a cluster yet */
+    DATA_DIR_RESTORED_MEMBER, /* one of several restored members, which don't know each other's keys yet */
+    DATA_DIR_MEMBER,          /* anything else, even if it is corrupt; the startup decides what it is worth */
+};
+enum data_dir_content data_dir_inspect(const struct config *config);
 
 /* Returns true if the directory holds etcd's data, and none of Coracle's. The config's paths must be resolved. */
 bool data_dir_belongs_to_etcd(const struct config *config);

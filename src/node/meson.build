@@ -5,6 +5,7 @@ node_sources = files(
     'context.c',
     'credentials.c',
     'data_dir.c',
+    'exposure.c',
     'join.c',
     'join_k8s.c',
     'lifecycle.c',

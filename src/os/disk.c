@@ -269,9 +269,30 @@ static enum error file_failed(struct disk *disk, const char *operation, const st
     return error_of_file(number);
 }
 
+static struct {
+    bool is_set;
+    uid_t user;
+    gid_t group;
+} new_files_owner;
+
+void os_disk_set_owner(uid_t user, gid_t group)
+{
+    new_files_owner.is_set = true;
+    new_files_owner.user = user;
+    new_files_owner.group = group;
+}
+
 static int open_retrying(const char *path, int flags)
 {
-    return (int)TEMP_FAILURE_RETRY(open(path, flags | O_CLOEXEC, FILE_MODE));
+    /* The owner can write to the directory. A link there must not make root hand over the file that it points to. */
+    bool changes_owner = new_files_owner.is_set && (flags & O_CREAT) != 0;
+    int fd = (int)TEMP_FAILURE_RETRY(open(path, flags | O_CLOEXEC | (changes_owner ? O_NOFOLLOW : 0), FILE_MODE));
+    if (fd < 0 || !changes_owner || fchown(fd, new_files_owner.user, new_files_owner.group) == 0) return fd;
+
+    int failure = errno;
+    close(fd);
+    errno = failure;
+    return -1;
 }
 
 /* Opens a file. If descriptors have run out and `waits_for_files` is set, waits for a free one, so that the node
@@ -613,6 +634,8 @@ static enum error posix_make_directory(struct disk *disk, char *path)
         if (errno == EEXIST && posix_is_directory(disk, path)) return ERR_OK;
         return os_disk_fail(disk, "mkdir", path);
     }
+    if (new_files_owner.is_set && lchown(path, new_files_owner.user, new_files_owner.group) != 0)
+        return os_disk_fail(disk, "chown", path);
     char *slash = strrchr(path, '/');
     if (slash == NULL) return posix_sync_directory(disk, ".");
     if (slash == path) return posix_sync_directory(disk, "/");

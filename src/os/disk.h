@@ -13,6 +13,8 @@
 #ifndef CORACLE_OS_DISK_H
 #define CORACLE_OS_DISK_H
 
+#include <sys/types.h>
+
 #include "base/logger.h"
 #include "port/disk.h"
 
@@ -43,6 +45,10 @@ void os_disk_destroy(struct os_disk *disk);
 /* Starts watching for other processes that list the directory, so that disk_is_being_copied can detect a file-level
    backup in progress. From then on, this process must not list the directory itself. Requires `logger`. */
 void os_disk_watch_for_copies(struct os_disk *disk, const char *directory);
+
+/* Makes all disks of this process give the files and directories that they create to this user and group, as umask does
+   for the mode. That needs root. Call it before any other thread uses a disk. */
+void os_disk_set_owner(uid_t user, gid_t group);
 
 /* Describes `errno` in disk->error_text, and returns the matching error. */
 enum error os_disk_fail(struct disk *disk, const char *operation, const char *path);

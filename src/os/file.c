@@ -8,6 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/mem.h"
+
 #include "base/hex.h"
 
 #define READ_BYTES 65536u
@@ -42,6 +44,13 @@ bool os_file_read_text(const char *path, char *text, size_t capacity)
     if (fd >= 0) close(fd);
     text[MAX(size, 0)] = '\0';
     return size >= 0;
+}
+
+char *os_absolute_path(const char *path)
+{
+    char here[PATH_MAX];
+    if (path[0] == '/' || getcwd(here, sizeof here) == NULL) return mem_copy_string(path);
+    return mem_format("%s/%s", strcmp(here, "/") == 0 ? "" : here, path);
 }
 
 bool os_write_all(int fd, struct bytes bytes)

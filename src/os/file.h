@@ -45,6 +45,10 @@ bool os_file_read(const char *path, int open_flags, size_t bytes_max, struct buf
 /* Reads what fits of a regular file, with a NUL after it, and doesn't allocate. If it fails, `text` is empty. */
 bool os_file_read_text(const char *path, char *text, size_t capacity);
 
+/* Returns `path` as seen from any working directory. The caller owns the result. The path needn't exist. If the working
+   directory is gone, a relative path stays relative. */
+char *os_absolute_path(const char *path);
+
 /* Like write(2), but continues after a short write or a signal. Async-signal-safe. */
 bool os_write_all(int fd, struct bytes bytes);
 /* Fsyncs the directory that contains `path`. */

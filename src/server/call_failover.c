@@ -1,5 +1,7 @@
 #include "server/call_failover.h"
 
+#include "api/status/cluster_status.h"
+
 /* The streams of a Go client with unknown endpoints are ended this often, each time once they have this age. Its load
    balancer may bring them back by chance. */
 #define STREAM_ROUNDS_MAX 3u
@@ -158,6 +160,10 @@ void call_failover_adapt_error(struct call_failover *call, enum grpc_status *sta
     if (*status == GRPC_UNAVAILABLE && is_text_of(*text, ETCD_ERROR_NO_LEADER)) {
         if (!should_repeat_without_leader(call)) return;
         begin_failover_check(call);
+    } else if (is_text_of(*text, ETCD_ERROR_CLOSED)) {
+        /* In a rolling upgrade, the first upgraded member may be the only closed one. If all are, the client must learn
+           why. */
+        if (call->has_effect || api_members_that_need_login(call->client->clients->api) == API_ALL_MEMBERS) return;
     } else {
         /* The Go client logs in for each stream. If that fails, it ends the stream's watches, unless it can repeat the
            login. */

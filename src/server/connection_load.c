@@ -6,15 +6,9 @@
 /* The shortest time between two log lines about slow requests. An overloaded node might have very many of them. */
 #define SLOW_INTERVAL (1 * TIME_NS_PER_S)
 
-static struct bytes host_of_address(const char *address)
-{
-    const char *colon = strrchr(address, ':');
-    return bytes_trim(bytes_of(address, colon != NULL ? (size_t)(colon - address) : strlen(address)), "[]");
-}
-
 void connection_identify_host(struct client_connection *client)
 {
-    client->identity = load_client_new(host_of_address(client->address), bytes_of(NULL, 0));
+    client->identity = load_client_new(address_host(client->address), bytes_of(NULL, 0));
     client->handshake_cpu_time = net_handshake_cpu_time(client->clients->ports->net, client->stream);
 }
 
@@ -34,7 +28,7 @@ void connection_forget_identity(struct client_connection *client)
 void connections_count_failed_handshake(void *user, const char *address, time_ns cpu_time)
 {
     const struct client_listener *listener = user;
-    struct load_client *host = load_client_new(host_of_address(address), bytes_of(NULL, 0));
+    struct load_client *host = load_client_new(address_host(address), bytes_of(NULL, 0));
     load_count_cpu(listener->clients->api->load, host, LOAD_HANDSHAKE, cpu_time);
     load_client_unref(host);
 }
@@ -60,7 +54,7 @@ struct load_client *connection_identify_program(struct client_connection *client
     uint64_t sender_hash = bytes_hash(program, bytes_hash(host, 0)) | 1; /* 0 means "no request yet" */
     if (sender_hash != client->sender_hash) {
         load_client_unref(client->identity);
-        client->identity = load_client_new(host.size > 0 ? host : host_of_address(client->address), program);
+        client->identity = load_client_new(host.size > 0 ? host : address_host(client->address), program);
         client->sender_hash = sender_hash;
     }
     return load_client_ref(client->identity);

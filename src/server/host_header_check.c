@@ -11,20 +11,14 @@
 #include "api/routes.h"
 #include "server/connection.h"
 
-/* `address` is an IP address, with or without a port. */
-static bool is_loopback(const char *address)
-{
-    return strncmp(address, "127.", 4) == 0 || strcmp(address, "::1") == 0 || strncmp(address, "[::1]", 5) == 0;
-}
-
 bool host_check_is_loopback_listener(const struct client_listener *listener, const char *peer_address)
 {
     const char *host = listener->url->host;
-    if (is_loopback(host) || strcasecmp(host, "localhost") == 0) return true;
+    if (address_is_loopback(host) || strcasecmp(host, "localhost") == 0) return true;
 
     /* The listener is configured with a host name, which might resolve to a loopback address. Assume that it does if
        the client connected from one. */
-    return strcmp(host, "0.0.0.0") != 0 && strcmp(host, "::") != 0 && is_loopback(peer_address);
+    return strcmp(host, "0.0.0.0") != 0 && strcmp(host, "::") != 0 && address_is_loopback(peer_address);
 }
 
 /* Returns the host of "host", "host:port", "[v6]" or "[v6]:port". */

@@ -499,8 +499,9 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     credentials.connection_password = &client->flow.password;
     struct awaited_request request = {.wait = API_DONE};
     struct load_step step = load_step_begin(client->clients->api->load);
-    bool is_known = authenticator_identify(client->clients->authenticator, &credentials, connection_common_name(client),
-                                           result, &call->login, &call->caller, &request);
+    bool is_known = authenticator_identify(client->clients->authenticator, &credentials,
+                                           remote_client_common_name(client, &call->forwarded), result, &call->login,
+                                           &call->caller, &request);
     load_step_end(&call->load, step);
     if (!is_known) {
         request.caller.origin = connection_origin(client, &call->forwarded);
@@ -511,6 +512,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     }
     begin_audit(call, token);
     call->caller.load = &call->load;
+    call->caller.needs_login = remote_client_needs_login(client, &call->forwarded);
     known_client_describe(call->traits, &call->caller);
     connection_identify_user(client, &call->load, call->caller.user);
     enum error problem = call->caller.problem;

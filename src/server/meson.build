@@ -19,6 +19,7 @@ server_sources = files(
     'jwt.c',
     'known_clients.c',
     'peer_questions.c',
+    'remote_clients.c',
     'scheduler.c',
     'server.c',
     'server_config.c',

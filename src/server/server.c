@@ -109,6 +109,7 @@ struct server {
     struct timer transfer_pause; /* between attempts to transfer leadership */
     bool rejects;                /* the grace period is over; remaining requests are rejected */
     bool announced;              /* the "ready" line was logged */
+    bool announced_closed;       /* the log says that remote clients are rejected, and they still are */
     bool announced_waiting;      /* handler->waits was called */
     time_ns stuck_since;         /* when the node was last able to catch up; announce_waiting measures from here */
 };
@@ -512,11 +513,28 @@ static void announce_waiting(struct server *server)
     if (server->handler->waits != NULL) server->handler->waits(server->user);
 }
 
+/* Logs each time that the node begins to reject clients because authentication is off. */
+static void announce_closed(struct server *server)
+{
+    const struct api *api = &server->api;
+    if (api->host->login_need == API_LOGIN_NEEDED_BY_NONE || !api->caught_up || !api_has_store(api)) return;
+
+    bool rejects = !kv_users(server->kv)->enabled && !api->host->requires_auth;
+    if (rejects && !server->announced_closed) {
+        logger_error(server->ports.logger,
+                     api->host->login_need == API_LOGIN_NEEDED_BY_FORWARDED
+                         ? "authentication is off, so this node rejects the clients that its proxies forward"
+                         : "authentication is off, so this node rejects remote clients, and isn't ready",
+                     "remedy=\"%s\"", API_CLOSED_REMEDY);
+    }
+    server->announced_closed = rejects;
+}
+
 /* Logs once that the node is ready. As with etcd, tools that start a node wait for this line. */
 static void announce_ready(struct server *server)
 {
     if (server->announced || server->phase != SERVER_RUNNING || !server->api.caught_up) return;
-    if (api_awaits_auth(&server->api)) return;
+    if (api_awaits_auth(&server->api) || api_rejects_all_remote_clients(&server->api)) return;
     struct replog_status status = replog_status(server->api.replog);
     /* Wait until this member has published its name. That is the last step of joining, and other members treat a named
        member as started. etcd also waits for it. */
@@ -633,6 +651,7 @@ static void server_on_iteration_end(void *user)
     member_end_iteration(server->member);
     if (member_was_removed(server->member) || member_wants_fork(server->member)) server_stop(server);
     if (member_is_out_of_service(server->member) && !server->host.is_out_of_service) server_go_out_of_service(server);
+    announce_closed(server);
     announce_ready(server);
     announce_waiting(server);
     if (server->api.kv != NULL) log_rejections(server);
@@ -740,6 +759,7 @@ struct server *server_new(const struct server_config *config, const struct serve
                                      .has_console = config->has_console,
                                      .serves_as_learner = config->serves_as_learner,
                                      .is_witness = member_config_self(&server->config.member)->witness,
+                                     .login_need = config->login_need,
                                      .has_peer_ca = config->has_peer_ca,
                                      .uses_jwt = ports->signer != NULL,
                                      .encrypts_members = config->encrypts_members,

@@ -53,6 +53,9 @@ struct server_config {
        Borrowed. A witness ignores it. */
     const char *root_password;
     struct trusted_proxies trusted_proxies;
+    bool is_closed;                 /* remote clients need credentials (remote_clients.c) */
+    bool requires_certificates;     /* TLS lets only clients with a trusted certificate connect */
+    enum api_login_need login_need; /* what follows from these two, the listen addresses and the proxies */
 };
 
 /* Sets every default that doesn't depend on the node. */

@@ -46,8 +46,9 @@ const char *trusted_proxies_parse(const char *list, struct trusted_proxies *out)
 /* Returns true if a connection from `peer_address`, "host:port" as the network port reports it, is a proxy's. */
 bool trusted_proxies_contain(const struct trusted_proxies *proxies, const char *peer_address);
 
-/* The client that a proxy has named. A zeroed struct means that it has named none. */
+/* The client that a proxy has named. If it has named none, `origin` and `address` are zero. */
 struct forwarded_client {
+    bool has_header;                /* the request was forwarded, even if the header has no valid address */
     uint64_t origin;                /* as from address_origin, for a direct connection of that client */
     char address[INET6_ADDRSTRLEN]; /* canonical, without a port */
 };

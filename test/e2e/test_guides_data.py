@@ -34,7 +34,7 @@ class Clients(e2e.TestCase):
         self.host.environment["CORACLE_ENDPOINTS"] = self.node.endpoint()
 
     def serve(self):
-        self.host.serve("coracle serve --id=one")
+        self.host.serve("coracle serve --single-node")
 
     def keys(self):
         return {item["k"]: item["v"] for item in self.node.request("GET", "/v1/data").json()["data"]}
@@ -165,6 +165,10 @@ class Machines(e2e.TestCase):
         computer, machines = self.hosts.three_machines()
         proxy = self.hosts.add("10.0.0.7")
         computer.paste(page.block("cert client proxy"))
+        for machine in machines:
+            machine.add_setting(page.block("trusted_proxies", "json").replace("10.0.0.7", "127.0.0.1"))
+            machine.add_setting('"audit_log": "/var/log/coracle/audit.log",')
+            machine.paste(page.block("systemctl restart"))
 
         configuration, nginx = proxy.home / "nginx.conf", proxy.root / "usr/local/bin/nginx"
         nginx.write_text(f'#!/bin/sh\nexec {NGINX} -p "$PWD" -c nginx.conf -e stderr "$@"\n')
@@ -176,10 +180,6 @@ class Machines(e2e.TestCase):
         proxy.paste(page.block("nginx -s reload"))
         e2e.wait_until(lambda: "exited with code 0" in log(), "the old worker has exited")
 
-        for machine in machines:
-            machine.add_setting(page.block("trusted_proxies", "json").replace("10.0.0.7", "127.0.0.1"))
-            machine.add_setting('"audit_log": "/var/log/coracle/audit.log",')
-            machine.paste(page.block("systemctl restart"))
         proxy.paste(page.block("curl").replace("localhost/", "localhost:80/"))
 
         def status(path, flags=""):
@@ -202,7 +202,7 @@ class Machines(e2e.TestCase):
         for host in self.hosts.hosts:
             shutil.copy(secret, host.home)
         for i, server in enumerate(servers):
-            server.serve(f"coracle serve --id=node-{i + 1} --cluster-secret-file=cluster.secret" + " --join=10.0.0.1:6666" * (i > 0))
+            server.serve(f"coracle serve --id=node-{i + 1} --cluster-secret-file=cluster.secret" + (" --join=10.0.0.1:6666" if i > 0 else " --single-node"))
         return servers
 
     def test_witness(self):

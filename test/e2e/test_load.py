@@ -150,7 +150,7 @@ class LoadTest(CommandLine):
     def test_users_behind_a_proxy_and_only_root_sees_them(self):
         password = self.directory() / "password"
         password.write_text("sesame")
-        self.begin(1, **{"trusted-proxies": "127.0.0.1", "bcrypt-cost": 4, "slow-request": 1})
+        self.begin(1, **{"trusted-proxies": "127.0.0.1", "trusted-network": "true", "bcrypt-cost": 4, "slow-request": 1})
         (node,) = self.nodes.nodes
         for name in ("root", "ann"):
             self.run_ok("user", "add", name, f"--new-user-password-file={password}")

@@ -9,6 +9,7 @@ from support.calls import Streams
 GRANT = json.dumps({"TTL": 600}).encode()
 LEASES = 28  # what one host gets of the 32 leases that fit into this quota
 SETTINGS = {"quota-bytes": "32KiB"}
+OPEN = {"trusted-network": "true"}  # forwarded clients need no login
 
 
 def grpc(message):
@@ -38,7 +39,7 @@ class TrustedProxiesTest(Audited):
         raise AssertionError("no lease was rejected")
 
     def test_the_audit_log_names_the_client_of_each_request(self):
-        self.begin(1, **{"trusted-proxies": "127.0.0.0/8"})
+        self.begin(1, **{"trusted-proxies": "127.0.0.0/8"}, **OPEN)
         http1, http2 = self.connect()
         for client in ("192.0.2.1", "2001:db8::2"):
             http1.request("PUT", f"/v1/data/http1-{client}", b"x", via(client))
@@ -56,7 +57,7 @@ class TrustedProxiesTest(Audited):
         self.assertNotIn("proxy", self.line(key="own", address=first))
 
     def test_a_greedy_client_leaves_the_others_of_its_proxy_their_share(self):
-        self.begin(1, **SETTINGS, **{"trusted-proxies": "127.0.0.1"})
+        self.begin(1, **SETTINGS, **{"trusted-proxies": "127.0.0.1"}, **OPEN)
         http1, http2 = self.connect()
         self.assertEqual(self.fill_share_of_leases(http1, "192.0.2.1"), LEASES)
         for client in ("192.0.2.1", "192.0.2.2"):
@@ -76,7 +77,7 @@ class TrustedProxiesTest(Audited):
             self.assertEqual({line["address"].split(":")[0] for line in self.lines(action="lease_grant")}, {"127.0.0.1"})
 
     def test_the_header_forwarded(self):
-        self.begin(1, **{"trusted-proxies": "127.0.0.1", "trusted-proxy-header": "forwarded"})
+        self.begin(1, **{"trusted-proxies": "127.0.0.1", "trusted-proxy-header": "forwarded"}, **OPEN)
         self.put("a", headers={"X-Forwarded-For": "203.0.113.66", "Forwarded": 'for="[2001:db8::1]:4711";proto=https'})
         self.line(key="a", address="2001:db8::1")
 

@@ -48,6 +48,7 @@ SANITIZED = any(marker in pathlib.Path(BINARY).read_bytes() for marker in (b"__a
 
 WAIT_S = int(os.environ.get("CORACLE_TEST_WAIT_S", "90"))
 LOG_TAIL_LINES = 25
+TRUSTED_NETWORK = {"CORACLE_TRUSTED_NETWORK": "true"}  # unlike the flag, the variable doesn't stop an older release
 
 # Below the ephemeral port range, and far from the ports of ./dev run and of etcd's own tests.
 PORT_FIRST, PORT_END = 21000, 32000
@@ -279,6 +280,12 @@ class Node:
 
     def command(self):
         return [*self.prefix, self.binary, "serve", f"--id={self.name}", f"--data-dir={self.data_dir}", *self.flags]
+
+    def init(self):
+        """Creates the store, which a node needs if its flags name no other member."""
+        done = subprocess.run([*self.command(), "--init"], env={**clean_environment(), **self.environment}, capture_output=True, text=True)
+        assert done.returncode == 0, done
+        return self
 
     def start(self):
         assert not self.running(), f"{self.name} is already running"
@@ -512,8 +519,9 @@ class Cluster:
         self.flags.append(f"--cluster-config-path={self.config_file}")
         for i, (api, rpc) in enumerate(addresses):
             prefix = () if network is None else network.prefix(i)
+            environment = None if network is None else dict(TRUSTED_NETWORK)
             name = members[i]["node_id"]
-            self.nodes.append(Node(name, self.directory / name, api, rpc, self.flags, prefix, binary))
+            self.nodes.append(Node(name, self.directory / name, api, rpc, self.flags, prefix, binary, environment))
 
     def __enter__(self):
         return self

@@ -42,6 +42,7 @@ class Machines:
         node.flags = [*self.settings, f"--api-port={node.api_port}", f"--rpc-port={node.rpc_port}", *flags]
         if self.network is not None:
             node.flags.append("--listen-host=0.0.0.0")
+            node.environment.update(e2e.TRUSTED_NETWORK)
         node.start()
         return node
 

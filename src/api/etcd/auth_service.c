@@ -111,6 +111,13 @@ static enum api_wait begin_change(struct etcd_call *call)
                               "coracle: authentication can't be disabled while a member has a root_password_file; "
                               "restart the members without that setting first");
     }
+    bool disables = change.kind == USERS_DISABLE && kv_users(call->api->kv)->enabled;
+    if (disables && api_members_that_need_login(call->api) != API_NO_MEMBER) {
+        return etcd_fail_with(call, GRPC_FAILED_PRECONDITION,
+                              "coracle: without authentication, the members would reject their remote clients; first "
+                              "restart them with required client certificates and no trusted_proxies, or with "
+                              "CORACLE_TRUSTED_NETWORK=true");
+    }
     if (password.data == NULL) return propose_users_change(call, &change);
     if (password.size > USERS_PASSWORD_BYTES_MAX) {
         return etcd_fail_with(call, GRPC_UNKNOWN, "bcrypt: password length exceeds 72 bytes");

@@ -73,6 +73,7 @@
     X(BAD_DOWNGRADE_TARGET, 3, "etcdserver: invalid downgrade target version")                                         \
     X(ELSEWHERE, 14, "there is no connection available")                                                               \
     X(AWAITS_AUTH, 14, "coracle: the node serves no data until authentication is on; retry")                           \
+    X(CLOSED, 14, "coracle: this node rejects remote clients while authentication is off; see its log")                \
     X(PREFIX_QUOTA, 8, "coracle: prefix quota exceeded")                                                               \
     X(NO_MEMORY, 8, "coracle: the cluster's memory is full; delete keys, or give the members more memory")             \
     X(TOO_MANY_LEASES, 8, "coracle: this client has reached its limit of leases; revoke some")

@@ -19,7 +19,8 @@ typedef Grpc__Health__V1__HealthCheckResponse__ServingStatus serving_status;
 
 static serving_status status_now(const struct api *api)
 {
-    return api_log(api)->diverged || api->host->shutting_down || api_is_unavailable(api) ? NOT_SERVING : SERVING;
+    bool is_down = api_log(api)->diverged || api->host->shutting_down || api_is_unavailable(api);
+    return is_down || api_rejects_all_remote_clients(api) ? NOT_SERVING : SERVING;
 }
 
 static bool names_a_service(const ProtobufCMessage *request)

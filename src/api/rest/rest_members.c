@@ -137,10 +137,8 @@ static void append_survives_removal(const struct api *api, struct buffer *out)
         const char *name;
         bool survives;
     } credentials[] = {
-        {"address", members->policy == ADMISSION_ADDRESSES},
-        {"cluster_secret", !public_key_is_none(&members->secret_key)},
-        {"certificate", api->host->has_peer_ca},
-        {"jwt_key", has_users && uses_jwt},
+        {"address", api_trusts_addresses(api)},  {"cluster_secret", !public_key_is_none(&members->secret_key)},
+        {"certificate", api->host->has_peer_ca}, {"jwt_key", has_users && uses_jwt},
         {"password_hashes", has_users},
     };
 

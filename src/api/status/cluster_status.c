@@ -193,6 +193,7 @@ static struct member_report build_own_report(const struct api *api)
         .priority = replog_settings(api->replog)->priority,
         .serves_as_learner = host->serves_as_learner,
         .requires_auth = host->requires_auth,
+        .login_need = host->login_need,
         .durable_index = host->log.raft.durable_index,
     };
     for (const struct peer_stats *peer = host->member.peers; peer < host->member.peers + host->member.peer_count;
@@ -272,6 +273,26 @@ bool api_any_member_requires_auth(struct api *api)
         if (id != log->self && api_find_report(api, id, &report) && report.requires_auth) return true;
     }
     return api->host->requires_auth;
+}
+
+enum api_member_share api_members_that_need_login(struct api *api)
+{
+    api->refresh_member(api->user);
+    const struct replog_status *log = api_log(api);
+    bool any = api->host->login_need != API_LOGIN_NEEDED_BY_NONE, all = any;
+    for (uint32_t i = 0; i < log->members->count; i++) {
+        const struct configured_member *member = &log->members->items[i];
+        struct member_report report;
+        if (member->id == log->self || member->witness || !api_find_report(api, member->id, &report)) continue;
+        any |= report.login_need != API_LOGIN_NEEDED_BY_NONE;
+        all &= report.login_need != API_LOGIN_NEEDED_BY_NONE;
+    }
+    return all ? API_ALL_MEMBERS : any ? API_SOME_MEMBERS : API_NO_MEMBER;
+}
+
+bool api_trusts_addresses(const struct api *api)
+{
+    return api_log(api)->members->policy == ADMISSION_ADDRESSES && !api->host->member_config->distrusts_addresses;
 }
 
 void api_compare_audit_levels(struct api *api)
@@ -357,7 +378,7 @@ static void collect_cluster_state(struct api *api, struct cluster_state *state, 
         .is_over_quota = alarms_any(alarms, ALARM_NO_SPACE),
         .is_corrupt = alarms_any(alarms, ALARM_CORRUPT) || log->diverged,
         .has_authentication = kv_users(api->kv)->enabled,
-        .trusts_addresses = log->members->policy == ADMISSION_ADDRESSES,
+        .trusts_addresses = api_trusts_addresses(api),
         .report_interval_ms = (uint64_t)(api->host->member_config->rpc_timeout / 2 / TIME_NS_PER_MS),
         .now_ms = api->host->wall_clock / TIME_NS_PER_MS,
     };
@@ -586,7 +607,7 @@ void api_write_members(const struct api *api, struct buffer *out)
     const struct replog_status *status = api_log(api);
     if (api->host->platform.runs_as_etcd) json_append_format(out, ",'runs_as_etcd':true");
     json_append_format(out, ",'admission':{'policy':%s,'secret':%hhd},'members':[",
-                       status->members->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials",
+                       api_trusts_addresses(api) ? "addresses" : "credentials",
                        (bool)!public_key_is_none(&status->members->secret_key));
     for (uint32_t i = 0; i < status->members->count; i++)
         write_member_json(out, api, status, &status->members->items[i]);

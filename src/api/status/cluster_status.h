@@ -39,6 +39,14 @@ void api_backup_status(const struct api *api, struct backup_status *out);
    disabled. Requires a replog. */
 bool api_any_member_requires_auth(struct api *api);
 
+/* Returns how many of the data members serve some clients only while authentication is on (api_host.login_need). It
+   counts this member, and the reachable ones that have sent a report. Requires a replog. */
+enum api_member_share { API_NO_MEMBER, API_SOME_MEMBERS, API_ALL_MEMBERS };
+enum api_member_share api_members_that_need_login(struct api *api);
+
+/* Returns true if this member would admit a node at any member's address, without a credential. Requires a replog. */
+bool api_trusts_addresses(const struct api *api);
+
 /* Passes the audit levels of the other data members to api->audit. Requires an audit log and a replog. */
 void api_compare_audit_levels(struct api *api);
 

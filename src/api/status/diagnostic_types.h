@@ -62,7 +62,7 @@ struct cluster_state {
     bool has_leader;
     bool is_over_quota, is_corrupt; /* the cluster's NOSPACE and CORRUPT alarms */
     bool has_authentication;
-    bool trusts_addresses; /* the admission policy is ADMISSION_ADDRESSES */
+    bool trusts_addresses; /* see api_trusts_addresses */
     /* The time between member reports; the clock value in a report may be this much out of date. */
     uint64_t report_interval_ms;
     int64_t now_ms; /* this member's Unix time */

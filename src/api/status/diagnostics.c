@@ -518,6 +518,7 @@ static void check_access(const struct cluster_state *cluster, const struct membe
     static const struct symptom plaintext = {DIAGNOSTIC_NOTE, "", .after = " serve clients without TLS"};
     static const struct symptom open = {DIAGNOSTIC_WARNING, "Anyone who can reach one of ",
                                         .after = " can read and change all keys"};
+    static const struct symptom closed = {DIAGNOSTIC_BAD, "", .after = " reject remote clients"};
     if (state->member->witness) return; /* a witness serves no clients */
     bool is_plain = (state->report->exposed_ports & 1) != 0;
     struct diagnostic *diagnostic;
@@ -525,6 +526,13 @@ static void check_access(const struct cluster_state *cluster, const struct membe
         if (!is_plain) return;
         diagnostic = symptom_add(out, &plaintext, state, 0, "%s serves clients without TLS", member_label(state));
         WHY(diagnostic, "Passwords and data cross the network in plaintext.");
+    } else if (state->report->login_need != API_LOGIN_NEEDED_BY_NONE) {
+        diagnostic = symptom_add(out, &closed, state, 0, "%s rejects remote clients", member_label(state));
+        WHY(diagnostic,
+            "Authentication is off, so only clients on a node's own host, or with a certificate of their own, are "
+            "served. Run the command on a node's host. See '" API_CLOSED_SECTION
+            "' in docs/guides/troubleshooting.md.");
+        COMMAND(diagnostic, "coracle auth enable");
     } else if (is_plain || (state->report->unguarded_ports & 1) != 0) {
         diagnostic = symptom_add(out, &open, state, 0, "Anyone who can reach %s can read and change all keys",
                                  member_label(state));

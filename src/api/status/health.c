@@ -45,6 +45,7 @@ static const char *health_problem(const struct api *api, struct bytes query, boo
     if (alarms_any(&alarms, ALARM_CORRUPT) && !is_excluded(query, "CORRUPT")) return "ALARM CORRUPT";
     if (!serializable && api_log(api)->raft.leader == 0) return "RAFT NO LEADER";
     if (!serializable && api->host->requires_auth && !kv_users(api->kv)->enabled) return "WAITING FOR AUTHENTICATION";
+    if (!serializable && api_rejects_all_remote_clients(api)) return "CLOSED TO REMOTE CLIENTS: AUTHENTICATION IS OFF";
     return "";
 }
 
@@ -128,6 +129,8 @@ static const char *check_problem(const struct api *api, enum check check, bool l
         if (!live && api->host->is_out_of_service) return obstacle_sentence(OBSTACLE_REMOVED);
         if (!live && !api_has_store(api)) return "the node is loading a snapshot";
         if (!live && api_awaits_auth(api)) return API_AWAITS_AUTH_TEXT;
+        if (!live && api_rejects_all_remote_clients(api))
+            return "the node rejects remote clients, because authentication is off; " API_CLOSED_REMEDY;
         return live || api->caught_up ? NULL : "the node hasn't caught up since it started";
     }
 }

@@ -36,6 +36,7 @@
     FIELD(priority)                                                                                                    \
     FIELD(serves_as_learner)                                                                                           \
     FIELD(requires_auth)                                                                                               \
+    FIELD(login_need)                                                                                                  \
     FIELD(has_other_secret)                                                                                            \
     FIELD(audit_gap_count)                                                                                             \
     FIELD(thread_headroom)                                                                                             \

@@ -65,6 +65,7 @@ struct member_report {
     uint64_t priority;
     uint64_t serves_as_learner;
     uint64_t requires_auth;       /* the member has a root password */
+    uint64_t login_need;          /* enum api_login_need */
     uint64_t audit_lines_missing; /* audit log lines lost since startup */
     uint64_t audit_gap_count;     /* gaps of unknown size in the audit log, since startup */
     uint64_t audit_level;         /* enum audit_level */

@@ -328,14 +328,6 @@ static void remove_restored_files(const struct config *config, struct disk *disk
 
 /* ---- the directories ---- */
 
-static void detect_node_file(void *user, const char *name)
-{
-    uint64_t number;
-    struct wal_file file;
-    bool *used = user;
-    if (wal_segment_name_parse(name, &file) || snapshot_name_parse(name, &number)) *used = true;
-}
-
 static bool has_unfinished_restore(const struct config *config)
 {
     char *marker = data_dir_failed_restore_marker(config);
@@ -346,15 +338,7 @@ static bool has_unfinished_restore(const struct config *config)
 
 enum error restore_check_destination(const struct config *config, char text[static ERROR_TEXT_BYTES])
 {
-    if (has_unfinished_restore(config)) return ERR_OK;
-
-    struct os_disk disk;
-    os_disk_init(&disk);
-    bool used = access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0;
-    disk_list(&disk.port, config->log_directory, detect_node_file, &used);
-    disk_list(&disk.port, config->snapshot_directory, detect_node_file, &used);
-    os_disk_destroy(&disk);
-    if (!used) return ERR_OK;
+    if (has_unfinished_restore(config) || !data_dir_has_files(config)) return ERR_OK;
 
     return error_format(text, ERR_EXISTS,
                         "a node's data already exists (%s, %s, %s); use another --data-dir, or follow "

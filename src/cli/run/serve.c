@@ -13,8 +13,10 @@
 #include "base/mem.h"
 #include "base/release.h"
 #include "cli/run/local_cluster.h"
+#include "cli/run/lone_store.h"
 #include "client/endpoints.h"
 #include "node/context.h"
+#include "node/exposure.h"
 #include "node/pod.h"
 #include "os/limits.h"
 
@@ -25,6 +27,9 @@ static const char usage[] =
     "runs under systemd, or without a terminal, ignores SIGHUP.\n"
     "Exit code 0: it was stopped; 1: it failed, and the log on stderr says why; 2: the configuration is\n"
     "invalid, and all errors were printed.\n\n"
+    "A node that listens beyond loopback needs TLS, credentials for its clients, and a cluster secret or\n"
+    "peer certificates, unless you set --trusted-network. A node whose settings name no other member\n"
+    "doesn't start on an empty data directory; --init creates its store.\n\n"
     "Each setting is taken from its flag, else from its environment variable (CORACLE_API_PORT for\n"
     "--api-port), else from the --config-file, else from its default. The variables NODE_ID,\n"
     "CLUSTER_CONFIG_PATH and RUNNING_IN_K8S_ENV are also supported.\n\n"
@@ -35,6 +40,7 @@ static const char examples[] =
     "Examples:\n"
     "  coracle serve --single-node    # keeps its data in ./one.coracle\n"
     "  coracle serve --id=node-1 --cluster-config-path=cluster.json --data-dir=/var/lib/coracle\n"
+    "  coracle serve --id=one --data-dir=/var/lib/coracle --init    # once, for a single-node cluster\n"
     "  coracle serve --config-file=/etc/coracle/coracle.json --check\n";
 
 /* For --single-node. `url` is the address at which a client on this host reaches the node. */
@@ -114,6 +120,10 @@ int serve_command(int argument_count, char **arguments)
     } else {
         join_resolve(&config, &cluster, listen_host, &problems);
         config_check_paths(&config, &problems);
+        struct join_listen listen = join_listen_on(&config, listen_host);
+        if (problems.size == 0 && !config.print_config) exposure_check(&config, &cluster, &listen, &problems);
+        bool serves = !config.print_config && !config.check && !config.init;
+        if (problems.size == 0 && serves) lone_store_check(&config, &problems);
         if (config.check) join_check_listen_host(&config, &problems);
         if (problems.size > 0) {
             cli_print_error(buffer_bytes(&problems));
@@ -123,8 +133,9 @@ int serve_command(int argument_count, char **arguments)
         } else if (config.check) {
             cli_print_error(buffer_bytes(&config.warnings));
             puts("ok");
+        } else if (config.init) {
+            exit_code = lone_store_create(&config, &cluster);
         } else {
-            struct join_listen listen = join_listen_on(&config, listen_host);
             exit_code = serve_run(&config, &cluster, &listen, true);
         }
     }

@@ -20,17 +20,21 @@ static size_t length_before_quarantine(const char *name)
     return strlen(name);
 }
 
+bool own_files_is_data(const char *name)
+{
+    uint64_t epoch;
+    struct wal_file segment;
+    return snapshot_name_parse(name, &epoch) || wal_segment_name_parse(name, &segment);
+}
+
 bool own_files_include(const char *name)
 {
     static const char *const fixed_names[] = {
         "state", "state.tmp", ("state" RECOVER_MAILBOX_SUFFIX), "metadata", "metadata.tmp", DISK_BALLAST_FILE,
     };
     char *original = mem_format("%.*s", (int)length_before_quarantine(name), name);
-
-    uint64_t epoch;
-    struct wal_file segment;
     bool is_own = text_find(original, fixed_names, ARRAY_COUNT(fixed_names)) < ARRAY_COUNT(fixed_names) ||
-                  snapshot_name_parse(original, &epoch) || wal_segment_name_parse(original, &segment);
+                  own_files_is_data(original);
     mem_free(original);
     return is_own;
 }

@@ -10,4 +10,7 @@
    quarantined ones. */
 bool own_files_include(const char *name);
 
+/* Returns true for the name of a WAL segment or a snapshot. */
+bool own_files_is_data(const char *name);
+
 #endif

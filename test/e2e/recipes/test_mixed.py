@@ -20,7 +20,7 @@ class Guide(e2e.TestCase):
         (host.home / "examples").symlink_to(scenarios.EXAMPLES)
         pins = scenarios.tour.CLIENTS / "python/requirements.txt"
         host.environment |= {"PIP_CONSTRAINT": str(pins), "PIP_COMPILE": "false", "PYTHONDONTWRITEBYTECODE": "1"}
-        host.serve("coracle serve --id=one")
+        host.serve("coracle serve --single-node")
         host.paste(page.block("export"))
         for block in page.remaining():
             result = block.split()[0]

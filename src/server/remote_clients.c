@@ -1,0 +1,40 @@
+/*
+ * remote_clients.c - decides what a closed node (node/exposure.h) accepts from a client in place of a login.
+ *
+ * A client on the node's own host needs nothing, so an operator can always enable authentication there. For a remote
+ * client, a certificate is enough if the port requires one. Every other client must log in, and is rejected while
+ * authentication is off (caller.needs_login).
+ *
+ * A client that a trusted proxy forwards gets nothing from the proxy's connection. Otherwise a proxy on this host, or one
+ * with a certificate, would open the cluster to everybody who reaches that proxy.
+ */
+#include "server/connection.h"
+
+bool remote_client_is_on_this_host(const struct client_listener *listener, const char *peer_address)
+{
+    const char *host = listener->url->host;
+    bool is_unix_socket = strchr(host, '/') != NULL;
+    if (is_unix_socket || address_is_loopback(peer_address)) return true;
+
+    /* A node that listens on one address can't be reached over loopback. Its local clients come from that address. */
+    return bytes_equal(address_host(peer_address), bytes_of_string(host));
+}
+
+/* Returns true if a closed node got the request from a proxy, on behalf of a client that may be on another host. */
+static bool is_forwarded_from_network(const struct client_connection *client, const struct forwarded_client *forwarded)
+{
+    if (!forwarded->has_header || !client->clients->config->is_closed) return false;
+    return !client->is_on_this_host || !address_is_loopback(forwarded->address);
+}
+
+bool remote_client_needs_login(const struct client_connection *client, const struct forwarded_client *forwarded)
+{
+    const struct server_config *config = client->clients->config;
+    if (is_forwarded_from_network(client, forwarded)) return true;
+    return config->is_closed && !client->is_on_this_host && !config->requires_certificates;
+}
+
+const char *remote_client_common_name(const struct client_connection *client, const struct forwarded_client *forwarded)
+{
+    return is_forwarded_from_network(client, forwarded) ? NULL : connection_common_name(client);
+}

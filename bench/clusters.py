@@ -171,7 +171,7 @@ class Coracle:
                 f"--cluster-secret-file={self.secret}", *self.flags, *self.tls_flags(i)]
 
     def start(self, i):
-        members = [f"--cluster-config-path={self.members}"] if self.size > 1 else []
+        members = [f"--cluster-config-path={self.members}"] if self.size > 1 else ["--single-node"]
         self.launch(i, [self.binary, "serve", *self.member_flags(i), *members])
 
     def join(self, i, by):

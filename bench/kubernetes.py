@@ -317,7 +317,7 @@ def join(bench):
     live_bytes = LARGE_LIVE_BYTES * bench.options.scale / 3
     with large_run(bench, 3, live_bytes) as run:
         cluster, bench.results["kubernetes-join"] = run.cluster, run.steps
-        cluster.launch(0, [bench.binary, "serve", *cluster.member_flags(0)])
+        cluster.launch(0, [bench.binary, "serve", "--single-node", *cluster.member_flags(0)])
         run.wait_for_read([0])
         states = fill(run, live_bytes)
 

@@ -612,7 +612,7 @@ class Bench:
                 measure("write at the leader, without the learner", lambda: send(near, "PUT"), 10 * count)
             added = e2e.coracle("member", "add", f"{network.peer_address(3)}:6666", "--learner", "--force", f"--endpoints={leader.endpoint()}")
             learner = e2e.Node("far", cluster.directory / "far", (network.client_address(3), 7777), (network.peer_address(3), 6666),
-                               [*added.stdout.split()[-2:], "--listen-host=0.0.0.0", "--learner", "--serve-clients"],
+                               [*added.stdout.split()[-2:], "--listen-host=0.0.0.0", "--trusted-network", "--learner", "--serve-clients"],
                                network.prefix(3))
             cluster.nodes.append(learner)
             learner.start()

@@ -175,11 +175,11 @@ class ProblemsTest(e2e.TestCase):
             (["--listen-host=192.0.2.1"], "listen_host: can't be listened on: "),  # an address for examples (RFC 5737)
             (["--max-request-bytes=1"], "max_request_bytes: is out of range"),
         ):
-            fields, text = self.problems("--id=a", "--check", *flags)
+            fields, text = self.problems("--id=a", "--check", "--trusted-network", *flags)
             self.assertEqual(len(fields), 1, text)
             self.assertIn(message, text)
         for host in ("localhost", "0.0.0.0", "127.0.0.1"):
-            result = e2e.coracle("--id=a", "--check", f"--listen-host={host}", cwd=self.work_dir)
+            result = e2e.coracle("--id=a", "--check", "--trusted-network", f"--listen-host={host}", cwd=self.work_dir)
             self.assertEqual((result.returncode, result.stdout), (0, "ok\n"), result)
 
     def test_commands(self):
@@ -356,7 +356,7 @@ class OneAtATimeTest(e2e.TestCase):
             ([f"--api-port={node.api_port}", f"--rpc-port={free}"], node.api_port),
             ([f"--api-port={free}", f"--rpc-port={node.rpc_port}"], node.rpc_port),
         ):
-            result = e2e.coracle("serve", "--id=a", f"--data-dir={self.directory()}/d", *flags)
+            result = e2e.coracle("serve", "--single-node", f"--data-dir={self.directory()}/d", *flags)
             self.assertEqual(result.returncode, 1, result)
             self.assertIn("in use", result.stderr)
             self.assertIn(str(port), result.stderr)

@@ -105,7 +105,7 @@ class DoctorTest(CommandLine):
         (directory / "k8s-ns").write_text("shop")
         api, rpc = e2e.free_ports(2)
         flags = ["--join-mode=k8s", f"--cluster-config-path={directory}", f"--api-port={api}", f"--rpc-port={rpc}"]
-        node = e2e.Node("db-0", directory / "node", ("127.0.0.1", api), ("127.0.0.1", rpc), flags)
+        node = e2e.Node("db-0", directory / "node", ("127.0.0.1", api), ("127.0.0.1", rpc), flags, environment=dict(e2e.TRUSTED_NETWORK))
         self.addCleanup(node.end)
         node.start()
         e2e.wait_until_writable(node)
@@ -119,7 +119,8 @@ class DoctorTest(CommandLine):
     def test_admission_by_address(self):
         """Admission by address is a warning only if other hosts can reach the peer port."""
         secret = f"--cluster-secret-file={e2e.write_secret(self.directory() / 'secret')}"
-        for flags, levels in (([], ["note"]), (["--listen-host=0.0.0.0"], ["warning"]), (["--listen-host=0.0.0.0", secret], [])):
+        on_network = ["--listen-host=0.0.0.0", "--trusted-network"]
+        for flags, levels in (([], ["note"]), (on_network, ["warning"]), ([*on_network, secret], [])):
             cluster = self.cluster(1)
             (node,) = cluster.nodes
             node.flags = [*node.flags, *flags]

@@ -48,6 +48,8 @@ class LiveCopyTest(e2e.TestCase):
         flags = [*SETTINGS, f"--api-port={api}", f"--rpc-port={rpc}"]
         node = e2e.Node("one", directory, ("127.0.0.1", api), ("127.0.0.1", rpc), flags)
         self.addCleanup(node.end)
+        if not node.data_dir.exists():
+            node.init()
         node.start()
         e2e.wait_until_writable(node)
         return node

@@ -142,7 +142,7 @@ class RenumberingTest(ObstacleTest):
     def test_a_single_node_with_a_new_listen_host_can_grow(self):
         machines = Machines(self, 2, secret=True)
         moved, new = machines.nodes
-        put(machines.start(moved, "node-1", "--listen-host=127.0.0.1"), "first")
+        put(machines.start(moved, "node-1", "--listen-host=127.0.0.1", "--single-node"), "first")
         moved.stop()
         moved.api_host = moved.rpc_host = "127.0.0.5"
         machines.start(moved, "node-1", "--listen-host=127.0.0.5")

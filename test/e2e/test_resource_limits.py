@@ -31,7 +31,7 @@ ENVIRONMENTS = {
 class ResourceLimitsTest(e2e.TestCase):
     def node(self, work_dir, prefix=(), flags=()):
         api, rpc = e2e.free_ports(2)
-        flags = [f"--api-port={api}", f"--rpc-port={rpc}", *flags]
+        flags = ["--single-node", f"--api-port={api}", f"--rpc-port={rpc}", *flags]
         node = e2e.Node("one", work_dir, ("127.0.0.1", api), ("127.0.0.1", rpc), flags, prefix)
         self.addCleanup(node.end)
         return node

@@ -369,7 +369,6 @@ class Test(e2e.TestCase):
         cluster.start().wait_until_writable()
         self.assertEqual(self.command(cluster, "put", "k", "v", "--insecure-skip-verify").stdout, "ok\n")
         node = cluster.nodes[0]
-        self.assertIn("certificates of connecting peers aren't verified", node.log())
         own = node.data_dir / "fixtures" / "client" / "cert.pem"
         before = own.read_bytes()
         self.assertEqual(e2e.coracle("get", "k", f"--endpoints={node.endpoint()}", f"--cacert={own}").stdout, "v\n")

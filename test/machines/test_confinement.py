@@ -15,7 +15,7 @@ THROUGH_IO_URING = {"file/ring", "file/truncate_ring"}
 VICTIMS = "/var/lib/coracle/victims"
 PREPARE = f"""
 install -D intruder.so /usr/local/lib/intruder.so
-echo '{{"node_id": "one", "data_dir": "/var/lib/coracle/data"}}' >/etc/coracle/coracle.json
+echo '{{"single_node": true, "data_dir": "/var/lib/coracle/data"}}' >/etc/coracle/coracle.json
 printf '%s\\n' LD_PRELOAD=/usr/local/lib/intruder.so INTRUDER_DIRECTORY={VICTIMS} >/etc/coracle/intruder.env
 mkdir /etc/systemd/system/coracle.service.d
 printf '%s\\n' [Service] EnvironmentFile=/etc/coracle/intruder.env >/etc/systemd/system/coracle.service.d/intruder.conf

@@ -24,7 +24,8 @@ from support.crowds import LIMIT, MIB
 GUEST_MIB = 4096  # Linux gives all TCP buffers at most a tenth of this, which must not be what saves the node
 SERVICE, PARENT = "coracle.service", "store.slice"
 API_PORT, PEER_PORT = 7777, 6666
-SETTINGS = {"node_id": "node-1", "data_dir": "/var/lib/coracle", "listen_host": "0.0.0.0", "bcrypt_cost": 4, "api_timeout_in_millis": 60000}
+SETTINGS = {"node_id": "node-1", "data_dir": "/var/lib/coracle", "listen_host": "0.0.0.0", "single_node": True, "trusted_network": True,
+            "bcrypt_cost": 4, "api_timeout_in_millis": 60000}
 
 VALUE_BYTES = 500_000
 WRITERS = 300

@@ -33,7 +33,7 @@ API_PORT = 7777
 MOUNT_OPTIONS = {"ext4": "commit=600,noauto_da_alloc", "xfs": "defaults", "btrfs": "defaults"}
 
 # With these, a few megabytes of writes bring snapshots and reused segments.
-NODE_FLAGS = "--id=one --data-dir=/mnt/coracle/data --listen-host=0.0.0.0 --log-segment-bytes=4MiB --snapshot-log-bytes=1MiB --log-tail-bytes=0"
+NODE_FLAGS = "--id=one --data-dir=/mnt/coracle/data --listen-host=0.0.0.0 --trusted-network --log-segment-bytes=4MiB --snapshot-log-bytes=1MiB --log-tail-bytes=0"
 VALUE_BYTES_MAX = 2000
 
 # What the disk sees of a node's files (docs/reference/formats.md). Their names pass through the file system's journal.
@@ -152,6 +152,7 @@ class PowerCutTest(e2e.TestCase):
         return process.poll() is None
 
     def start(self, flags=""):
+        self.guest.run(f"coracle serve {NODE_FLAGS} {flags} --init || true")  # it does nothing unless a lone node has no files
         if not self.try_start(flags):
             self.fail(f"the node has exited:\n{self.log()}")
 
@@ -291,7 +292,7 @@ class PowerCutTest(e2e.TestCase):
             reported, recording = self.disk.now(), self.disk.recording()
 
         def check(cut):
-            # These two files hold no data. With only them, a node starts empty, as it would have before the restore.
+            # These two files hold no data. With only them, the directory counts as empty, as it did before the restore.
             has_begun = self.guest.run("find /mnt -type f -not -name state.lock -not -name coracle.wal")
             if not has_begun or not self.try_start():
                 self.assertLess(cut, reported)

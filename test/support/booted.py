@@ -119,6 +119,8 @@ def live_through(test, machine, install, upgrade, remove):
     test.assertEqual(machine.show("ActiveState", *units), ["inactive"] * 4)
 
     machine.run("""echo '{"node_id": "one"}' >/etc/coracle/coracle.json""")
+    test.assertEqual(machine.run(f"systemctl start {node} 2>/dev/null || echo 'no store'"), "no store")
+    machine.run("coracle serve --config-file=/etc/coracle/coracle.json --data-dir=/var/lib/coracle --init")
     machine.run(f"systemctl start {node}; coracle put boat coracle")
     test.assertEqual(machine.run("etcdctl get boat --endpoints=127.0.0.1:7777"), "boat\ncoracle")
     (pid,) = machine.show("MainPID", node)

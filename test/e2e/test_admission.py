@@ -31,12 +31,12 @@ def ids_of(node):
     return int(status["cluster_id"], 16), int(status["member_id"], 16)
 
 
-def forged_members(rows, release=0, unstarted=None):
+def forged_members(rows, unstarted=None):
     """Returns a Members message with a very high index and the Addresses policy. Each row is (member ID, node, key).
 
     A row whose node is `unstarted` has no name, so that this node may join under its ID.
     """
-    encoded = struct.pack("<QIB", 2**40, release, len(rows))
+    encoded = struct.pack("<QIB", 2**40, 0, len(rows))
     for member, node, _ in rows:
         name = b"" if node is unstarted else node.name.encode()
         encoded += struct.pack("<QBQB", member, 0, 0, len(name)) + name
@@ -124,7 +124,7 @@ class AdmissionCase(e2e.TestCase):
 class OldClusterTest(AdmissionCase):
     """An empty node is to join a cluster that is too old for it. The test plays that cluster's member."""
 
-    def assert_exits(self, version, message):
+    def test_it_runs_a_release_before_the_baseline(self):
         secret = secrets.token_hex(32)
         secret_key = peer.Key.of_secret(secret)
         self.begin(secret, size=0, settings=PATIENT)
@@ -132,16 +132,9 @@ class OldClusterTest(AdmissionCase):
         listener = self.enterContext(socket.create_server((old.rpc_host, old.rpc_port)))
         self.machines.join(new, "new", [old]).exit_expected = True
         with self.attacker.accept(listener) as link:
-            link.send(link.authenticate(self.attacker.key, secret_key), peer.hello(1, old.name, old.rpc_port, 7, version))
-            link.send(forged_members([(1, old, self.attacker.key.public)], release=5))
+            link.send(link.authenticate(self.attacker.key, secret_key), peer.hello(1, old.name, old.rpc_port, 7, b"0.9.0"))
             self.assertEqual(new.wait(), 1)
-        self.assertRegex(new.log(), f"fatal error.*{message}, .* first run release")
-
-    def test_it_runs_a_release_before_the_baseline(self):
-        self.assert_exits(b"0.8.0", "nobody runs release 0.8")
-
-    def test_its_upgrade_from_0_5_is_not_finished(self):
-        self.assert_exits(peer.VERSION, "the cluster is at release 0.5")
+        self.assertRegex(new.log(), "fatal error.*nobody runs release 0.9, .* first run release")
 
 
 class AttackTest(AdmissionCase):

@@ -224,18 +224,16 @@ class UpgradedBefore(DataDirectories):
 
     RELEASE = "0.5"
 
-    def with_data_directories(self, upgrade="finished"):
+    def with_data_directories(self, upgrades=("finished",)):
         e2e.run("tar", "--no-same-owner", "-xmf", DATA / f"upgraded/{self.NAME}.tar.xz", "-C", self.files)
-        for directory in (self.files / upgrade).iterdir():
-            shutil.rmtree(self.files / directory.name)
-            shutil.move(directory, self.files)
+        for upgrade in upgrades:
+            for directory in (self.files / upgrade).iterdir():
+                shutil.rmtree(self.files / directory.name)
+                shutil.move(directory, self.files)
         return super().with_data_directories()
 
-    def test_an_unfinished_upgrade_starts(self):
-        """Only the first member is from before the upgrade to 0.8 was finished. The others are as 0.5 has left them."""
-        members = self.with_data_directories("unfinished").start()
-        self.assert_has_state(members, "now")
-        self.finish_upgrade(members.nodes[0])
+    def test_a_member_from_before_the_upgrade_was_finished_starts(self):
+        self.assert_has_state(self.with_data_directories(("finished", "unfinished")).start(), "now")
 
     def test_a_new_member_and_a_wiped_one_receive_the_old_snapshot_and_entries(self):
         first, _, wiped = nodes = self.with_data_directories().start().nodes

@@ -41,8 +41,7 @@
  * A member skips a command that is malformed or of an unknown kind. All members must agree on that, so a new kind or
  * flag is used only once the cluster's release (configuration.h) supports it, which keeps older members out. For
  * that, kv_before_append must return ERR_OLD_MEMBERS while replog_status().members->release is too low. JUMP needs no
- * such check: it only follows a restore whose snapshot older releases can't load. Nor does OWN_COMPACT, in whose place
- * the leader proposes a COMPACT until then.
+ * such check: it only follows a restore whose snapshot older releases can't load.
  */
 #ifndef CORACLE_KV_COMMAND_H
 #define CORACLE_KV_COMMAND_H

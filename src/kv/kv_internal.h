@@ -281,8 +281,6 @@ bool apply_revoke_is_complete(const void *machine, uint64_t lease);
 /* Called at the end of each loop iteration. Frees a limited number of compacted key versions. On the leader, it also
    proposes compactions, the history budget and the NO_SPACE alarm when they are due. */
 void retention_flush(struct kv *kv, struct replog_effects *effects);
-/* Returns true once the cluster's release allows COMMAND_OWN_COMPACT and KV_CHUNK_REQUESTED_COMPACTION. */
-bool retention_tells_own_compactions_apart(const struct kv *kv);
 
 /* ---- log_clock.c ---- */
 /* Leader only. Called before proposing a command that may change keys. Proposes a COMMAND_CLOCK if a new second has

@@ -120,7 +120,7 @@ void kv_snapshot_begin(void *machine, struct snapshot_header *header)
     kv_snapshot_capture(kv, &kv->snapshot, header);
 
     /* Only a member's own snapshot has this chunk. A backup omits it. */
-    if (kv->requested_compaction < header->floor && retention_tells_own_compactions_apart(kv))
+    if (kv->requested_compaction < header->floor)
         buffer_append_u64(&kv->snapshot.requested_compaction, (uint64_t)kv->requested_compaction);
 }
 

@@ -24,9 +24,6 @@
 #define COMPACT_STEP_SLOTS 512u
 #define COMPACT_FOR_CHANGES_MAX 16384u
 
-/* The first release that knows COMMAND_OWN_COMPACT and KV_CHUNK_REQUESTED_COMPACTION: 0.9. */
-#define OWN_COMPACT_RELEASE 9u
-
 /* ---- the age of revisions ---- */
 
 static time_ns retention_age(const struct kv *kv)
@@ -216,11 +213,6 @@ static void retention_choose_compaction(struct kv *kv)
 
 /* ---- the leader's proposals ---- */
 
-bool retention_tells_own_compactions_apart(const struct kv *kv)
-{
-    return replog_members(kv->replog)->release >= OWN_COMPACT_RELEASE;
-}
-
 static void retention_propose_compaction(struct kv *kv, struct replog_effects *effects)
 {
     struct kv_retention *retention = &kv->retention;
@@ -233,7 +225,7 @@ static void retention_propose_compaction(struct kv *kv, struct replog_effects *e
     store_revision revision = MAX(retention->wanted, (store_revision)requested);
     bool due = interval > 0 && !timer_is_running(retention->due, kv->time->now);
     store_revision configured = due ? compactable_revision(kv) : 0;
-    bool is_own = revision > configured && retention_tells_own_compactions_apart(kv);
+    bool is_own = revision > configured;
     struct command command = {is_own ? COMMAND_OWN_COMPACT : COMMAND_COMPACT, .compact = MAX(revision, configured)};
     if (command.compact > store_compacted_revision(kv->store)) {
         enum error error = kv_propose(kv, &command, effects);

@@ -8,7 +8,6 @@ import re
 import signal
 import socket
 import subprocess
-import tarfile
 import threading
 
 from support import cluster as e2e
@@ -134,13 +133,6 @@ class WrappingLengthProxy(Proxy):
                 client.sendall(f"HTTP/1.1 200 OK\r\nContent-Length: {2**64 - 1}\r\n\r\n".encode())
 
 
-class OldMetricsProxy(Proxy):
-    """Gives the metrics of key prefixes the names and the label that they have in release 0.8."""
-
-    def rewrite(self, payload):
-        return re.sub(rb"coracle_prefix_(\w+)\{prefix=", rb"coracle_folder_\1{folder=", payload)
-
-
 def without(*dropped):
     return lambda path, value: None if path == dropped else value
 
@@ -239,19 +231,6 @@ class HostileServerTest(e2e.TestCase):
         for (name, lie), command in itertools.product(REST_LIES.items(), REST_COMMANDS):
             with self.subTest(lie=name, command=command):
                 self.assert_harmless(self.run_through(command, rest=lie)[1])
-
-    def test_a_bundle_has_no_prefix_from_the_metrics_of_release_0_8(self):
-        bundle = self.directory() / "report.tar"
-        e2e.run(e2e.BINARY, "quota", "set", "classified/", "--keys=1", f"--endpoints={self.node.endpoint()}")
-        self.addCleanup(e2e.coracle, "quota", "remove", "classified/", f"--endpoints={self.node.endpoint()}")
-        self.assertIn('coracle_prefix_quota_keys{prefix="classified/"}', self.node.metrics())
-
-        with contextlib.closing(OldMetricsProxy(self.node)) as proxy:
-            e2e.coracle("doctor", f"--bundle={bundle}", f"--endpoints={proxy.endpoint}")
-        with tarfile.open(bundle) as tar:
-            [metrics] = [tar.extractfile(member).read() for member in tar if member.name.endswith(f"{proxy.endpoint}/metrics.txt")]
-        self.assertIn(b"# TYPE coracle_prefix_quota_keys", metrics)
-        self.assertNotIn(b"classified", metrics)
 
     def test_no_rest_response_reaches_the_terminal_through_a_comparison_of_endpoints(self):
         for (name, lie), command in itertools.product(REST_LIES.items(), ("status", "doctor", "status --json", "doctor --json")):

@@ -160,20 +160,6 @@ class Archives(Fixture):
         self.assert_has_state(self.restored_archive(f"--revision={self.contents['earlier']['revision']}"), "earlier")
 
 
-class RetiredArchives(Fixture):
-    """For 0.4."""
-
-    def test_an_archive_names_the_release_that_reads_it_and_stays_as_it_is(self):
-        archive, members = self.files / "archive", self.new_cluster(1)
-        before = {path: path.read_bytes() for path in archive.iterdir()}
-        restore = e2e.coracle("restore", archive, *self.encryption, *members.nodes[0].command()[2:])
-        archiver = e2e.coracle("archive", archive, *self.encryption, f"--endpoints={members.start().endpoints()}")
-        for done in restore, archiver:
-            self.assertNotEqual(done.returncode, 0, done)
-            self.assertIn("0.7 is the last release that reads it", done.stderr)
-        self.assertEqual({path: path.read_bytes() for path in archive.iterdir()}, before)
-
-
 class DataDirectories(Fixture):
     """For every release."""
 
@@ -267,7 +253,6 @@ def define_cases(release, name):
     applies = {
         Backups: True,
         Archives: release != "0.4",
-        RetiredArchives: release == "0.4",
         DataDirectories: True,
     }
     title = f"Release_{release.replace('.', '_')}_{name}"

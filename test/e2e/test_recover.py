@@ -317,24 +317,6 @@ class LocalClusterTest(e2e.TestCase):
 
 
 class UsageTest(e2e.TestCase):
-    def assert_names(self, replacement, *arguments, **options):
-        done = e2e.coracle(*arguments, cwd=self.directory(), **options)
-        self.assertEqual(done.returncode, 2, done)
-        self.assertRegex(done.stderr, f"was removed.*{replacement}")
-
-    def test_removed_flags_name_their_replacements(self):
-        for flag in "from", "key-file", "revision":
-            self.assert_names("coracle restore", "recover", f"--{flag}=1")
-        for flag in "cluster-dir", "endpoints":
-            self.assert_names("--data-dir", "recover", f"--{flag}", "1")
-
-        settings = self.directory() / "coracle.json"
-        settings.write_text('{"force_start": true}')
-        self.assert_names("coracle recover", "serve", "--id=one", "--force-start")
-        self.assert_names("coracle recover", "serve", "--id=one", f"--config-file={settings}")
-        self.assert_names("coracle recover", "serve", "--id=one", environment={"CORACLE_FORCE_START": "true"})
-        self.assert_names("coracle recover", "etcd", "--force-start")
-
     def test_a_directory_without_a_node(self):
         done = e2e.coracle("recover", f"--data-dir={self.directory()}")
         self.assertEqual((done.returncode, "No such file" in done.stderr), (1, True), done)

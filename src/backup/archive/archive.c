@@ -309,7 +309,7 @@ static enum error load_object(struct archive *archive, struct archive_object obj
     const char *problem = error == ERR_OK ? decode_object(archive, object, buffer_bytes(&stored)) : NULL;
     buffer_free(&stored);
     if (problem != NULL) error = archive_fail_object(archive, object, problem);
-    if (problem == change_file_unknown_format || problem == change_file_retired_format) return ERR_BAD_VERSION;
+    if (problem == change_file_unknown_format) return ERR_BAD_VERSION;
     if (error != ERR_OK) return error;
 
     cache->object = object;

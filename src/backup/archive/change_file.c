@@ -13,14 +13,11 @@
 #define PACK_MAGIC 0x5a524143u   /* "CARZ" */
 #define MARKER_MAGIC 0x4d524143u /* "CARM" */
 #define VERSION 2u
-#define VERSION_0_4 1u
 #define TIME_MS_MAX ((uint64_t)CALENDAR_SECONDS_MAX * 1000)
 /* etcd's maximum lease TTL. */
 #define LEASE_TTL_S_MAX UINT64_C(9000000000)
 
 const char change_file_unknown_format[] = "its format is too new for this version of Coracle; upgrade Coracle";
-const char change_file_retired_format[] = "release 0.4 wrote it, and 0.7 is the last release that reads it. Restore it "
-                                          "with 0.7, and give the archiver a new target";
 
 enum { RECORD_TIMES = 1, RECORD_EVENT = 2, RECORD_LEASE = 3, RECORD_NONCE = 4 };
 
@@ -283,7 +280,6 @@ const char *change_file_decode(struct reader *content, struct change_file *out)
 
     uint32_t magic = reader_u32(&reader), version = reader_u32(&reader);
     if (magic != FILE_MAGIC) return "it isn't a change file";
-    if (version == VERSION_0_4) return change_file_retired_format;
     if (version != VERSION) return change_file_unknown_format;
 
     memcpy(head->checksum, reader.end, ARCHIVE_CHECKSUM_BYTES);
@@ -328,9 +324,7 @@ const char *change_pack_decode(struct bytes pack, size_t bytes_max, struct buffe
     buffer_clear(content);
     const char *problem = verify_checksum(pack, &reader);
     if (problem != NULL) return problem;
-    uint32_t magic = reader_u32(&reader);
-    if (magic == FILE_MAGIC) return change_file_retired_format;
-    if (magic != PACK_MAGIC) return "it isn't a change file";
+    if (reader_u32(&reader) != PACK_MAGIC) return "it isn't a change file";
     if (reader_u32(&reader) != VERSION) return change_file_unknown_format;
 
     /* If zstd can't determine the size, it returns ZSTD_CONTENTSIZE_UNKNOWN or ZSTD_CONTENTSIZE_ERROR. Both exceed any

@@ -126,9 +126,9 @@ void change_append_nonce(struct buffer *records, uint64_t nonce);
 
 /*
  * Encoders append to `out`. Decoders return NULL on success, or a static error message. For intact data in a newer
- * format, that message is change_file_unknown_format, and in the format of 0.4, change_file_retired_format.
+ * format, that message is change_file_unknown_format.
  */
-extern const char change_file_unknown_format[], change_file_retired_format[];
+extern const char change_file_unknown_format[];
 
 /* Encodes a change file, appends it to `out` (the uncompressed content of a pack), and sets head->checksum. */
 void change_file_encode(struct change_header *head, const struct catalog *catalog, struct bytes records,

@@ -312,9 +312,6 @@ static const char recover_description[] =
     "Exit code 0: the node has forked or, without --run, a fork is possible or unnecessary; 1: the node\n"
     "rejects the request; 4: the node isn't running.\n";
 
-#define USE_RESTORE "`coracle restore` restores a backup or an archive"
-#define USE_DATA_DIR "run this command where a node runs, and name its --data-dir"
-
 int recover_command(int argument_count, char **arguments)
 {
     const char *gone = NULL, *data_dir = NULL, *config_file = NULL, *state_file = NULL;
@@ -328,11 +325,6 @@ int recover_command(int argument_count, char **arguments)
         OPT_TEXT("raft-state-path", &state_file, "PATH",
                  "The node's setting of this name, if it keeps its state outside its data directory."),
         OPT_SWITCH("json", &json, "Print the result as JSON."),
-        OPT_REMOVED("from", USE_RESTORE),
-        OPT_REMOVED("key-file", USE_RESTORE),
-        OPT_REMOVED("revision", USE_RESTORE),
-        OPT_REMOVED("cluster-dir", USE_DATA_DIR),
-        OPT_REMOVED("endpoints", USE_DATA_DIR),
     };
     const struct option_table table = {.usage = "coracle recover [flags]",
                                        .description = recover_description,

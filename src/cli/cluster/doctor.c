@@ -103,11 +103,11 @@ static void append_member_endpoints(const struct remote_options *options, const 
     }
 }
 
-/* Returns true if the line is a metric whose label is a key prefix. Nodes of release 0.8 call that label "folder". */
+/* Returns true if the line is a metric whose label is a key prefix. */
 static bool is_prefix_metric(const char *line, size_t size)
 {
-    static const char label[] = "{" USAGE_METRICS_LABEL "=\"", old_label[] = "{folder=\"";
-    return memmem(line, size, label, strlen(label)) != NULL || memmem(line, size, old_label, strlen(old_label)) != NULL;
+    static const char label[] = "{" USAGE_METRICS_LABEL "=\"";
+    return memmem(line, size, label, strlen(label)) != NULL;
 }
 
 /* Appends the response without the per-prefix usage metrics, whose labels contain parts of stored keys. */

@@ -67,7 +67,6 @@ const struct etcd_flag etcd_flags[] = {
     {"auth-token-ttl", FORWARDED, .text = "auth-token-ttl"},
     {"bcrypt-cost", FORWARDED, .text = "bcrypt-cost"},
     {"force-new-cluster", FORWARDED, .text = "force-new-cluster", .is_switch = true},
-    {"force-start", FORWARDED, .text = "force-start", .is_switch = true}, /* for the error that names its replacement */
     {"tls-min-version", FORWARDED, .text = "tls-min-version"},
     {"tls-max-version", FORWARDED, .text = "tls-max-version"},
     {"cipher-suites", FORWARDED, .text = "cipher-suites"},

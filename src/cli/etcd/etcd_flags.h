@@ -40,7 +40,7 @@ enum etcd_flag_number {
     FLAG_SRV_NAME,
     FLAG_LEARNERS,
 };
-#define ETCD_FLAG_COUNT 131u
+#define ETCD_FLAG_COUNT 130u
 
 /* Some TLS flags take effect only if the client or peer listener has an https address. */
 enum etcd_flag_condition { ALWAYS, CLIENTS_HTTPS, PEERS_HTTPS };

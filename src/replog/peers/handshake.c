@@ -774,7 +774,7 @@ void handshake_receive(struct peer_connection *connection, const struct peer_fra
         connection->has_received_located = true;
         continue_locating(connection);
     } else if (state == HANDSHAKE_LOCATING) {
-        /* The peer hasn't waited for this node's Located. If it is too old for that, the evaluation says so. */
+        /* The peer goes on, but this node doesn't find it at its address. The evaluation may have a better reason. */
         if (message.kind != HANDSHAKE_UNKNOWN && evaluate_peer(connection) != HANDSHAKE_CLOSED)
             handshake_give_up(connection);
     } else if (!peer_connection_is_identified(connection) || !receive_handshake_update(connection, &message)) {

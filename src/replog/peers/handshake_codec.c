@@ -128,7 +128,6 @@ static void encode_hello(const struct peer_hello *from, struct buffer *out)
         in_cluster.cluster_id = from->cluster.id;
         in_cluster.members_index = from->cluster.members_index;
         in_cluster.fork_id = from->cluster.fork_id;
-        in_cluster.has_fork_id = true;
         to.cluster_state_case = CORACLE__PEER__HELLO__CLUSTER_STATE_IN_CLUSTER;
         to.in_cluster = &in_cluster;
         break;

@@ -39,7 +39,7 @@ class Place(e2e.TestCase):
         }
         proxy = {"proxy"} | {f"proxy-{name}" for name in ("dial-timeout", "failure-wait", "read-timeout", "refresh-interval", "write-timeout")}
         earlier = experimental | proxy | {"debug", "enable-v2", "enable-v2v3", "log-package-levels"}
-        self.assertEqual(sorted(theirs | earlier | {"force-start"}), sorted(ours))
+        self.assertEqual(sorted(theirs | earlier), sorted(ours))
 
     def test_features(self):
         features = re.findall(r"^    ([A-Za-z]+)=true\|false", self.help, re.MULTILINE)

@@ -165,11 +165,11 @@ static enum error compact(struct harness *harness, member_id id, store_revision 
     return harness_request(harness, number)->error;
 }
 
-/* Starts a cluster at `release`, and writes until it has compacted by itself. */
-static struct harness *start_and_exceed_the_budget(uint32_t release)
+/* Starts a cluster, and writes until it has compacted by itself. */
+static struct harness *start_and_exceed_the_budget(void)
 {
     struct harness *harness = harness_new(&(struct harness_options){
-        .count = 3, .release = release, .any_commands = true, .value_bytes = 1000, .history_bytes_budget = 10000});
+        .count = 3, .any_commands = true, .value_bytes = 1000, .history_bytes_budget = 10000});
     harness_elect(harness);
     for (int i = 0; i < 30; i++) put(harness, 1);
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
@@ -190,7 +190,7 @@ static void restart_from_snapshots(struct harness *harness)
 
 TEST(test_only_a_requested_compaction_fails_another)
 {
-    struct harness *harness = start_and_exceed_the_budget(9);
+    struct harness *harness = start_and_exceed_the_budget();
     store_revision own = compacted(harness);
     assert_int_equal(compact(harness, 1, 5), ERR_OK);
     assert_int_equal(compact(harness, 2, 5), ERR_COMPACTED);
@@ -212,18 +212,10 @@ TEST(test_only_a_requested_compaction_fails_another)
     requests_end(harness);
 }
 
-/* A member of release 0.8 would skip a COMMAND_OWN_COMPACT, and keep history that the others have dropped. */
-TEST(test_own_compactions_count_as_requested_until_the_upgrade_is_finished)
-{
-    struct harness *harness = start_and_exceed_the_budget(8);
-    assert_int_equal(compact(harness, 1, compacted(harness)), ERR_COMPACTED);
-    requests_end(harness);
-}
-
 /* etcd makes this compaction, too. */
 TEST(test_a_configured_compaction_counts_as_requested)
 {
-    struct harness *harness = harness_new(&(struct harness_options){.count = 1, .release = 9, .any_commands = true});
+    struct harness *harness = harness_new(&(struct harness_options){.count = 1, .any_commands = true});
     harness->members[1].kv_config.history_revisions = 20;
     harness_elect(harness);
     for (int i = 0; i < 30; i++) put(harness, 1);

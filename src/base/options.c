@@ -79,7 +79,6 @@ static const char *nearest_flag(const struct option_table *table, const char *na
     struct nearest nearest = nearest_to(name, size);
     for (size_t i = 0; i < table->row_count; i++) {
         const struct option_row *row = &table->rows[i];
-        if (row->replacement != NULL) continue;
         nearest_consider(&nearest, row->name, row->name);
         nearest_consider(&nearest, row->second_name, row->second_name);
         nearest_consider(&nearest, row->mistaken, row->name);
@@ -224,10 +223,6 @@ static void parse_flag(const struct option_table *table, const struct parsed_fla
         } else {
             buffer_append_string(problems, "see --help\n");
         }
-        return;
-    }
-    if (row->replacement != NULL) {
-        buffer_append_format(problems, "--%s: this flag was removed; %s\n", row->name, row->replacement);
         return;
     }
     if (row->kind == OPTION_SWITCH) {

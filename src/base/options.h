@@ -29,7 +29,6 @@ struct option_row {
     const char *second_name; /* an alias, or NULL */
     const char *mistaken;    /* a wrong name that users often type, or NULL; the error message then suggests `name` */
     const char *implied;     /* the value of a text flag that is given without "=value"; NULL if a value is required */
-    const char *replacement; /* for a flag that was removed: what to do instead */
     bool is_common;          /* the flag is shared by many subcommands, and listed on a separate help page */
 };
 
@@ -50,7 +49,6 @@ struct option_row {
 #define OPT_TEXT(...) OPT_WITH_VALUE(OPTION_TEXT, __VA_ARGS__)
 #define OPT_NUMBER(...) OPT_WITH_VALUE(OPTION_NUMBER, __VA_ARGS__)
 #define OPT_SIZE(...) OPT_WITH_VALUE(OPTION_SIZE, __VA_ARGS__)
-#define OPT_REMOVED(flag, advice) OPT_SWITCH(flag, NULL, NULL, .replacement = (advice))
 
 struct option_table {
     const char *usage;       /* for example "coracle put KEY VALUE [flags]" */

@@ -51,7 +51,6 @@ static void read_line(struct reading *reading, const char *line, size_t position
          .low = 16},
         {.name = "on", .kind = OPTION_SWITCH, .value = &reading->values.on, .help = "A switch."},
         {.name = "common", .kind = OPTION_SWITCH, .value = &reading->values.common, .help = "X.", .is_common = true},
-        OPT_REMOVED("ancient", "use --text"),
     };
     const struct option_table table = {
         .usage = "coracle test A [B]",
@@ -233,20 +232,4 @@ TEST(a_command_keeps_its_arguments)
         buffer_free(&problems);
         buffer_free(&joined);
     }
-}
-
-TEST(a_removed_flag_names_its_replacement_and_is_never_suggested)
-{
-    struct reading reading;
-    read_line(&reading, "--ancient=1", 0);
-    assert_string_equal((char *)reading.problems.data, "--ancient: this flag was removed; use --text\n");
-    release(&reading);
-
-    read_line(&reading, "--anciant", 0);
-    assert_null(strstr((char *)reading.problems.data, "--ancient"));
-    release(&reading);
-
-    read_line(&reading, "--help", 0);
-    assert_null(strstr((char *)reading.help.data, "--ancient"));
-    release(&reading);
 }

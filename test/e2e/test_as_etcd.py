@@ -59,6 +59,25 @@ class AsEtcd(e2e.TestCase):
         for line in explained:
             self.assertRegex(line, r"^--[a-z0-9-]+ +(obeyed|no effect|rejected) +\S")
 
+    def test_client_certificates_need_a_ca_file(self):
+        certificates = self.make_certificates()
+        client, peer = e2e.free_ports(2)
+        flags = ["--client-cert-auth", f"--cert-file={certificates}/node-1.crt", f"--key-file={certificates}/node-1.key"]
+        flags += [f"--listen-peer-urls=http://127.0.0.1:{peer}"]
+        with_tls = f"--listen-client-urls=https://127.0.0.1:{client}"
+
+        rejected = self.run_etcd(*flags, with_tls)
+        self.assertEqual(rejected.returncode, 2, rejected)
+        self.assertRegex(rejected.stderr, "any public CA.*--client-cert-auth.*set --trusted-ca-file")
+        self.assertFalse((self.work_dir / "default.etcd/member/state").exists())
+
+        # As in etcd, the flag has no effect without a TLS listener.
+        for name, more in ("plain", [f"--listen-client-urls=http://127.0.0.1:{client}"]), ("ca", [with_tls, f"--trusted-ca-file={certificates}/ca.crt"]):
+            process = self.start(name, *flags, *more)
+            self.wait_until_ready(name)
+            process.terminate()
+            process.wait(e2e.WAIT_S)
+
     def test_no_password_without_tls(self):
         """An administrator connects with TLS. The member list contains a plaintext address, where an attacker listens."""
         certificates = self.make_certificates()

@@ -83,7 +83,7 @@ class Test(e2e.TestCase):
     def command(self, cluster, *arguments, **named):
         return e2e.coracle(*arguments, f"--endpoints={cluster.endpoints()}", **named)
 
-    def test_only_etcds_commands_accept_weak_keys_and_the_systems_cas(self):
+    def test_only_etcds_commands_accept_weak_keys(self):
         directory = self.directory()
         certificate, key = directory / "weak.crt", directory / "weak.key"
         names = ["-subj", "/CN=weak", "-addext", "subjectAltName=IP:127.0.0.1"]
@@ -100,9 +100,9 @@ class Test(e2e.TestCase):
 
         api, rpc = e2e.free_ports(2)
         url = f"https://127.0.0.1:{api}"
-        command = [e2e.BINARY, "etcd", *flags(""), f"--listen-client-urls={url}", f"--advertise-client-urls={url}"]
+        command = [e2e.BINARY, "etcd", *flags(""), f"--trusted-ca-file={certificate}", f"--listen-client-urls={url}", f"--advertise-client-urls={url}"]
         command += [f"--listen-peer-urls=http://127.0.0.1:{rpc}", "--log-level=error"]
-        node = self.enterContext(subprocess.Popen(command, cwd=directory, env={**e2e.clean_environment(), "SSL_CERT_FILE": str(certificate)}))
+        node = self.enterContext(subprocess.Popen(command, cwd=directory, env=e2e.clean_environment()))
         self.addCleanup(node.kill)
         put = ["put", "k", "v", f"--endpoints={url}", f"--cacert={certificate}"]
         e2e.wait_until(lambda: e2e.coracle("etcdctl", *put, f"--cert={certificate}", f"--key={key}").returncode == 0, "etcdctl writes")

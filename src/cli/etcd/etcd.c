@@ -485,6 +485,17 @@ static void check_https_flags(struct etcd_given *given, const struct config *con
     }
 }
 
+/* Without a CA file, etcd verifies client certificates against the system's CAs. Anybody can get a certificate from one
+   of those, so the flag would only seem to protect the data. */
+static void check_client_ca(struct etcd_given *given, const struct config *config, const struct join_listen *listen)
+{
+    const struct tls_port_config *tls = &config->client_tls;
+    bool has_tls_listener = etcd_has_https(&listen->clients) || etcd_has_https(&listen->metrics);
+    if (!has_tls_listener || !tls->client_cert_auth || tls->ca_file != NULL) return;
+    config_problem(config, &given->problems, &tls->client_cert_auth, "would accept certificates of any public CA",
+                   "set --trusted-ca-file to the CA that has signed your clients' certificates");
+}
+
 /* ==== running the node ==== */
 
 /* ---- settings ---- */
@@ -706,6 +717,7 @@ static int etcd_run_or_restore(struct etcd_given *given, const char *backup, uin
     if (backup == NULL) {
         check_initial_state(given, &config, &members);
         check_https_flags(given, &config, &members, &listen);
+        check_client_ca(given, &config, &listen);
     }
     if (given->problems.size + problems.size == 0) config_check_paths(&config, &problems);
     buffer_append_string(&given->problems, buffer_string(&problems));

@@ -141,6 +141,7 @@ if unit_tests
             'undo_kubernetes',
             'upgrade',
             'usage',
+            'wiped_first_member',
             'witness',
         ],
         'chaos/replays': ['consul', 'etcd34', 'etcd35', 'nats', 'page', 'planted', 'redis', 'tigerbeetle', 'zookeeper'],

@@ -90,6 +90,16 @@ struct context {
     int exit_code;
 };
 
+/* Returns true if members on other hosts could list this node. They can't list a wildcard, which leads to themselves. */
+static bool has_remote_peer_address(const struct configured_member *self)
+{
+    for (uint32_t i = 0; i < self->peer_urls.count; i++) {
+        const char *host = self->peer_urls.items[i].host;
+        if (!join_host_is_loopback(host) && strcmp(host, "0.0.0.0") != 0 && strcmp(host, "::") != 0) return true;
+    }
+    return false;
+}
+
 void context_server_config(const struct config *config, const struct configuration *cluster,
                            const struct join_listen *listen, const char *version, struct server_config *out)
 {
@@ -113,6 +123,9 @@ void context_server_config(const struct config *config, const struct configurati
         out->member.forward_timeout = 0;
     out->member.compresses = config->compression != COMPRESSION_OFF;
     out->member.may_join = config->cluster_mode == CLUSTER_MODE_K8S;
+    /* Pods have their own rule against a second cluster (pod.h), and `serve --init` opens no port. */
+    out->member.listens_before_bootstrap = !out->member.may_join && listen->peers.count > 0 && cluster->count == 1 &&
+                                           has_remote_peer_address(&cluster->items[0]);
     out->member.names_initial_members = !out->member.may_join && config->cluster_config_path != NULL;
     out->member.lenient = !config->strict_reconfig_check;
     out->member.version = version;

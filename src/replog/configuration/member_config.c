@@ -17,6 +17,11 @@ bool member_config_has_address(const struct member_config *config)
     return !config->members.assumed || strcmp(member_config_self(config)->peer_urls.items[0].host, "localhost") != 0;
 }
 
+bool member_config_listens_alone(const struct member_config *config)
+{
+    return config->listens_before_bootstrap && config->members.count == 1 && !config->members.joins;
+}
+
 uint64_t member_config_cluster_token_hash(const struct member_config *config)
 {
     bool any = config->cluster_token != NULL && config->cluster_token[0] != 0;

@@ -19,6 +19,8 @@ struct member_config {
        their addresses. */
     struct configuration members;
     bool may_join; /* request to join if the cluster was bootstrapped without this node */
+    /* If `members` has only this node, listen for a cluster that lists it before creating one (join/membership.h). */
+    bool listens_before_bootstrap;
     /* Take no part in any cluster: open no file and no peer port, and never have a log. Such a node doesn't log its
        obstacle, so the caller says why it stands by. */
     bool stands_by;
@@ -84,6 +86,9 @@ const struct configured_member *member_config_self(const struct member_config *c
 
 /* Returns false if this node's peer address is only the default, `localhost`, which says nothing about where it runs. */
 bool member_config_has_address(const struct member_config *config);
+
+/* Returns true if the settings list only this node, and it must listen for its cluster before it creates one. */
+bool member_config_listens_alone(const struct member_config *config);
 
 /* Returns the hash of the configured cluster token, or 0 if there is none. */
 uint64_t member_config_cluster_token_hash(const struct member_config *config);

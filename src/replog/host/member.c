@@ -570,6 +570,7 @@ time_ns member_deadline(const struct member *member)
     if (member->verification.phase == VERIFICATION_COLLECTING && !member->closing)
         next = time_earlier(next, timer_deadline(member->verification.timeout));
     next = time_earlier(next, recover_request_deadline(member));
+    next = time_earlier(next, membership_deadline(&member->membership));
     if (member->replog == NULL || member->removal_state == REMOVAL_BEFORE_START)
         return time_earlier(next, timer_deadline(member->obstacle_log.check));
 

@@ -88,6 +88,8 @@ static void find_obstacle_without_log(const struct member *member, struct obstac
         out->reason = has_contact ? OBSTACLE_NOT_ADDED : OBSTACLE_NO_CONTACT;
     } else if (membership_is_excluded(membership)) {
         out->reason = OBSTACLE_NOT_A_MEMBER;
+    } else if (membership->lone_start != LONE_START_NONE) {
+        out->reason = membership->lone_start == LONE_START_LISTED ? OBSTACLE_LISTED : OBSTACLE_LISTENING;
     } else {
         out->reason = member->state.bootstrap_nonce == 0 ? OBSTACLE_STATE_LOST : OBSTACLE_BOOTSTRAPPING;
     }

@@ -13,6 +13,7 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
                                                    const struct admission_claim *claim)
 {
     struct member *member = user;
+    membership_notice_caller(&member->membership, evidence);
     struct admission_rules rules = membership_rules(&member->membership);
     struct admission_decision decision = admission_decide(&rules, evidence, claim);
     if (decision.error == ERR_PEER_UNAUTHENTICATED && evidence->found_at.count > 0)

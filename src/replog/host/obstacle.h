@@ -30,6 +30,8 @@
     /* A node without a log. */ \
     X(OBSTACLE_STANDING_BY,       "standing_by",           WARN,  DELAYED, "this pod stands by, and is not a member") \
     X(OBSTACLE_BOOTSTRAPPING,     "waiting_for_bootstrap", INFO,  DELAYED, "waiting for the other initial members to bootstrap the cluster") \
+    X(OBSTACLE_LISTENING,         "listening_for_cluster", INFO,  DELAYED, "listening for an existing cluster before creating a new one") \
+    X(OBSTACLE_LISTED,            "listed_by_cluster",     WARN,  DELAYED, "a running cluster lists this node, which has no data; waiting to rejoin it") \
     X(OBSTACLE_STATE_LOST,        "state_lost",            WARN,  DELAYED, "the Raft state was lost; waiting for a majority of the other members to be in a cluster") \
     X(OBSTACLE_NO_CONTACT,        "waiting_to_connect",    INFO,  DELAYED, "waiting to connect to a member of the cluster to join") \
     X(OBSTACLE_NOT_ADDED,         "waiting_to_be_added",   INFO,  DELAYED, "waiting to be added to the cluster") \

@@ -51,7 +51,7 @@ static void expect_without_log(const struct admission_rules *rules, const struct
     const struct member_url *in_settings = find_in_settings(rules->settings, peer, dialed);
     if (hello->cluster_state == PEER_IN_CLUSTER) {
         expect_as_listed(expected, configuration_find_address(rules->latest, &hello->peer_url));
-        if (in_settings != NULL) expect_at(expected, &hello->peer_url);
+        if (in_settings != NULL || rules->follows_callers) expect_at(expected, &hello->peer_url);
     } else {
         expect_as_listed(expected, configuration_find(rules->latest, hello->member));
         if (in_settings != NULL) expect_at(expected, in_settings);

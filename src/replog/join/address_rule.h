@@ -17,7 +17,8 @@
  *
  * An empty node talks to the nodes that its settings lead to, and to the members that those tell it about. It must also
  * find each member at the address which that member claims. Otherwise a clone could give it the originals' addresses,
- * and the node would join the wrong cluster.
+ * and the node would join the wrong cluster. The settings of a lone first member lead nowhere, so it talks to the
+ * members that call it (membership.h), and must find those at their addresses, too.
  *
  * This defends against accidents. Whoever has a member's key and lies is that member.
  */

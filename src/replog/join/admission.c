@@ -158,7 +158,8 @@ static struct admission_decision decide_by_address(const struct admission_rules 
        address. In both cases, the peer must not claim to be a member that is listed at another address. */
     bool may_be_unknown_member =
         claim == NULL || (claim->is_in_cluster && configuration_find(rules->latest, claim->member) == NULL);
-    bool is_contact = !rules->has_log && evidence->found_at.count > 0;
+    bool is_caller = rules->follows_callers && evidence->lists_this_node;
+    bool is_contact = !rules->has_log && (evidence->found_at.count > 0 || is_caller);
     bool is_listed =
         (may_be_unknown_member && (is_at_listed_address || is_contact)) || is_expected_node(rules, evidence, claim);
     return admitted(is_listed ? ADMITTED_BY_ADDRESS : NOT_ADMITTED, NULL);

@@ -38,7 +38,7 @@
  *
  * A node without a log has no replicated configuration, so it authenticates the cluster by its settings: by the cluster
  * secret, or by finding a member key from its join token at a configured address. If it has neither credential, it
- * trusts the configured addresses.
+ * trusts the configured addresses. A lone first member has none, and trusts the callers that list it instead.
  */
 #ifndef CORACLE_REPLOG_JOIN_ADMISSION_H
 #define CORACLE_REPLOG_JOIN_ADMISSION_H
@@ -62,6 +62,7 @@ struct admission_rules {
     bool has_log;
     bool has_users;
     bool distrusts_addresses; /* see member_config */
+    bool follows_callers; /* this node has no log, and a cluster has called it (membership.h, 'A lone first member') */
     bool stale;
     /* Admit only public keys that the configuration records; set during startup verification
        (startup_verification.h). */

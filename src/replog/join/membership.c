@@ -24,6 +24,7 @@ static void membership_set_phase(struct membership *membership, enum membership_
     };
     CHECK(transitions[membership->phase] >> phase & 1);
     membership->phase = phase;
+    if (phase == MEMBERSHIP_ENTERED) membership->lone_start = LONE_START_NONE;
 }
 
 void membership_attach_log(struct membership *membership, const struct replog *replog)
@@ -86,13 +87,13 @@ void membership_init(struct membership *membership)
 {
     const struct member_config *config = membership->config;
     const struct raft_state *state = membership->state;
-    bool is_new = state->members.count == 0 && config->members.joins;
-    membership->phase = state->cluster_id != 0 ? MEMBERSHIP_ENTERED
-                        : is_new               ? MEMBERSHIP_JOINING
-                                               : MEMBERSHIP_BOOTSTRAPPING;
+    membership->phase = state->cluster_id != 0  ? MEMBERSHIP_ENTERED
+                        : config->members.joins ? MEMBERSHIP_JOINING
+                                                : MEMBERSHIP_BOOTSTRAPPING;
     membership->key = membership->ports->keys->public_of(&state->key);
     if (config->secret != NULL) membership->secret_key = membership->ports->keys->public_of(config->secret);
-    if (state->members.count == 0) {
+    if (state->cluster_id == 0) {
+        if (member_config_listens_alone(config)) membership->lone_start = LONE_START_LISTENING;
         membership->members = config->members;
         membership->members.items[member_config_self(config) - config->members.items].id = state->member;
         member_config_set_initial_policy(config, membership->ports->keys, &membership->members);
@@ -112,6 +113,35 @@ void membership_init(struct membership *membership)
     membership->members = state->members;
     if (state->members.index == 0 && !config->members.joins)
         apply_configured_addresses(config, state->member, &membership->members, membership->ports->logger);
+}
+
+/* ---- a lone first member ---- */
+
+void membership_notice_caller(struct membership *membership, const struct admission_evidence *evidence)
+{
+    if (membership->lone_start != LONE_START_LISTENING || !evidence->lists_this_node) return;
+    membership->lone_start = LONE_START_LISTED;
+    logger_warn(membership->ports->logger, "a running cluster lists this node, so it won't create a new one", "");
+}
+
+/* Returns true if this node may enter the cluster of this decision. */
+static bool lone_start_allows(struct membership *membership, struct bootstrap_decision decision)
+{
+    if (membership->lone_start == LONE_START_NONE) return true;
+    if (membership->lone_start == LONE_START_LISTED) return decision.wiped;
+
+    time_ns now = loop_now(membership->ports->loop);
+    if (!membership->listening.is_set) {
+        timer_set(&membership->listening, now + MEMBERSHIP_LISTEN_TIME);
+        logger_info(membership->ports->logger, "listening for an existing cluster before creating a new one",
+                    "seconds=%d", (int)(MEMBERSHIP_LISTEN_TIME / TIME_NS_PER_S));
+    }
+    return timer_has_expired(membership->listening, now);
+}
+
+time_ns membership_deadline(const struct membership *membership)
+{
+    return membership->lone_start == LONE_START_LISTENING ? timer_deadline(membership->listening) : TIME_NS_NEVER;
 }
 
 /* ---- what this node sends in the handshake ---- */
@@ -167,6 +197,7 @@ struct admission_rules membership_rules(const struct membership *membership)
                                     .own_secret_key = membership->secret_key,
                                     .join_token_members = config->token != NULL ? config->token->members : NULL,
                                     .join_token_member_count = config->token != NULL ? config->token->member_count : 0,
+                                    .follows_callers = membership->lone_start == LONE_START_LISTED,
                                     .has_log = membership_has_log(membership),
                                     .has_users = membership->has_users,
                                     .distrusts_addresses = config->distrusts_addresses,
@@ -633,7 +664,7 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
     if (membership_is_excluded(membership)) return ERR_OK;
     if (is_unlisted(membership)) return switch_to_joining(membership, text);
     struct bootstrap_decision decision = bootstrap_decide(&membership->others, &membership->members, state);
-    if (decision.cluster_id == 0) return ERR_OK;
+    if (decision.cluster_id == 0 || !lone_start_allows(membership, decision)) return ERR_OK;
 
     /* A node that has lost its Raft state may have voted, so it never counts as a fresh initial member. */
     CHECK(decision.wiped || state->bootstrap_nonce != 0);

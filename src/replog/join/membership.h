@@ -17,6 +17,19 @@
  * test/unit/replog/node_scripts shows each case: bootstrap.txt, wiped_disk.txt, join_by_secret.txt, join_by_token.txt
  * and removed_member.txt.
  *
+ * A LONE FIRST MEMBER
+ *
+ * Installers such as kubeadm start the first member with a list of only itself, and leave that list as it is when they
+ * add the others. If that member's disk is wiped, its settings tell it to create a second cluster. But its old peers
+ * keep dialing its address. So with listens_before_bootstrap, it first listens for MEMBERSHIP_LISTEN_TIME.
+ *
+ * A caller counts if it passes the peer TLS, has a log, and doesn't list another name at this address. It needn't be
+ * admitted, nor admit this node: a cluster that demands a credential reveals nothing more, and is still this node's
+ * cluster. After such a call, this process never creates a cluster, even if the calls stop. It treats its callers like
+ * the peers in its settings, and rejoins as any wiped member does, or waits. A restart listens again.
+ *
+ * The transcripts are in wiped_first_member*.txt.
+ *
  * PHASES (membership_set_phase has the table)
  *
  *      BOOTSTRAPPING ──the initial members agree──▶ ENTERED ──membership_attach_log──▶ HAS_LOG
@@ -41,6 +54,17 @@ enum membership_phase {
     MEMBERSHIP_JOINING,       /* a new node that hasn't been added yet */
     MEMBERSHIP_ENTERED,       /* the Raft state has the cluster ID, but the log isn't open yet */
     MEMBERSHIP_HAS_LOG,       /* the log defines the members */
+};
+
+/* Within this time, each peer has dialed once, and has had PEERS_BACKOFF_MAX to connect and authenticate. */
+#define MEMBERSHIP_LISTEN_TIME (PEERS_REDIAL_MAX + PEERS_BACKOFF_MAX)
+_Static_assert(MEMBERSHIP_LISTEN_TIME <= 5 * TIME_NS_PER_S, "every first start on a network takes this long");
+
+/* What a lone first member has heard. */
+enum lone_start {
+    LONE_START_NONE,      /* this node isn't such a member, or has entered a cluster */
+    LONE_START_LISTENING, /* no cluster has called yet */
+    LONE_START_LISTED,    /* a cluster that lists this node has called */
 };
 
 /* The caller sets the first group of fields, whose pointers are borrowed, and zeroes the rest. */
@@ -71,7 +95,9 @@ struct membership {
     } rejected; /* The current run of consecutive rejections by members. The reason is ERR_OK if there is none. */
 
     struct bootstrap others; /* the other nodes' last Hello messages, and which nodes are connected */
-    struct timer distrust;   /* runs after this node has failed to authenticate a peer found at a listed address */
+    enum lone_start lone_start;
+    struct timer listening; /* the end of LONE_START_LISTENING; set by the first membership_bootstrap_or_join */
+    struct timer distrust;  /* runs after this node has failed to authenticate a peer found at a listed address */
 };
 
 static inline bool membership_is_joining(const struct membership *membership)
@@ -85,6 +111,9 @@ void membership_init(struct membership *membership);
 
 /* Call it in MEMBERSHIP_ENTERED, once the log is open. */
 void membership_attach_log(struct membership *membership, const struct replog *replog);
+
+/* Call it before admission_decide, with the evidence of each peer, whether or not that will be admitted. */
+void membership_notice_caller(struct membership *membership, const struct admission_evidence *evidence);
 
 /* Returns this node's inputs to admission_decide. The result is valid until the next replog_step. */
 struct admission_rules membership_rules(const struct membership *membership);
@@ -129,6 +158,9 @@ void membership_contacts(const struct membership *membership, struct configurati
  * Errors, described in `text`, are those of state_file_save_now and of the disk.
  */
 enum error membership_bootstrap_or_join(struct membership *membership, char text[static ERROR_TEXT_BYTES]);
+
+/* Returns when membership_bootstrap_or_join must be called although nothing has happened, or TIME_NS_NEVER. */
+time_ns membership_deadline(const struct membership *membership);
 
 /* ---- for host/obstacle.h ---- */
 

@@ -159,6 +159,18 @@ static bool get_channel_binding(struct peer_connection *connection, bool signer_
     return false;
 }
 
+/* Returns the hash of the name of the member that is listed at this address, or 0 if there is no such name. */
+static uint64_t listed_name_hash(const struct peers *peers, const struct member_url *url)
+{
+    struct member_urls urls = {.count = 1, .items = {*url}};
+    for (uint32_t i = 0; i < peers->count; i++) {
+        const struct configured_member *member = &peers->peers[i]->member;
+        bool is_named = !peers->peers[i]->is_non_member && configured_member_has_started(member);
+        if (is_named && member_urls_find_common(&member->peer_urls, &urls) != NULL) return name_hash(member->node_id);
+    }
+    return 0;
+}
+
 static void send_authenticate(struct peer_connection *connection, bool with_credentials)
 {
     struct peers *peers = connection->peers;
@@ -176,6 +188,7 @@ static void send_authenticate(struct peer_connection *connection, bool with_cred
     }
     if (with_credentials) message.authenticate.vouchers = peers->vouchers;
     message.authenticate.is_empty = peers->assumed;
+    if (connection->outgoing) message.authenticate.callee_name_hash = listed_name_hash(peers, &connection->url);
     handshake_encode(&message, &connection->out);
 }
 
@@ -213,6 +226,9 @@ static void collect_evidence(struct peer_connection *connection, const struct pe
     const char *name = net_common_name(peers->ports->net, connection->stream);
     if (name != NULL && strlen(name) < sizeof evidence->common_name) memcpy(evidence->common_name, name, strlen(name));
     evidence->has_log = !verified->is_empty;
+    uint64_t callee = verified->callee_name_hash;
+    bool seeks_other_member = callee != 0 && callee != name_hash(peers->config->node_id);
+    evidence->lists_this_node = !connection->outgoing && evidence->has_log && !seeks_other_member;
     evidence->has_node_certificate = peers->config->only_nodes_connect;
 
     if (connection->outgoing) location_record_found(connection);

@@ -56,9 +56,9 @@
  * - A proof is bound to one TLS connection and one direction, so it can't be replayed, relayed or reflected
  *   (peer_proofs.h).
  * - The only message read from an unauthenticated peer is a single Authenticate, which holds nothing but proofs,
- *   vouchers and protocol versions. Such a peer learns only this node's public key, as it would from a certificate, and that it was
- *   rejected. A peer at an address that this node dials also receives the vouchers, and the credential proofs,
- *   which are useless on any other connection.
+ *   vouchers, protocol versions and the hash of a name. Such a peer learns only this node's public key, as it would from
+ *   a certificate, and that it was rejected. A peer at an address that this node dials also receives the vouchers, the
+ *   hash of the name that is listed there, and the credential proofs, which are useless on any other connection.
  * - A Hello is accepted only if the peer's credential supports the identity that it claims. Until then, no message but
  *   Reject is processed.
  * - Until both sides have found each other, neither records or reveals anything but its Hello.

@@ -23,6 +23,9 @@ struct peer_authenticate {
     struct proof proofs[PROOF_PURPOSE_COUNT];
     struct vouchers vouchers; /* those of the sender's latest configuration (join/admission.h) */
     bool is_empty;            /* the sender has no log */
+    /* From the side that dials: the name_hash of the member that it lists at the dialed address. 0 if that member has no
+       name yet, and from release 0.10. */
+    uint64_t callee_name_hash;
 };
 
 enum peer_cluster_state {

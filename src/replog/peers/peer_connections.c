@@ -107,7 +107,8 @@ void peer_schedule_retry(struct peers *peers, struct peer *peer)
     if (peers->stopped || peer->is_non_member) return;
     time_ns backoff = PEERS_BACKOFF_MIN << (peer->failures < 7 ? peer->failures : 7);
     if (backoff > PEERS_BACKOFF_MAX) backoff = PEERS_BACKOFF_MAX;
-    if (peer_should_dial_us(peers, peer)) backoff = 2 * PEER_MISSING_TIMEOUTS * peers->config->rpc_timeout;
+    if (peer_should_dial_us(peers, peer))
+        backoff = MIN(2 * PEER_MISSING_TIMEOUTS * peers->config->rpc_timeout, PEERS_REDIAL_MAX);
     time_ns jitter = (time_ns)random_below(&peers->random, (uint64_t)backoff / 2 + 1);
     timer_set(&peer->retry, peers_now(peers) + backoff / 2 + jitter);
 }

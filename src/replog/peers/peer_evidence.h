@@ -13,6 +13,8 @@ struct admission_evidence {
     char common_name[NODE_ID_BYTES_MAX + 1]; /* from a certificate issued by the operator's CA; "" if none */
     bool has_node_certificate;               /* the peer's certificate is of a kind that is issued only to nodes */
     bool has_log;                            /* the peer's own word; it admits nothing */
+    /* Also the peer's own word: it has a log, and has dialed this node for a member that may be this one. */
+    bool lists_this_node;
     /* Addresses that this node dialed recently, and at which the holder of `key` responded. */
     struct member_urls found_at;
     struct voucher_claim vouchers[VOUCHERS_MAX]; /* each has the signature of its issuer, whoever that is */

@@ -77,7 +77,10 @@ static void init_fresh_state(const struct startup *startup, struct raft_state *s
     *state = (struct raft_state){
         .member = id, .bootstrap_nonce = random_nonzero(startup), .log_id = random_nonzero(startup)};
     snprintf(state->node_id, sizeof state->node_id, "%s", config->node_id);
-    if (config->members.count == 1 && !config->members.joins) {
+    if (member_config_listens_alone(config)) {
+        /* Without a cluster ID, this list only tells the next start that no other node bootstraps with it. */
+        raft_state_record_initial_members(&config->members, state);
+    } else if (config->members.count == 1 && !config->members.joins) {
         struct initial_member initial_member = {.member = state->member, .nonce = state->bootstrap_nonce};
         state->cluster_id = configuration_cluster_id(&initial_member, 1);
         state->cluster_token = member_config_cluster_token_hash(config);
@@ -309,7 +312,8 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
             "directory",
             config->raft_state_file);
     }
-    if (state->cluster_id == 0 && named_alone) {
+    if (state->cluster_id == 0 && !named_alone) state->members = (struct configuration){0};
+    if (state->cluster_id == 0 && named_alone && state->members.count == 0) {
         return error_format(
             text, ERR_CONFIG,
             "%s shows that this node hasn't finished bootstrapping a cluster with other nodes: list them in the "

@@ -288,6 +288,7 @@ static void configure(struct script_node *node)
     if (option("uncached") != NULL) config->cache_bytes_max = 0;
     config->members.assumed = option("etcd") != NULL;
     config->force_new_cluster = option("force") != NULL;
+    config->listens_before_bootstrap = option("listens") != NULL;
     config->outlives_removal = option("stays") != NULL;
     config->version = option("next") != NULL ? "0.8.0" : "0.7.0";
     if (option("next=only") != NULL) config->oldest_peer_release = "0.8";
@@ -306,6 +307,10 @@ static void configure(struct script_node *node)
         char listed_host[2] = {hosts[at - script.initial_members]};
         const char *host = *at == name[0] ? own_host : listed_host;
         if (*at != ',' && option("via=") == NULL) list_member(&config->members, listed, host);
+    }
+    if (option("alone") != NULL) {
+        config->members = (struct configuration){.assumed = config->members.assumed};
+        list_member(&config->members, name, node->host);
     }
     if (option("via=") != NULL) list_member(&config->members, "contact", option("via="));
     config->members.joins = option("join") != NULL;

@@ -8,7 +8,7 @@
  *     quietly COMMAND           omits it from the trace
  *     cluster a,b,c [secret]    sets the initial members, and whether they have a cluster secret; starts no node
  *     start HOST… [as=NAME] [hosts=d,x,y] [join [via=HOST]] [token] [secret=none] [learner]
- *         [etcd] [force] [stays] [witness=NAME] [next[=only]] [rpc=MS] [own=HOST] [uncached]
+ *         [etcd] [force] [stays] [witness=NAME] [next[=only]] [rpc=MS] [own=HOST] [uncached] [alone] [listens]
  *                               `as`: the settings list NAME at this host; `join`: they ask to join the initial members,
  *                               or only the node at `via`; `hosts`: they list the initial members at these hosts;
  *                               `token`: with the join token of the last `add`; `learner`: it joins as one;
@@ -18,6 +18,7 @@
  *                               rejects peers of this one;
  *                               `uncached`: it reads applied entries for peers from its files;
  *                               `rpc`: rpc_timeout; `own`: the settings list this node there, whatever it listens on
+ *                               `alone`: the settings list only this node; `listens`: listens_before_bootstrap
  *     stop HOST…                shuts down in order, or shows why the member has failed
  *     crash HOST… | wipe HOST | copy FROM TO [files]  `wipe` and `copy` replace the disk of a host that is down;
  *                                                     with `files`, the node can tell that it has a copy

@@ -175,6 +175,7 @@ TEST(test_noted_members_rule)
     begin();
     const struct configuration *members = &membership.members;
     assert_int_equal(members->count, 3); /* from the settings, because none are saved yet */
+    state.cluster_id = CLUSTER;
     raft_state_record_initial_members(&config.members, &state);
     set_member(&config.members.items[1], 2, 22);
     set_member(&config.members.items[2], 4, 4);
@@ -199,6 +200,7 @@ TEST(test_noted_members_rule)
 TEST(test_later_members_rule_alone)
 {
     begin();
+    state.cluster_id = CLUSTER;
     raft_state_record_initial_members(&config.members, &state);
     state.members.index = 7;
     state.members.items[1].id = 222; /* it has replaced an initial member, and has the same name */
@@ -213,6 +215,7 @@ TEST(test_a_restarted_member_is_stale)
 {
     begin();
     assert_false(membership_rules(&membership).stale);
+    state.cluster_id = CLUSTER;
     raft_state_record_initial_members(&config.members, &state);
     state.past_incarnation_count = 1;
     membership_init(&membership);

@@ -1,12 +1,18 @@
 # shellcheck shell=bash
 # lint.sh - ./dev lint and ./dev analyze. ./dev sources it.
 
-readonly LINTERS=(clang-format clang-tidy shellcheck ruff actionlint codespell mutants)
+readonly LINTERS=(clang-format clang-tidy shellcheck ruff mypy eslint actionlint codespell mutants)
 
-# scripts sh|py: lists all files in that language, by their extension or first line.
+# scripts sh|py|[cm]?js: lists all files in that language, by their extension or first line.
 scripts() {
     # shellcheck disable=SC2016 # $0 is awk's
-    git ls-files -z | xargs -0 awk -v ending="[.]$1\$" -v first="^#!.*$1" 'FNR == 1 { if (FILENAME ~ ending || $0 ~ first) print FILENAME; nextfile }'
+    git ls-files -z --cached --others --exclude-standard |
+        xargs -0 awk -v ending="[.]$1\$" -v first="^#!.*$1" 'FNR == 1 { if (FILENAME ~ ending || $0 ~ first) print FILENAME; nextfile }'
+}
+
+# Filters a list of files. The exempt ones are listed, because a shallow clone has no history that would tell their age.
+without_exempt() {
+    grep -vxFf tools/lint-exempt.txt || [ $? -eq 1 ]
 }
 
 lint_clang-format() {
@@ -23,6 +29,14 @@ lint_shellcheck() {
 
 lint_ruff() {
     scripts py | xargs build/ruff/bin/ruff check --quiet
+}
+
+lint_mypy() {
+    scripts py | sed '\|^test/|d' | without_exempt | xargs -r build/mypy/bin/mypy --config-file=tools/mypy.ini --no-error-summary
+}
+
+lint_eslint() {
+    scripts '[cm]?js' | without_exempt | xargs -r build/eslint/node_modules/.bin/eslint --config=build/eslint/eslint.config.mjs --max-warnings=0
 }
 
 lint_actionlint() {
@@ -59,6 +73,8 @@ run_linters() {
     local -A processes
     need "${BUILD_PACKAGES[@]}" "${LINT_PACKAGES[@]}"
     need_ruff
+    need_mypy
+    need_eslint
     need_actionlint
     build lint proto/libcoracle_proto.a proto/libcoracle_peer_proto.a # for the generated headers and compile_commands.json
 

@@ -15,6 +15,7 @@ readonly RELEASE_PACKAGES=(binutils ca-certificates debhelper lintian rpm)
 
 readonly APT_PATIENCE_S=600
 readonly RUFF_VERSION=0.17.8
+readonly MYPY_VERSION=2.5.0
 # Later versions of pymdown-extensions need a newer Python than Debian 12 has.
 readonly MKDOCS_REQUIREMENTS=(mkdocs==1.6.1 mkdocs-material==9.8.3 markdown==3.11.4 pymdown-extensions==12.3 pygments==2.21.1)
 readonly PATRONI_REQUIREMENTS=(patroni==4.1.6 python-etcd==0.4.5 psycopg2-binary==2.9.13 urllib3==2.8.1)
@@ -291,6 +292,23 @@ need_from_pypi() {
     "$(system_python)" -m venv --clear "build/$1"
     "build/$1/bin/pip" install --quiet --disable-pip-version-check "${@:2}" || die "could not fetch $1 from PyPI"
     say "${*:2}" >"build/$1/installed"
+}
+
+need_mypy() {
+    need_from_pypi mypy "mypy==$MYPY_VERSION"
+}
+
+# Installs ESLint from npm into build/eslint, because Debian's is too old. tools/eslint pins version 9, the last that runs on
+# Debian 12's Node.js.
+need_eslint() {
+    need node:nodejs
+    mkdir -p build/eslint
+    cp tools/eslint/* build/eslint
+    ! cmp --silent build/eslint/package-lock.json build/eslint/installed || return 0
+    need npm:npm
+    say "fetching ESLint"
+    npm ci --prefix=build/eslint --ignore-scripts --no-audit --no-fund --loglevel=error >/dev/null || die "could not fetch ESLint from npm"
+    cp build/eslint/package-lock.json build/eslint/installed
 }
 
 # Debian 12's MkDocs can't check anchors.

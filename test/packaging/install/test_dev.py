@@ -95,6 +95,61 @@ class Checkout(unittest.TestCase):
         file.chmod(0o755)
 
 
+class NewFilesTest(Checkout):
+    """mypy and ESLint, in a repository without a commit."""
+
+    def setUp(self):
+        super().setUp()
+        self.succeed("git", "init")
+        self.write(".gitignore", "/build\n/tools\n")
+
+    def write(self, name, text):
+        (self.root / name).parent.mkdir(parents=True, exist_ok=True)
+        (self.root / name).write_text(text)
+
+    def lint(self, linter):
+        script = f"source tools/setup.sh; source tools/lint.sh; need_{linter}; lint_{linter}"
+        return self.run_command("bash", "-euo", "pipefail", "-c", script)
+
+    def assert_passes(self, linter):
+        done = self.lint(linter)
+        self.assertEqual(done.returncode, 0, done.stdout)
+
+    def assert_rejects(self, linter, name, text, rule):
+        self.write(name, text)
+        done = self.lint(linter)
+        self.assertNotEqual(done.returncode, 0, done.stdout)
+        self.assertRegex(done.stdout, f"(?s){name}.*{rule}")
+        (self.root / name).unlink()
+
+    def test_mypy(self):
+        untyped = "def double(number):\n    return 2 * number\n"
+        for name in "bench/load.py", "examples/python/common.py", "test/support/new.py":
+            self.write(name, untyped)
+        self.assert_passes("mypy")
+
+        typed = "\n\ndef show(number: int) -> None:\n    print(double(number))\n"
+        self.write("bench/new.py", f"from bench.load import double\n{typed}")
+        self.write("deploy/new.py", f"from support.new import double\n{typed}")
+        self.write("examples/python/new.py", f"from common import double\n{typed}")
+        self.assert_passes("mypy")
+
+        self.assert_rejects("mypy", "bench/bad.py", untyped, "no-untyped-def")
+        self.assert_rejects("mypy", "deploy/script", f"#!/usr/bin/env python3\n{untyped}", "no-untyped-def")
+        self.assert_rejects("mypy", "bench/bad.py", "from bench.new import show\n\nshow('1')\n", "arg-type")
+
+    def test_eslint(self):
+        self.write("src/console/keys.js", "missing();\n")
+        self.assert_passes("eslint")
+
+        self.write("src/console/new.js", 'import { title } from "./keys.js";\n\ndocument.title = title;\n')
+        self.write("test/new.js", 'console.log(require("node:os").EOL, process.pid);\n')
+        self.assert_passes("eslint")
+
+        self.assert_rejects("eslint", "src/console/bad.js", "console.log(process.pid);\n", "no-undef")
+        self.assert_rejects("eslint", "test/bad.mjs", "const unused = 1;\n", "no-unused-vars")
+
+
 class UnsupportedSystemTest(Checkout):
     def assert_rejected(self, reason, *shell):
         for command in "help", "run":

@@ -1,4 +1,4 @@
-"""Tests that the backups since 0.4 and archives since 0.5 restore, and that the data directories of all releases start.
+"""Tests that the backups and archives of all releases restore, and that their data directories start.
 Each directory test/e2e/data/RELEASE gets these cases. test/e2e/data/make.py describes the fixtures."""
 
 import ctypes
@@ -130,7 +130,7 @@ class Backups(Fixture):
 
 
 class Archives(Fixture):
-    """From 0.5 on."""
+    """For every release."""
 
     def test_an_archive_restores(self):
         members = self.restored_archive()
@@ -148,9 +148,6 @@ class Archives(Fixture):
         self.assertEqual((done.returncode, json.loads(done.stdout)["corruption"]), (0, []), done)
         self.assertEqual(e2e.coracle("archive", "check", self.files / "archive").returncode, 1 if self.encryption else 0)
 
-    def test_an_archive_restores_its_first_timeline(self):
-        self.assert_has_state(self.restored_archive("--timeline=1"), "abandoned")
-
     def test_an_archive_is_continued_from_the_data_directories(self):
         members = self.with_data_directories().start()
         archiver = Archiver(self, self.files / "archive", members.endpoints(), *self.encryption, *self.login)
@@ -158,6 +155,13 @@ class Archives(Fixture):
         archiver.wait_until_safe().stop()
         self.assertEqual(e2e.coracle("get", "new", f"--archive={self.files}/archive", *self.encryption).stdout, "value\n")
         self.assert_has_state(self.restored_archive(f"--revision={self.contents['earlier']['revision']}"), "earlier")
+
+
+class Timelines(Fixture):
+    """From 0.5 on."""
+
+    def test_an_archive_restores_its_first_timeline(self):
+        self.assert_has_state(self.restored_archive("--timeline=1"), "abandoned")
 
 
 class DataDirectories(Fixture):
@@ -252,7 +256,8 @@ class UpgradedBeforeProtected(UpgradedBefore, e2e.TestCase):
 def define_cases(release, name):
     applies = {
         Backups: True,
-        Archives: release != "0.4",
+        Archives: True,
+        Timelines: release != "0.4",
         DataDirectories: True,
     }
     title = f"Release_{release.replace('.', '_')}_{name}"

@@ -46,11 +46,14 @@ static bool try_content(struct bytes content)
     reader = reader_of(file.records);
     for (uint64_t id, ttl_s; change_next_lease(&reader, &id, &ttl_s);) CHECK(id != 0 && (int64_t)ttl_s > 0);
 
+    /* A catalog of release 0.4 must be valid in the current format, since it is copied into the next file. */
     struct catalog catalog = {0};
     struct buffer again = {0};
+    bool is_0_4 = file.head.archive_id == 0;
     change_file_read_catalog(&file, &catalog);
+    file.head.archive_id |= is_0_4;
     change_file_encode(&file.head, &catalog, file.records, &again);
-    CHECK(bytes_equal(buffer_bytes(&again), bytes_of(content.data, content.size - reader_left(&files))));
+    CHECK(is_0_4 || bytes_equal(buffer_bytes(&again), bytes_of(content.data, content.size - reader_left(&files))));
     files = reader_of(buffer_bytes(&again));
     CHECK(change_file_decode(&files, &file) == NULL);
 

@@ -15,6 +15,9 @@
 /* Maximum attempts to scan or read the archive. An attempt can fail because an archiver is modifying the archive at the
    same time. */
 #define ATTEMPTS_MAX 4u
+/* An end marker (end-N) records that change file N exists. Release 0.4 wrote empty markers, which can't be
+   authenticated. Such a marker is trusted only if N exceeds the newest change file's number by at most this much. */
+#define END_MARKER_DISTANCE_MAX_0_4 1000u
 
 struct archive_cache {
     /* The object that was read last. */
@@ -275,7 +278,9 @@ static bool starts_unlinked_chain(const struct change_header *head)
 
 static bool is_foreign(const struct archive *archive, const struct change_header *head)
 {
-    return archive->identity.archive_id != 0 && head->archive_id != archive->identity.archive_id;
+    const struct archive_marker *identity = &archive->identity;
+    if (identity->archive_id == 0) return false;
+    return head->archive_id == 0 ? !identity->has_0_4_files : head->archive_id != identity->archive_id;
 }
 
 static const char *decode_object(struct archive *archive, struct archive_object object, struct bytes stored)
@@ -309,8 +314,7 @@ static enum error load_object(struct archive *archive, struct archive_object obj
     const char *problem = error == ERR_OK ? decode_object(archive, object, buffer_bytes(&stored)) : NULL;
     buffer_free(&stored);
     if (problem != NULL) error = archive_fail_object(archive, object, problem);
-    if (problem == change_file_unknown_format) return ERR_BAD_VERSION;
-    if (error != ERR_OK) return error;
+    if (error != ERR_OK) return problem == change_file_unknown_format ? ERR_BAD_VERSION : error;
 
     cache->object = object;
     archive->file = cache->files[object.last - object.first];
@@ -374,7 +378,7 @@ static enum error archive_read_marker(struct archive *archive, const char *name,
     struct buffer content = {0};
     *out = (struct archive_marker){0};
     enum error error = target_read(archive->target, name, MARKER_BYTES_MAX, &content, archive->text);
-    if (error == ERR_OK && archive_marker_decode(buffer_bytes(&content), out) != NULL) {
+    if (error == ERR_OK && content.size > 0 && archive_marker_decode(buffer_bytes(&content), out) != NULL) {
         error = ERR_CORRUPT_FILE;
     }
     buffer_free(&content);
@@ -387,7 +391,7 @@ static enum error archive_read_identity(struct archive *archive)
     enum error error = archive_read_marker(archive, ARCHIVE_ID_NAME, &marker);
     if (error != ERR_OK && error != ERR_NO_FILE && error != ERR_CORRUPT_FILE && error != ERR_CONFIG) return error;
 
-    bool is_intact = error == ERR_OK && marker.number == 0;
+    bool is_intact = error == ERR_OK && marker.archive_id != 0 && marker.number == 0;
     archive->id_marker = is_intact ? ID_MARKER_INTACT : error == ERR_NO_FILE ? ID_MARKER_MISSING : ID_MARKER_CORRUPT;
     /* ERR_CONFIG can mean that the object is in cold storage. That is likely for the archive-id object: it is the
        oldest one, so a bucket's lifecycle rule moves it there first. */
@@ -450,7 +454,10 @@ static enum error find_end_marker(struct archive *archive, const struct target_l
         if (error != ERR_OK && error != ERR_CORRUPT_FILE && error != ERR_CONFIG && error != ERR_NO_PERMISSION)
             return error;
 
-        bool is_authentic = marker.archive_id == archive->identity.archive_id && marker.number == object.first;
+        bool is_authentic = marker.archive_id == 0
+                                ? archive->newest.archive_id == 0 &&
+                                      object.first <= archive->newest.number + END_MARKER_DISTANCE_MAX_0_4
+                                : marker.archive_id == archive->identity.archive_id && marker.number == object.first;
         if (error == ERR_OK && is_authentic) {
             archive->end_marker = object.first;
             break;
@@ -474,7 +481,8 @@ static void classify_trailing_objects(struct archive *archive)
             report_stray_object(archive, object);
         } else if (object.kind == OBJECT_MERGED && object.first > archive->last_number) {
             report_stray_object(archive, object);
-        } else if (object.kind == OBJECT_BASE_BACKUP && archive->newest.archive_id != 0 &&
+        } else if (object.kind == OBJECT_BASE_BACKUP && !archive->identity.has_0_4_files &&
+                   archive->newest.archive_id != 0 &&
                    !archive_owns_backup_id(archive->identity.archive_id, object.backup_id)) {
             report_stray_object(archive, object);
         }
@@ -519,7 +527,7 @@ static enum error archive_scan_once(struct archive *archive)
     if (error == ERR_OK && archive->id_marker != ID_MARKER_INTACT && archive->newest.archive_id != 0) {
         observer_warn(archive->observer, "%s/" ARCHIVE_ID_NAME " %s; using the archive id from the newest change file",
                       archive->location, archive_lacks_id_marker(archive) ? "is missing or corrupt" : "can't be read");
-        archive->identity = (struct archive_marker){.archive_id = archive->newest.archive_id};
+        archive->identity = (struct archive_marker){.archive_id = archive->newest.archive_id, .has_0_4_files = true};
     }
     if (error == ERR_OK) error = find_end_marker(archive, &markers);
     if (error == ERR_OK) classify_trailing_objects(archive);
@@ -591,7 +599,11 @@ static enum error follow_listing(struct archive *archive, const struct target_li
 
         enum error error = archive_read_object(archive, object);
         if (error != ERR_OK) return error == ERR_CORRUPT_FILE ? ERR_PRECONDITION : error;
-        if (!header_follows(&archive->file.head, archive->newest.checksum)) return ERR_PRECONDITION;
+        const struct change_header *head = &archive->file.head;
+        bool has_unknown_id = archive->identity.archive_id == 0 && head->archive_id != 0;
+        if (!header_follows(head, archive->newest.checksum) || has_unknown_id) {
+            return ERR_PRECONDITION;
+        }
         adopt_newest_file(archive);
     }
     return archive->newest.number == known ? archive_confirm(archive) : ERR_OK;

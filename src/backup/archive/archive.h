@@ -36,7 +36,7 @@ struct archive {
     struct target *target;
 
     /* Set by archive_scan, and partly by archive_follow. */
-    struct archive_marker identity; /* all zero if the archive is empty */
+    struct archive_marker identity; /* all zero if the archive is empty, or was written only by release 0.4 */
     enum { ID_MARKER_MISSING, ID_MARKER_CORRUPT, ID_MARKER_UNREADABLE, ID_MARKER_INTACT } id_marker;
     struct change_header newest; /* the newest intact change file; all zero if the archive is empty */
     struct catalog catalog;      /* from the newest change file */

@@ -471,13 +471,15 @@ static enum error pin_known_archive(struct archive *archive)
     return ERR_PRECONDITION;
 }
 
-/* Writes the archive-id marker. A new archive gets a new id. If the marker was lost, it is
+/* Writes the archive-id marker. A new archive, or one from release 0.4, gets a new id. If the marker was lost, it is
    rewritten with the known id. */
 static void create_identity(struct archiver *archiver)
 {
     struct archive *archive = archiver->archive;
     struct archive_marker identity = archive->identity;
-    if (identity.archive_id == 0) identity.archive_id = archiver->port->random(archiver->port) | 1;
+    if (identity.archive_id == 0) {
+        identity = (struct archive_marker){archiver->port->random(archiver->port) | 1, 0, archive->newest.number != 0};
+    }
     enum error error = pin_known_archive(archive);
     if (error == ERR_OK && archive->id_marker == ID_MARKER_CORRUPT)
         error = target_remove(archive->target, ARCHIVE_ID_NAME, archive->text);
@@ -509,7 +511,7 @@ static void write_end_marker(struct archiver *archiver)
     char name[TARGET_NAME_BYTES];
     archiver->end_marker_ms = archiver->now.monotonic_ms;
     archive_object_name(archive_object_of(OBJECT_END, head->number), name);
-    enum error error = create_marker(archive, name, (struct archive_marker){head->archive_id, head->number});
+    enum error error = create_marker(archive, name, (struct archive_marker){head->archive_id, head->number, false});
     if (error == ERR_OK || error == ERR_EXISTS) return;
     archiver->status.error_count++;
     logger_warn(archiver->logger, "can't write the archive's end marker", "reason=\"%s\"", archive->text);

@@ -13,6 +13,13 @@
 #define PACK_MAGIC 0x5a524143u   /* "CARZ" */
 #define MARKER_MAGIC 0x4d524143u /* "CARM" */
 #define VERSION 2u
+#define VERSION_0_4 1u
+/* Retention measures a base backup's age by the archivers' uptime, which release 0.4 didn't record. So for a base
+   backup of that release, the age is the lower of two estimates: the difference of the timestamps, and the number of
+   later change files times FILE_MS_MIN_0_4. The second estimate is conservative, since release 0.4 rarely wrote files
+   less than 900 ms apart. UPTIME_MS_0_4 is the uptime that is assumed for a change file of release 0.4. */
+#define UPTIME_MS_0_4 (UINT64_C(1) << 40)
+#define FILE_MS_MIN_0_4 500u
 #define TIME_MS_MAX ((uint64_t)CALENDAR_SECONDS_MAX * 1000)
 /* etcd's maximum lease TTL. */
 #define LEASE_TTL_S_MAX UINT64_C(9000000000)
@@ -21,7 +28,8 @@ const char change_file_unknown_format[] = "its format is too new for this versio
 
 enum { RECORD_TIMES = 1, RECORD_EVENT = 2, RECORD_LEASE = 3, RECORD_NONCE = 4 };
 
-/* Describes a u64 field of a struct, and its maximum valid value. The tables below list the fields in file order. */
+/* Describes a u64 field of a struct, and its maximum valid value. The tables below list the fields in file order. Files
+   written by release 0.4 have only the first NUMBER_COUNT_0_4 fields of each table. */
 struct number {
     size_t offset;
     uint64_t max;
@@ -66,6 +74,9 @@ static const struct number backup_numbers[] = {
     {BACKUP(until_revision), ARCHIVE_REVISION_MAX},
     {BACKUP(ends_with_clock_step), 1},
 };
+/* Files written by release 0.4 have only this many fields of header_numbers and of backup_numbers. */
+#define NUMBER_COUNT_0_4 10u
+#define NUMBERS(table, is_0_4) (table), (is_0_4) ? NUMBER_COUNT_0_4 : sizeof(table) / sizeof(table)[0]
 
 const char *chain_cause_text(enum chain_cause cause)
 {
@@ -83,7 +94,7 @@ const char *chain_cause_text(enum chain_cause cause)
 
 bool change_header_continues_revisions(const struct change_header *head)
 {
-    return head->cause == CHAIN_CLOCK || head->cause == CHAIN_DOWNTIME;
+    return head->archive_id != 0 && (head->cause == CHAIN_CLOCK || head->cause == CHAIN_DOWNTIME);
 }
 
 /* ---- records ---- */
@@ -218,11 +229,10 @@ void change_file_encode(struct change_header *head, const struct catalog *catalo
     buffer_append_u32(out, FILE_MAGIC);
     buffer_append_u32(out, VERSION);
     buffer_append_u64(out, head->number);
-    encode_u64_fields(header_numbers, ARRAY_COUNT(header_numbers), head, head->previous, out);
+    encode_u64_fields(NUMBERS(header_numbers, false), head, head->previous, out);
     buffer_append_u32(out, (uint32_t)catalog->count);
     for (size_t i = 0; i < catalog->count; i++) {
-        encode_u64_fields(backup_numbers, ARRAY_COUNT(backup_numbers), &catalog->backups[i],
-                          catalog->backups[i].checksum, out);
+        encode_u64_fields(NUMBERS(backup_numbers, false), &catalog->backups[i], catalog->backups[i].checksum, out);
     }
     buffer_append(out, records.data, records.size);
     append_checksum(out, start);
@@ -254,18 +264,20 @@ static const char *check_records(const struct change_header *head, struct bytes 
 /* Reads past the catalog. Returns false if it violates the invariants that readers of the catalog rely on. */
 static bool check_catalog(struct reader *reader, struct change_file *file)
 {
+    bool is_0_4 = file->oldest_0_4 != 0;
     uint32_t count = reader_u32(reader);
     const uint8_t *start = reader->at;
     struct base_backup backup = {0}, previous = {0};
     for (uint32_t i = 0; i < count && !reader->failed; i++, previous = backup) {
-        decode_u64_fields(backup_numbers, ARRAY_COUNT(backup_numbers), &backup, backup.checksum, reader);
+        decode_u64_fields(NUMBERS(backup_numbers, is_0_4), &backup, backup.checksum, reader);
         if (backup.first_file <= previous.first_file || backup.first_file > file->head.number) return false;
         if (backup.chain == 0 || backup.chain > backup.first_file) return false;
+        if (is_0_4) continue;
         if (backup.first_file <= previous.kept_to || backup.kept_from > backup.first_file) return false;
         if (backup.kept_to < backup.first_file) return false;
     }
     if (!reader->failed) file->catalog = bytes_of(start, (size_t)(reader->at - start));
-    bool keeps_newest = count == 0 || (backup.kept_from != 0 && backup.kept_to == ARCHIVE_NUMBER_MAX);
+    bool keeps_newest = is_0_4 || count == 0 || (backup.kept_from != 0 && backup.kept_to == ARCHIVE_NUMBER_MAX);
     return !reader->failed && count <= CATALOG_BACKUPS_MAX && keeps_newest;
 }
 
@@ -279,29 +291,65 @@ const char *change_file_decode(struct reader *content, struct change_file *out)
     if (problem != NULL) return problem;
 
     uint32_t magic = reader_u32(&reader), version = reader_u32(&reader);
+    bool is_0_4 = version == VERSION_0_4;
     if (magic != FILE_MAGIC) return "it isn't a change file";
-    if (version != VERSION) return change_file_unknown_format;
+    if (version != VERSION && !is_0_4) return change_file_unknown_format;
 
     memcpy(head->checksum, reader.end, ARCHIVE_CHECKSUM_BYTES);
     head->number = reader_u64(&reader);
-    decode_u64_fields(header_numbers, ARRAY_COUNT(header_numbers), head, head->previous, &reader);
+    if (is_0_4) out->oldest_0_4 = reader_u64(&reader);
+    decode_u64_fields(NUMBERS(header_numbers, is_0_4), head, head->previous, &reader);
+    if (is_0_4) {
+        head->timeline = head->cause == CHAIN_OTHER_CLUSTER ? 2 : 1;
+        head->uptime_ms = UPTIME_MS_0_4;
+        head->interval_ms = 1000;
+        head->heartbeat_ms = ARCHIVE_HEARTBEAT_MS;
+    }
     bool is_valid = head->number <= ARCHIVE_NUMBER_MAX && head->chain > 0 && head->chain <= head->number &&
-                    head->timeline > 0 && head->position.revision > 0 && head->archive_id != 0;
+                    head->timeline > 0 && head->position.revision > 0 &&
+                    (is_0_4 ? out->oldest_0_4 > 0 && out->oldest_0_4 <= head->number : head->archive_id != 0);
     if (!is_valid || !check_catalog(&reader, out)) return "its header is invalid";
 
     out->records = reader_bytes(&reader, reader_left(&reader));
     return check_records(head, out->records);
 }
 
+/* Derives the catalog fields that release 0.4 didn't record. Each chain of change files is assumed to end at the time
+   that the next one starts. */
+static void complete_catalog_0_4(const struct change_file *file, struct catalog *catalog)
+{
+    const struct change_header *head = &file->head;
+    for (size_t i = catalog->count; i > 0; i--) {
+        struct base_backup *backup = &catalog->backups[i - 1];
+        const struct base_backup *next = i < catalog->count ? backup + 1 : NULL;
+        bool is_current = backup->chain == head->chain;
+        backup->timeline = is_current ? head->timeline : 1;
+        backup->cluster_id = is_current ? head->position.cluster_id : 0;
+        backup->kept_from = next == NULL || backup->first_file >= file->oldest_0_4 ? backup->first_file : 0;
+        backup->kept_to = next == NULL ? ARCHIVE_NUMBER_MAX : next->first_file - 1;
+        uint64_t age_ms = MIN(head->position.cutoff_ms - MIN(head->position.cutoff_ms, backup->listed_ms),
+                              (head->number - backup->first_file) * FILE_MS_MIN_0_4);
+        backup->listed_uptime_ms = UPTIME_MS_0_4 - MIN(age_ms, UPTIME_MS_0_4);
+        if (is_current) continue;
+
+        bool ends_chain = next == NULL || next->chain != backup->chain;
+        uint64_t next_ms = next == NULL ? head->position.cutoff_ms : next->started_at_ms;
+        backup->until_ms = ends_chain ? MAX(next_ms, backup->listed_ms) : next->until_ms;
+        backup->until_revision = ARCHIVE_REVISION_MAX;
+    }
+}
+
 void change_file_read_catalog(const struct change_file *file, struct catalog *out)
 {
+    bool is_0_4 = file->oldest_0_4 != 0;
     struct reader reader = reader_of(file->catalog);
     for (out->count = 0; reader_left(&reader) > 0; out->count++) {
         MEM_GROW(out->backups, out->count, out->capacity);
         struct base_backup *backup = &out->backups[out->count];
         *backup = (struct base_backup){0};
-        decode_u64_fields(backup_numbers, ARRAY_COUNT(backup_numbers), backup, backup->checksum, &reader);
+        decode_u64_fields(NUMBERS(backup_numbers, is_0_4), backup, backup->checksum, &reader);
     }
+    if (is_0_4) complete_catalog_0_4(file, out);
 }
 
 /* ---- packs and markers ---- */
@@ -322,6 +370,10 @@ const char *change_pack_decode(struct bytes pack, size_t bytes_max, struct buffe
 {
     struct reader reader;
     buffer_clear(content);
+    if (pack.size >= sizeof(uint32_t) && get_u32(pack.data) == FILE_MAGIC) {
+        change_file_append(&(struct change_file){.all = pack}, content);
+        return NULL;
+    }
     const char *problem = verify_checksum(pack, &reader);
     if (problem != NULL) return problem;
     if (reader_u32(&reader) != PACK_MAGIC) return "it isn't a change file";
@@ -345,7 +397,7 @@ void archive_marker_encode(const struct archive_marker *marker, struct buffer *o
     buffer_append_u32(out, VERSION);
     buffer_append_u64(out, marker->archive_id);
     buffer_append_u64(out, marker->number);
-    buffer_append_u64(out, 0);
+    buffer_append_u64(out, marker->has_0_4_files);
     append_checksum(out, start);
 }
 
@@ -359,6 +411,6 @@ const char *archive_marker_decode(struct bytes data, struct archive_marker *out)
 
     out->archive_id = reader_u64(&reader);
     out->number = reader_u64(&reader);
-    reader_u64(&reader); /* unused */
+    out->has_0_4_files = reader_u64(&reader);
     return reader.failed || out->archive_id == 0 ? "it isn't a marker" : NULL;
 }

@@ -4,7 +4,7 @@
  * A change file:
  *
  *     4    magic "CARC"
- *     4    format version: 2
+ *     4    format version: 2, or 1 if release 0.4 wrote it
  *     …    the integer fields of struct change_header, u64 each
  *     32   SHA-256 of the previous change file
  *     4    number of base backups
@@ -20,10 +20,10 @@
  * revision from revision_before + 1 to position.revision, in order.
  *
  * An object changes-N or merged-N-M is a *pack*: the magic "CARZ", the version, a zstd frame (RFC 8878), and the
- * SHA-256 of those bytes. The frame contains change files, each prefixed by its size as a u32.
+ * SHA-256 of those bytes. The frame contains change files, each prefixed by its size as a u32. Release 0.4 stored bare
+ * change files, and rejects a pack as a newer format.
  *
- * A marker is the magic "CARM", the version, the fields of struct archive_marker, an unused u64, and the SHA-256 of
- * those bytes.
+ * A marker is the magic "CARM", the version, the fields of struct archive_marker, and the SHA-256 of those bytes.
  */
 #ifndef CORACLE_BACKUP_ARCHIVE_CHANGE_FILE_H
 #define CORACLE_BACKUP_ARCHIVE_CHANGE_FILE_H
@@ -73,8 +73,8 @@ struct change_header {
     uint64_t revision_before; /* the revision just before the file's first change */
     struct archive_position position;
 
-    uint64_t archive_id;
-    uint64_t timeline; /* starts at 1 */
+    uint64_t archive_id; /* 0 in a file of release 0.4 */
+    uint64_t timeline;   /* starts at 1 */
     /* The total time that archivers have been running since the archive was created. Retention uses only this time: it
        can lag behind real time, but a wrong clock can't advance it. */
     uint64_t uptime_ms;
@@ -91,12 +91,14 @@ struct change_file {
     struct change_header head;
     struct bytes all, records;
     struct bytes catalog; /* for change_file_read_catalog */
+    uint64_t oldest_0_4;  /* in a file of release 0.4, the number of the oldest retained file; otherwise 0 */
 };
 
 /* The content of the marker objects archive-id and end-N. */
 struct archive_marker {
     uint64_t archive_id;
-    uint64_t number; /* the N of end-N; 0 in archive-id */
+    uint64_t number;        /* the N of end-N; 0 in archive-id */
+    uint64_t has_0_4_files; /* the archive may contain files from release 0.4; set only in archive-id */
 };
 
 /* A put or a deletion. `key` and `value` are borrowed. */

@@ -286,11 +286,12 @@ static bool is_object_obsolete(const struct archive_job *job, struct archive_obj
     if (object.kind == OBJECT_END) return object.first < job->archive->end_marker;
     if (object.kind != OBJECT_BASE_BACKUP) return catalog_is_obsolete(&job->catalog, object);
 
-    bool is_own = archive_owns_backup_id(identity->archive_id, object.backup_id);
+    bool may_be_own = identity->archive_id == 0 || identity->has_0_4_files ||
+                      archive_owns_backup_id(identity->archive_id, object.backup_id);
     const struct base_backup *listed = catalog_find(&job->catalog, object.first);
     bool is_abandoned =
         object.first < job->maintenance.first_pending_backup && (listed == NULL || listed->id != object.backup_id);
-    return is_own && (is_abandoned || catalog_is_obsolete(&job->catalog, object));
+    return may_be_own && (is_abandoned || catalog_is_obsolete(&job->catalog, object));
 }
 
 static void sweep_obsolete(struct archive_job *job)

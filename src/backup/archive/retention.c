@@ -102,13 +102,14 @@ const struct base_backup *retention_boundary(const struct retention *retention, 
 }
 
 /* Returns true if the second or a later duration of --keep retains this base backup. Such a duration retains one backup
-   per unit of time: 4w retains the first backup of each week. */
+   per unit of time: 4w retains the first backup of each week. Every backup written by release 0.4 counts as the first
+   of its unit, because that release had already thinned out its backups. */
 static bool represents_unit(const struct retention *retention, const struct base_backup *backup,
                             const struct base_backup *previous, uint64_t uptime_ms)
 {
     for (uint32_t i = 1; i < retention->span_count; i++) {
         const struct retention_span *span = &retention->spans[i];
-        bool is_first = previous == NULL || previous->timeline != backup->timeline ||
+        bool is_first = previous == NULL || previous->timeline != backup->timeline || backup->plain_bytes == 0 ||
                         previous->listed_uptime_ms / span->unit_ms != backup->listed_uptime_ms / span->unit_ms;
         if (is_first && !is_older_than(backup, uptime_ms, span_ms(span))) return true;
     }

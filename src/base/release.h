@@ -12,6 +12,9 @@
 /* Returns the release number of a version string, or 0 if the string doesn't begin with "MAJOR.MINOR". */
 uint32_t release_of(const char *version);
 
+/* The first release with a stored format. Every later one starts on its data. */
+#define RELEASE_OLDEST_STORED "0.4"
+
 /* Formats a release number as "0.5". `out` must hold RELEASE_TEXT_BYTES. */
 #define RELEASE_TEXT_BYTES 24
 void release_format(uint32_t release, char *out);

@@ -143,17 +143,20 @@ static int version_command(int argument_count, char **arguments)
     };
     const struct option_table table = {
         .usage = "coracle version [flags]",
-        .description = "Prints Coracle's version, and the oldest release from which a rolling upgrade works.\n"
-                       "`coracle --version` prints only the first line.\n",
+        .description =
+            "Prints Coracle's version, and two earlier releases: the oldest from which a rolling upgrade works,\n"
+            "and the oldest from which you can upgrade with all nodes stopped. `coracle --version` prints only\n"
+            "the first line.\n",
         OPTION_ROWS(rows),
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
     struct buffer out = {0};
-    (json ? json_append_format : buffer_append_format)(&out,
-                                                       json ? "{'coracle': %s, 'oldest_rolling_upgrade': %s}\n"
-                                                            : "coracle %s\nrolling upgrade from: %s or later\n",
-                                                       version_string(), version_oldest_rolling_release());
+    (json ? json_append_format : buffer_append_format)(
+        &out,
+        json ? "{'coracle': %s, 'oldest_rolling_upgrade': %s, 'oldest_upgrade': %s}\n"
+             : "coracle %s\nrolling upgrade from: %s or later\nupgrade with all nodes stopped from: %s or later\n",
+        version_string(), version_oldest_rolling_release(), RELEASE_OLDEST_STORED);
     cli_print_and_free(&out);
     return CLI_OK;
 }

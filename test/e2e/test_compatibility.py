@@ -110,6 +110,10 @@ class OldestReleaseTest(unittest.TestCase):
     def test_the_page_says_what_the_binary_says(self):
         self.assertIn([THIS_RELEASE, self.version["oldest_rolling_upgrade"]], rows("release"))
 
+    def test_stored_data_opens_from_the_first_release_with_fixtures(self):
+        self.assertEqual(self.version["oldest_upgrade"], "0.4")
+        self.assertTrue((e2e.REPOSITORY / "test/e2e/data/0.4").is_dir())
+
     def test_the_baseline_is_one_full_commit_id(self):
         self.assertRegex(baseline.COMMIT, r"\A[0-9a-f]{40}\Z")
 

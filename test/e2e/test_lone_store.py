@@ -79,7 +79,8 @@ class LoneStoreTest(e2e.TestCase):
 
     def test_init_is_not_for_a_node_with_other_members(self):
         path = self.node.directory / "cluster.json"
-        path.write_text(json.dumps([{"node_id": name, "rpc_url": f"127.0.0.1:{i + 1}", "api_url": f"127.0.0.1:{i + 5}"} for i, name in enumerate(("one", "b", "c"))]))
+        rows = [{"node_id": name, "rpc_url": f"127.0.0.1:{i + 1}", "api_url": f"127.0.0.1:{i + 5}"} for i, name in enumerate(("one", "b", "c"))]
+        path.write_text(json.dumps(rows))
         for flag in f"--cluster-config-path={path}", f"--join=127.0.0.1:{self.node.rpc_port}":
             done = self.serve("--init", flag)
             self.assertEqual((done.returncode, "start it without --init" in done.stderr), (2, True), done)

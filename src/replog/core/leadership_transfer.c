@@ -136,6 +136,7 @@ void leadership_annotate_messages(const struct replog *replog, struct replog_eff
         reply->memory_level = replog->current.memory.level;
         reply->compact_to = replog->current.memory.compact_to;
         reply->priority = claimed_priority(replog);
+        reply->is_recovery_unsaved = replog->is_recovery_unsaved;
     }
 }
 
@@ -151,6 +152,7 @@ void leadership_receive(struct replog *replog, const struct peer_message *messag
         (struct replog_memory){.level = (enum memory_level)MIN(reply->memory_level, (uint32_t)MEMORY_EXCEEDED),
                                .compact_to = reply->compact_to};
     peer_view->priority = reply->priority;
+    peer_view->is_recovery_unsaved = reply->is_recovery_unsaved;
 }
 
 void leadership_reset(struct replog *replog)

@@ -5,7 +5,8 @@
  * it automatically once
  *
  * - the member has started, and has registered its name,
- * - it has caught up with the log (progress_has_caught_up in raft/effective_configuration.c), and
+ * - it has caught up with the log (progress_has_caught_up in raft/progress.c),
+ * - the end of its recovery, if it had one, is on its disk (fragile_members in membership_change.c), and
  * - the cluster has a healthy quorum with the additional voter (check_quorum_after_change in membership_change.c).
  *
  * Other learners are promoted only on request, under the same conditions. If the new voter replaces another member, the

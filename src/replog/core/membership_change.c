@@ -178,9 +178,27 @@ enum error member_change_apply(const struct member_change *change, uint32_t lear
 
 /* ---- the leader's checks ---- */
 
-/* Returns the members that can contribute to a quorum: this node, and each peer that is active, isn't recovering, and
-   has been connected without interruption since the time `since`. A new leader takes all peers for active at first, and
-   only a response tells whether a peer is recovering. So a peer must also have acknowledged an entry to this leader. */
+/*
+ * Returns the members that would be recovering after a restart, although they aren't now.
+ *
+ * Their votes and acknowledgments are sound, but a new quorum must not depend on them. Suppose that a cluster of one
+ * promotes a node that has caught up, but whose WAL is still marked as uncertain. If that node crashes, it needs a leader
+ * to recover from, and the leader needs its vote. Both run, and nobody ever serves again.
+ */
+static member_set fragile_members(const struct replog *log, const struct configuration *members)
+{
+    member_set set = log->is_recovery_unsaved ? configuration_set_of(members, log->config.raft.self) : 0;
+    for (uint32_t i = 0; i < log->peer_view_count; i++) {
+        const struct peer_view *view = &log->peer_views[i];
+        if (view->is_recovery_unsaved) set |= configuration_set_of(members, view->id);
+    }
+    return set;
+}
+
+/* Returns the members that can contribute to a quorum, also after a restart: this node, and each peer that is active,
+   isn't recovering, and has been connected without interruption since the time `since`. A new leader takes all peers for
+   active at first, and only a response tells whether a peer is recovering. So a peer must also have acknowledged an entry
+   to this leader. */
 static member_set healthy_members(const struct replog *log, const struct configuration *members, time_ns since)
 {
     struct raft_peer_status peers[MEMBERS_MAX];
@@ -191,7 +209,7 @@ static member_set healthy_members(const struct replog *log, const struct configu
             peers[i].recently_active && peers[i].match > 0 && !peers[i].recovering && peers[i].connected_since <= since;
         if (healthy) set |= configuration_set_of(members, peers[i].id);
     }
-    return set;
+    return set & ~fragile_members(log, members);
 }
 
 /* Returns true if the healthy members that have free disk space are a quorum. */
@@ -216,8 +234,9 @@ static bool keeps_data_voter(const struct configuration *members)
     return false;
 }
 
-/* Returns true if the member `id` has enough of the log to be promoted. In a cluster with a witness, it must also have
-   all entries up to the latest configuration, because the witness may have discarded them (witness.c). */
+/* Returns true if the member `id` has enough of the log to be promoted, and would keep it over a restart. In a cluster
+   with a witness, it must also have all entries up to the latest configuration, because the witness may have discarded
+   them (witness.c). */
 static bool may_be_promoted(const struct replog *log, member_id id)
 {
     const struct configuration *members = raft_members(log->raft);
@@ -225,7 +244,8 @@ static bool may_be_promoted(const struct replog *log, member_id id)
     for (uint32_t i = 0; i < members->count; i++) {
         if (members->items[i].witness && peer.match < members->index) return false;
     }
-    return peer.caught_up;
+    bool is_fragile = (fragile_members(log, members) & configuration_set_of(members, id)) != 0;
+    return peer.caught_up && !peer.recovering && !is_fragile;
 }
 
 /*

@@ -449,7 +449,8 @@ void replog_boot(struct replog *replog, const struct raft_boot *boot);
 void replog_recover_entry(struct replog *replog, struct entry *entry);
 void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t uncompressed_bytes);
 void replog_set_recovering(struct replog *replog, const struct raft_uncertainty *uncertainty);
-/* Keeps replog_status.recovering set after Raft has finished recovering, as long as a restart would begin again. */
+/* Keeps replog_status.recovering set after Raft has finished recovering, as long as a restart would begin again. Until
+   then, the leader doesn't promote this member, and doesn't count it as healthy in a membership change. */
 void replog_set_recovery_unsaved(struct replog *replog, bool is_unsaved);
 
 void replog_step(struct replog *replog, const struct replog_event *event, struct replog_effects *effects);

@@ -55,6 +55,8 @@ enum wire_field {
     WIRE_RECEIVED_INDEX = 34,
     WIRE_UNSAVED = 35,
     WIRE_OWNER = 36,
+    WIRE_RECOVERY_UNSAVED = 37,
+    WIRE_LACKS_FILES = 38,
     WIRE_FIELD_END,
 };
 
@@ -195,6 +197,8 @@ static inline uint8_t *put_message_field(uint8_t *at, uint32_t tag, uint64_t val
         FIELD(WIRE_COMPACT_TO, message->append_reply.compact_to)                                                       \
         FIELD(WIRE_RECEIVED_INDEX, message->append_reply.received_index)                                               \
         FIELD(WIRE_UNSAVED, message->unsaved)                                                                          \
+        FIELD(WIRE_RECOVERY_UNSAVED, message->append_reply.is_recovery_unsaved)                                        \
+        FIELD(WIRE_LACKS_FILES, message->append_reply.lacks_files)                                                     \
         break;                                                                                                         \
     case PEER_SNAPSHOT:                                                                                                \
         FIELD(WIRE_INDEX, message->snapshot.last_index)                                                                \

@@ -104,6 +104,10 @@ struct peer_append_reply {
     uint32_t memory_level;  /* this and compact_to are the sender's struct replog_memory */
     uint64_t compact_to;
 
+    /* Why a restart would cost the sender its vote. The leader bases no membership change on such a member. */
+    bool is_recovery_unsaved; /* see replog_set_recovery_unsaved */
+    bool lacks_files;         /* see 'Missing files' in raft.h */
+
     /* Only from a witness (core/witness.c). */
     raft_index wanted_index; /* the witness requests a snapshot that covers this index */
     bool snapshot_is_urgent;

@@ -72,7 +72,7 @@ void repair_state_saved(struct repair *repair);
 void repair_snapshot_failed(struct repair *repair, time_ns now);
 
 /* Announces the end of a recovery (raft.h, 'Recovering') once all of it is on disk: logs it, and lets the member report
-   that it is ready. Call it at the end of each loop iteration, before repair_next. */
+   that it is ready, and may be promoted. Call it at the end of each loop iteration, before repair_next. */
 void repair_track_recovery(struct repair *repair, struct replog *replog);
 
 enum repair_action {

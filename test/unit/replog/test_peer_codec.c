@@ -88,6 +88,8 @@ static const struct sample {
     {{PEER_APPEND_REPLY, .append_reply = {.wanted_index = 5, .snapshot_is_urgent = true}},
      {.wanted_index = 5, .urgent = true}},
     {{PEER_APPEND_REPLY, .unsaved = true}, {.unsaved = true}},
+    {{PEER_APPEND_REPLY, .append_reply = {.is_recovery_unsaved = true}}, {.recovery_unsaved = true}},
+    {{PEER_APPEND_REPLY, .append_reply = {.lacks_files = true}}, {.lacks_files = true}},
     {{PEER_SNAPSHOT, .snapshot = {.last_index = 5, .last_term = 6, .size_bytes = 70, .offset = 8, .data = DATA}},
      {.index = 5, .log_term = 6, .total = 70, .offset = 8}},
     {{PEER_SNAPSHOT_REPLY,

@@ -33,6 +33,7 @@ static const struct {
     {"there is no connection available", ERR_NOT_READY},
     {"coracle: a witness serves no clients", ERR_WITNESS},
     {"coracle: the cluster's memory is full; delete keys, or give the members more memory", ERR_NO_MEMORY},
+    {"coracle: a member's files were deleted; writes are rejected", ERR_FILES_DELETED},
     /* Sent to an anonymous caller, and also when adding a user without a name. */
     {"etcdserver: user name is empty", ERR_ANONYMOUS},
     {"etcdserver: invalid auth token", ERR_BAD_AUTH_TOKEN},

@@ -76,6 +76,7 @@
     X(CLOSED, 14, "coracle: this node rejects remote clients while authentication is off; see its log")                \
     X(PREFIX_QUOTA, 8, "coracle: prefix quota exceeded")                                                               \
     X(NO_MEMORY, 8, "coracle: the cluster's memory is full; delete keys, or give the members more memory")             \
+    X(FILES_DELETED, 14, "coracle: a member's files were deleted; writes are rejected")                                \
     X(TOO_MANY_LEASES, 8, "coracle: this client has reached its limit of leases; revoke some")
 
 #define ETCD_ERROR_ENUM(name, code, text) ETCD_ERROR_##name,

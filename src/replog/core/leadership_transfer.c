@@ -7,7 +7,7 @@
  *
  *      the leader                                     its successor may be
  *      stops, or is a witness, a learner or removed   anybody
- *      has a full or hung disk                        anybody with disk space
+ *      has a full or hung disk, or lacks files        anybody with disk space
  *      has full memory                                slow
  *      is slow (health_monitor.c)                     behind, or as full as the leader
  *      has a lower priority                           only a member without a penalty
@@ -63,6 +63,8 @@ void leadership_move(struct replog *replog, const struct replog_request *request
     enum error rejected = ERR_OK;
     /* Proposals wait during a transfer, so don't begin one that can't succeed. */
     if (request->target != status.leader && !peer_is_data_voter(replog, request->target)) rejected = ERR_NOT_READY;
+    const struct peer_view *target = replog_peer_view(replog, request->target);
+    if (target != NULL && target->lacks_files) rejected = ERR_NOT_READY;
     if (status.role != RAFT_LEADER) rejected = ERR_NO_LEADER;
     if (replog->move_request != 0) rejected = ERR_OVERLOADED;
     if (rejected != ERR_OK) {
@@ -111,7 +113,8 @@ uint8_t leadership_own_penalties(const struct replog *replog)
 {
     uint8_t penalties = space_penalties(replog->current.disk_full, replog->current.memory.level);
     if (replog_disk_hangs(replog)) penalties |= PENALTY_SLOW;
-    if (replog->stopped || replog->current.diverged || raft_status(replog->raft).recovering)
+    if (replog->stopped || replog->current.diverged || replog->current.lacks_files ||
+        raft_status(replog->raft).recovering)
         penalties |= PENALTY_UNABLE;
     return penalties;
 }
@@ -132,6 +135,7 @@ void leadership_annotate_messages(const struct replog *replog, struct replog_eff
         if (message->type != PEER_APPEND_REPLY) continue;
         struct peer_append_reply *reply = &message->append_reply;
         reply->disk_full = replog->current.disk_full;
+        reply->lacks_files = replog->current.lacks_files;
         reply->memory_budget = replog->config.memory_budget;
         reply->memory_level = replog->current.memory.level;
         reply->compact_to = replog->current.memory.compact_to;
@@ -145,7 +149,8 @@ void leadership_receive(struct replog *replog, const struct peer_message *messag
     const struct peer_append_reply *reply = &message->append_reply;
     struct peer_view *peer_view = replog_peer_view(replog, message->from);
     if (peer_view == NULL) return;
-    peer_view->has_space = !reply->disk_full;
+    peer_view->lacks_files = reply->lacks_files;
+    peer_view->has_space = !reply->disk_full && !reply->lacks_files;
     peer_view->is_full = reply->disk_full;
     peer_view->memory_budget = reply->memory_budget;
     peer_view->memory =
@@ -159,6 +164,7 @@ void leadership_reset(struct replog *replog)
 {
     for (uint32_t i = 0; i < replog->peer_view_count; i++) {
         replog->peer_views[i].has_space = replog->peer_views[i].is_full = false;
+        replog->peer_views[i].lacks_files = false;
         replog->peer_views[i].memory_budget = 0;
         replog->peer_views[i].memory = (struct replog_memory){.level = MEMORY_OK};
         replog->peer_views[i].demand = (struct snapshot_demand){.index = 0};
@@ -225,7 +231,7 @@ uint8_t leadership_penalties(struct replog *replog, member_id id)
     struct raft_peer_status peer = raft_peer_status(replog->raft, id);
     if (!peer.caught_up) penalties |= PENALTY_BEHIND;
     if (!peer_is_healthy(&peer)) penalties |= PENALTY_SILENT;
-    if (view->state.differs_since != 0) penalties |= PENALTY_UNABLE;
+    if (view->state.differs_since != 0 || view->lacks_files) penalties |= PENALTY_UNABLE;
     return penalties | space_penalties(view->is_full, view->memory.level);
 }
 
@@ -317,7 +323,10 @@ static bool leadership_leave_disk(struct replog *replog, struct replog_effects *
 {
     member_id target = successor_with_space(replog, PENALTY_FULL_DISK - 1, true);
     if (target == 0) return false;
-    if (replog->current.disk_full) {
+    if (replog->current.lacks_files) {
+        logger_info(replog->logger, "files are missing; transferring leadership to a member that has its files",
+                    "member=%016" PRIx64, target);
+    } else if (replog->current.disk_full) {
         PROBE(FULL_DISK_TRANSFER);
         logger_info(replog->logger,
                     "the disk is out of space or inodes; transferring leadership to a member with free space",
@@ -399,7 +408,8 @@ void leadership_check(struct replog *replog, struct replog_effects *effects)
     struct raft_status status = raft_status(replog->raft);
     if (!status.may_serve || status.is_transferring || replog->move_request != 0) return;
     if (timer_is_running(replog->transfer_backoff, replog->current.now)) return;
-    if ((replog->current.disk_full || has_slow_disk(replog, &status)) && leadership_leave_disk(replog, effects)) return;
+    bool has_bad_disk = replog->current.disk_full || replog->current.lacks_files || has_slow_disk(replog, &status);
+    if (has_bad_disk && leadership_leave_disk(replog, effects)) return;
     if (replog->current.memory.level >= MEMORY_FULL && leadership_leave_memory(replog, effects)) return;
 
     /* Once the reason to leave is gone, an old failure must not let a worse member go first. */

@@ -181,16 +181,17 @@ enum error member_change_apply(const struct member_change *change, uint32_t lear
 /*
  * Returns the members that would be recovering after a restart, although they aren't now.
  *
- * Their votes and acknowledgments are sound, but a new quorum must not depend on them. Suppose that a cluster of one
+ * They follow the leader like any other, but a new quorum must not depend on them. Suppose that a cluster of one
  * promotes a node that has caught up, but whose WAL is still marked as uncertain. If that node crashes, it needs a leader
  * to recover from, and the leader needs its vote. Both run, and nobody ever serves again.
  */
 static member_set fragile_members(const struct replog *log, const struct configuration *members)
 {
-    member_set set = log->is_recovery_unsaved ? configuration_set_of(members, log->config.raft.self) : 0;
+    bool is_fragile = log->is_recovery_unsaved || log->current.lacks_files;
+    member_set set = is_fragile ? configuration_set_of(members, log->config.raft.self) : 0;
     for (uint32_t i = 0; i < log->peer_view_count; i++) {
         const struct peer_view *view = &log->peer_views[i];
-        if (view->is_recovery_unsaved) set |= configuration_set_of(members, view->id);
+        if (view->is_recovery_unsaved || view->lacks_files) set |= configuration_set_of(members, view->id);
     }
     return set;
 }

@@ -106,9 +106,30 @@ static bool quorum_needs_full_disk(const struct replog *replog)
     return configuration_is_quorum(members, active) && !configuration_is_quorum(members, with_space);
 }
 
-/* Returns an error, usually ERR_NO_SPACE, if this member leads, and must reject the entry because of full disks. */
-static enum error proposal_check_space(const struct replog *replog, const struct entry *entry)
+/* Returns true if this member leads, and could only commit with the help of a member whose files were deleted. */
+static bool quorum_needs_deleted_files(const struct replog *replog)
 {
+    bool is_any_lacking = replog->current.lacks_files;
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) is_any_lacking |= replog->peer_views[i].lacks_files;
+    if (!is_any_lacking || raft_status(replog->raft).role != RAFT_LEADER) return false;
+
+    const struct configuration *members = raft_members(replog->raft);
+    member_set intact = replog->current.lacks_files ? 0 : configuration_set_of(members, replog->config.raft.self);
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        const struct peer_view *view = &replog->peer_views[i];
+        if (!view->lacks_files && raft_peer_status(replog->raft, view->id).recently_active)
+            intact |= configuration_set_of(members, view->id);
+    }
+    return !configuration_is_quorum(members, intact);
+}
+
+/* Returns an error, usually ERR_NO_SPACE or ERR_FILES_DELETED, if this member leads, and must reject the entry because
+   too few disks can store it. A membership change may be the way out, and has its own checks. */
+static enum error proposal_check_disks(const struct replog *replog, const struct entry *entry)
+{
+    bool may_help = entry_type_of(entry) != ENTRY_COMMAND && !replog->current.lacks_files;
+    if (!may_help && quorum_needs_deleted_files(replog)) return ERR_FILES_DELETED;
+
     if (!quorum_needs_full_disk(replog) || raft_status(replog->raft).role != RAFT_LEADER) return ERR_OK;
     if (replog->current.disk_exhausted || proposals_blocked_by_disk(replog)) return ERR_NO_SPACE;
     if (entry_type_of(entry) != ENTRY_COMMAND) return ERR_OK;
@@ -119,7 +140,7 @@ static enum error proposal_check_space(const struct replog *replog, const struct
 /*
  * Appends an entry to the local log, and takes ownership of it. Local, forwarded and internal commands all pass through
  * here. The entry is validated first, because Raft would commit an invalid one like any other. Errors: ERR_BAD_REQUEST
- * if it is invalid, and those of proposal_check_space, commands.before_append, RAFT_PROPOSE and
+ * if it is invalid, and those of proposal_check_disks, commands.before_append, RAFT_PROPOSE and
  * member_change_prepare.
  */
 static enum error proposal_append(struct replog *replog, struct entry *entry, uint64_t requester,
@@ -129,10 +150,10 @@ static enum error proposal_append(struct replog *replog, struct entry *entry, ui
         entry_unref(entry);
         return ERR_NO_LEADER;
     }
-    enum error space_error = proposal_check_space(replog, entry);
-    if (space_error != ERR_OK) {
+    enum error disk_error = proposal_check_disks(replog, entry);
+    if (disk_error != ERR_OK) {
         entry_unref(entry);
-        return space_error;
+        return disk_error;
     }
     if (entry_type_of(entry) == ENTRY_MEMBERSHIP) {
         struct entry *request = entry;
@@ -313,6 +334,7 @@ void proposals_submit(struct replog *replog, const struct replog_request *reques
     if (replog->current.diverged) rejected = ERR_DIVERGED;
     if (proposals_blocked_by_disk(replog)) rejected = ERR_NO_SPACE;
     if (!write_budgets_may_wait(replog, &proposal)) rejected = ERR_OVERLOADED;
+    if (replog->current.lacks_files) rejected = ERR_FILES_DELETED;
     if (replog->stopped) rejected = ERR_SHUTTING_DOWN;
     if (rejected != ERR_OK) {
         entry_unref(request->proposal.entry);

@@ -239,6 +239,15 @@ static void replog_on_incarnation_saved(struct replog *replog, uint64_t incarnat
     replog_call_hook(replog, replog->functions->hooks.proposals_abandoned, effects);
 }
 
+static void replog_on_files_checked(struct replog *replog, bool lacks_files)
+{
+    replog->current.lacks_files = lacks_files;
+    if (!lacks_files) return;
+    proposals_abandon_all(replog, ERR_TIMEOUT);
+    proposals_reject_waiting(replog, ERR_FILES_DELETED);
+    snapshot_waiters_fail(replog, ERR_FILES_DELETED);
+}
+
 /* Updates the log's own state for a REPLOG_RAFT event, and then passes the event to Raft. */
 static void replog_on_raft_event(struct replog *replog, const struct replog_event *event,
                                  struct replog_effects *effects)
@@ -251,6 +260,8 @@ static void replog_on_raft_event(struct replog *replog, const struct replog_even
         replog->availability.write_time = replog->current.now - replog->log_write_began;
         monitor_measure_disk(replog);
         replog->log_write_began = 0;
+    } else if (raft->type == RAFT_FILES_CHECKED) {
+        replog_on_files_checked(replog, raft->lacks_files);
     } else if (raft->type == RAFT_PEER_CONNECTED) {
         divergence_forget(replog, raft->connected.peer);
         struct peer_view *peer_view = replog_peer_view(replog, raft->connected.peer);

@@ -83,6 +83,7 @@ struct replog_current {
     bool diverged;       /* this member's state differs from the other members', so it serves no requests */
     bool disk_full;      /* as the leader, this member rejects commands that free no space */
     bool disk_exhausted; /* it rejects all commands: the log has only space for elections */
+    bool lacks_files;    /* it rejects its clients' commands, and creates no snapshot ('Missing files' in raft.h) */
     /* The largest snapshot.estimate with which the disk wouldn't be tight (host/disk_reserve.h); 0 if unknown. */
     uint64_t disk_state_bytes_max;
     bool unavailable;     /* the host rejects requests that fail fast with replog_unavailable_error */
@@ -334,7 +335,7 @@ enum replog_event_type {
     REPLOG_MESSAGE, /* A peer sent `message`, which may have any type except PEER_GOODBYE. */
     /* Passes `raft` to Raft. The caller may send RAFT_STATE_SAVED, RAFT_LOG_WRITTEN, RAFT_LOG_READ, RAFT_LOG_REMOVED,
        RAFT_MEMBERS_LEARNED, RAFT_SNAPSHOT_SENT, RAFT_PEER_CONNECTED, RAFT_PEER_LOST,
-       RAFT_TRANSFER and RAFT_SAVE_STATE. A transfer to 0 goes to the best successor.
+       RAFT_TRANSFER, RAFT_FILES_CHECKED and RAFT_SAVE_STATE. A transfer to 0 goes to the best successor.
        The replicated log generates all others itself. */
     REPLOG_RAFT,
     REPLOG_PROPOSE,         /* Proposes `request`, which is a command or a membership change. */
@@ -463,7 +464,7 @@ time_ns replog_deadline(const struct replog *replog);
    - the disk is full, and the applied index isn't durable;
    - the last snapshot already covers that index;
    - a snapshot is being created or loaded;
-   - this member is recovering or has diverged. */
+   - this member is recovering, lacks files, or has diverged. */
 enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header);
 /* Fills in the log's part of a header, and appends the payload of SNAPSHOT_CHUNK_DEDUP, as of the applied index. */
 void replog_snapshot_describe(const struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header,
@@ -572,6 +573,7 @@ struct replog_status {
     bool recovering;
     bool diverged; /* this member's state differs from the majority's, so it serves no requests */
     bool disk_full;
+    bool lacks_files; /* see replog_current */
     /* proposals_pending counts the commands that are in flight or waiting for a leader. */
     uint64_t proposals_applied, proposals_failed, proposals_pending;
     uint64_t entries_skipped; /* invalid entries since startup (apply_committed.c) */

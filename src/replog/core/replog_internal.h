@@ -153,6 +153,7 @@ struct peer_view {
     struct replog_memory memory;   /* without `overflows` */
     struct snapshot_demand demand; /* the snapshot that a witness requests */
     bool is_recovery_unsaved;      /* as in its last acknowledgment */
+    bool lacks_files;              /* likewise */
     uint32_t release;              /* of the peer's binary, from its last handshake; 0 if unknown */
     uint32_t failed_count;         /* this leader's recent transfers to the peer, none of which has succeeded */
     /* The fields below are for leadership transfers by priority. priority and eligible_since are reset when the leader

@@ -53,8 +53,8 @@ void snapshot_waiter_add(struct replog *replog, uint64_t request)
         return;
     }
     struct raft_status status = raft_status(replog->raft);
-    if (status.recovering) { /* a recovering member creates no snapshots */
-        replog_respond(replog, request, ERR_NOT_READY);
+    if (status.recovering || replog->current.lacks_files) { /* such a member creates no snapshots */
+        replog_respond(replog, request, status.recovering ? ERR_NOT_READY : ERR_FILES_DELETED);
         return;
     }
     MEM_GROW(replog->snapshot_waiters, replog->snapshot_waiter_count, replog->snapshot_waiter_capacity);
@@ -90,6 +90,7 @@ bool replog_can_begin_snapshot(const struct replog *replog)
     const struct replog_current *current = &replog->current;
     bool lacks_space = current->disk_full && current->applied > status.durable_index;
     if (lacks_space || replog->snapshot_active || replog->loading || replog->installing) return false;
+    if (current->lacks_files) return false;
     return current->applied > replog->snapshot_index && !current->diverged && !status.recovering;
 }
 

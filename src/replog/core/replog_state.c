@@ -161,6 +161,7 @@ struct replog_status replog_status(const struct replog *replog)
         .recovering = raft.recovering || replog->is_recovery_unsaved,
         .diverged = replog->current.diverged,
         .disk_full = replog->current.disk_full,
+        .lacks_files = replog->current.lacks_files,
         .proposals_applied = replog->proposals_applied,
         .proposals_failed = replog->proposals_failed,
         .entries_skipped = replog->entries_skipped,

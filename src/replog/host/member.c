@@ -153,15 +153,6 @@ static void member_on_log_read(void *user, uint64_t peer, struct entry *const *e
  * the leader creates a snapshot immediately.
  */
 
-/* Returns the last index that may be removed from the log. On a data member, that is the snapshot's index. A witness
-   may also remove entries up to state.base, which it has saved after all data members received them. */
-static raft_index member_covered_index(const struct member *member)
-{
-    raft_index base = state_file_saved(member->startup.state_file)->base.index;
-    raft_index snapshot = snapshot_store_current(member->snapshots)->index;
-    return base > snapshot ? base : snapshot;
-}
-
 /* Returns true if the witness has a snapshot, and its log continues that snapshot without a gap. Only then may the
    witness send the snapshot to a peer. */
 static bool witness_files_are_complete(const struct member *member, const struct replog *replog)
@@ -245,13 +236,8 @@ static uint64_t member_log_tail_bytes(const struct member *member, raft_index in
    the first remaining log index. */
 static raft_index member_compact_log(struct member *member)
 {
-    raft_index index = member_covered_index(member);
-    struct raft_status status = replog_consensus(member->replog);
-    if (index > status.applied) index = status.applied; /* the snapshot was received, but not installed */
-    raft_index first = wal_remove_before(member->wal, index, member_log_tail_bytes(member, index));
-    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_REMOVED, .index = first}};
-    if (first > status.first_index) member_step(member, &event);
-    return first;
+    raft_index index = min_u64(member_covered_index(member), replog_consensus(member->replog).applied);
+    return member_remove_log(member, member_log_tail_bytes(member, index));
 }
 
 static void member_on_snapshot_made(void *user, raft_index index, uint64_t size_bytes, time_ns began_at)
@@ -416,7 +402,7 @@ static void member_repair(struct member *member)
 
 void member_prepare(struct member *member)
 {
-    if (member->replog == NULL || member->failed) return;
+    if (member->replog == NULL || member->failed || member->stats.lacks_files) return;
     if (!member->is_witness && disk_reserve_step(&member->reserve, member->replog, member_now(member))) {
         member_compact_log(member);
         wal_release_space(member->wal);
@@ -456,7 +442,11 @@ static void member_execute_effects(struct member *member)
     if (effects->role_changed) {
         if (replog_consensus(member->replog).role != RAFT_LEADER) snapshot_store_stop_sending(member->snapshots);
     }
-    if (effects->save.number != 0 && !member->closing) member_save_state(member, &effects->save);
+    if (effects->save.number != 0) member->held_save = effects->save;
+    if (member->held_save.number != 0 && !member->lacks_state_file && !member->closing) {
+        member_save_state(member, &member->held_save);
+        member->held_save.number = 0;
+    }
     bool awaited = false;
     for (uint32_t i = 0; i < effects->message_count; i++) {
         peers_send(member->peers, &effects->messages[i]);
@@ -555,7 +545,7 @@ void member_tick(struct member *member)
     wal_tick(member->wal);
     snapshot_create_await_log(member->snapshots);
     snapshot_store_tick(member->snapshots);
-    scrub_tick(member->scrub, now);
+    if (!member->stats.lacks_files) scrub_tick(member->scrub, now);
     if (!member->closing && !timer_is_running(member->timers.check_files, now)) deleted_files_check(member);
     member_correct_own_entry(member);
     member_update_admission(member);
@@ -575,7 +565,7 @@ time_ns member_deadline(const struct member *member)
         return time_earlier(next, timer_deadline(member->obstacle_log.check));
 
     next = time_earlier(next, replog_deadline(member->replog));
-    next = time_earlier(next, scrub_deadline(member->scrub));
+    if (!member->stats.lacks_files) next = time_earlier(next, scrub_deadline(member->scrub));
     next = time_earlier(next, repair_deadline(&member->repair, now));
     if (member->reserve.is_tight || wal_is_full(member->wal)) next = time_earlier(next, now + WAL_SPACE_RETRY);
     if (replog_current(member->replog)->leader != 0)
@@ -764,6 +754,7 @@ bool member_is_closed(struct member *member)
     while (member->close_step != CLOSE_RECORD_STOP && member_disk_is_idle(member)) member_take_close_step(member);
     if (member->failed || !member_disk_is_idle(member)) return false;
     if (member->state.stopped || member->replog == NULL) return true;
+    if (member->stats.lacks_files) return true; /* the last check was skipped, or had an error */
 
     if (member_needs_repair(member)) {
         logger_error(member->ports.logger, "stopping with missing or corrupt files that could not be rewritten",

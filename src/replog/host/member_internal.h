@@ -7,7 +7,7 @@
  *      log_survey.c            which of the connected members has the newest log
  *      member_peers.c          handshakes and peer messages; bootstrap, joining, membership changes
  *      removal_notice.c        what a member does when it hears of its removal, or of a fork
- *      deleted_files.c         notices files that were deleted
+ *      deleted_files.c         notices files that were deleted, and pauses all writing
  *      member_step.c           steps the replicated log, and records fatal errors
  */
 #ifndef CORACLE_REPLOG_HOST_MEMBER_INTERNAL_H
@@ -85,7 +85,8 @@ struct needed_files {
         char *path;
         uint64_t identity;   /* the disk_identity that it must have, or 0 */
         uint64_t size_bytes; /* the least size that it must have */
-        bool is_missing;
+        bool is_covered;     /* a segment whose entries the snapshot has, too */
+        enum file_presence { FILE_PRESENT, FILE_MISSING, FILE_UNKNOWN } presence;
     } * items;
     uint32_t count, capacity;
 };
@@ -118,6 +119,8 @@ struct member {
     struct scrub *scrub;
     struct repair repair;
     struct file_check file_check;
+    bool lacks_state_file;      /* implies stats.lacks_files */
+    struct raft_save held_save; /* waits while lacks_state_file is set; its number is 0 if there is none */
     enum { CLOSE_CHECK_FILES, CLOSE_SAVE_DATA, CLOSE_REMOVE_LOG, CLOSE_RECORD_STOP } close_step; /* the next one */
     struct disk_reserve reserve;
     bool is_witness;
@@ -171,6 +174,11 @@ void member_warn_if_slow(struct member *member, const char *event, const char *w
 void member_step_replog(struct member *member, struct replog_event *event);
 /* Has the next flush save the Raft state. */
 void member_request_save(struct member *member);
+/* Returns the last index that may be removed from the log. On a data member, that is the snapshot's index. A witness
+   may also remove entries up to state.base, which it has saved after all data members received them. */
+raft_index member_covered_index(const struct member *member);
+/* Removes the WAL segments that end by that index, but keeps `tail_bytes` of them. Returns the first remaining index. */
+raft_index member_remove_log(struct member *member, uint64_t tail_bytes);
 
 /* ---- log_survey.c; these need a log ---- */
 

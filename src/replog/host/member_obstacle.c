@@ -208,6 +208,8 @@ static void find_obstacle(const struct member *member, struct obstacle *out)
         describe_other_fork(member, out);
     } else if (!member_has_working_leader(member)) {
         find_obstacle_without_leader(member, out);
+    } else if (member->stats.lacks_files) {
+        out->reason = OBSTACLE_FILES_DELETED;
     } else if (replog_consensus(member->replog).recovering) {
         find_awaited_members(member, out);
     }
@@ -222,7 +224,8 @@ void member_get_obstacle(const struct member *member, struct obstacle *out)
     bool compares_logs = out->reason == OBSTACLE_NO_QUORUM || out->reason == OBSTACLE_DATA_LOST ||
                          out->reason == OBSTACLE_ADDRESSES_CHANGED;
     /* Most guides stop or restart the node at some step. */
-    if (member->stats.lacks_files) obstacle_explain(out, DELETED_FILES_ADVICE " ");
+    if (member->stats.lacks_files && out->reason != OBSTACLE_FILES_DELETED)
+        obstacle_explain(out, DELETED_FILES_ADVICE " ");
     obstacle_explain(out, "%s", obstacle_advice(out->reason));
     if (compares_logs) {
         obstacle_explain(out, " The suggested command only compares the members' logs, and changes nothing. "
@@ -246,8 +249,9 @@ void member_log_obstacle(struct member *member)
     struct obstacle obstacle;
     member_get_obstacle(member, &obstacle);
     if (obstacle.reason == OBSTACLE_NONE) {
-        const char *news =
-            log->reason == OBSTACLE_SPLIT ? "the other side of the split is gone" : "the cluster has a leader again";
+        const char *news = log->reason == OBSTACLE_SPLIT           ? "the other side of the split is gone"
+                           : log->reason == OBSTACLE_FILES_DELETED ? "this member has all its files again"
+                                                                   : "the cluster has a leader again";
         if (obstacle_log_level(log->reason) == LOGGER_LEVEL_ERROR) logger_info(member->ports.logger, news, "");
         *log = (struct obstacle_log){.check = log->check};
         return;

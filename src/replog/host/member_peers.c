@@ -517,7 +517,7 @@ static void member_on_peer_message(void *user, const struct peer_message *messag
     struct replog_event event = {.type = REPLOG_MESSAGE, .message = message};
     member->effects.snapshot_chunk = false;
     member_step(member, &event);
-    if (message->type == PEER_SNAPSHOT && member->effects.snapshot_chunk) {
+    if (message->type == PEER_SNAPSHOT && member->effects.snapshot_chunk && !member->stats.lacks_files) {
         snapshot_store_receive(member->snapshots, member->replog, message);
     } else if (message->type == PEER_SNAPSHOT_REPLY) {
         snapshot_store_handle_reply(member->snapshots, message);

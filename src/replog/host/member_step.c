@@ -66,3 +66,23 @@ void member_request_save(struct member *member)
 {
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
 }
+
+/* ---- log compaction ---- */
+
+raft_index member_covered_index(const struct member *member)
+{
+    raft_index base = state_file_saved(member->startup.state_file)->base.index;
+    raft_index snapshot = snapshot_store_current(member->snapshots)->index;
+    return base > snapshot ? base : snapshot;
+}
+
+raft_index member_remove_log(struct member *member, uint64_t tail_bytes)
+{
+    raft_index index = member_covered_index(member);
+    struct raft_status status = replog_consensus(member->replog);
+    if (index > status.applied) index = status.applied; /* the snapshot was received, but not installed */
+    raft_index first = wal_remove_before(member->wal, index, tail_bytes);
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_REMOVED, .index = first}};
+    if (first > status.first_index) member_step(member, &event);
+    return first;
+}

@@ -47,6 +47,9 @@ static const char *const advice[OBSTACLE_REASON_COUNT] = {
         "Keep all nodes running, and keep their files. See 'A quorum is lost' in docs/guides/lost-quorum.md.",
     [OBSTACLE_AWAITING_MEMBERS] =
         "The cluster serves meanwhile. See 'A node is wiped' in docs/guides/troubleshooting.md.",
+    [OBSTACLE_FILES_DELETED] =
+        "Its memory may hold the only copy of its data, so keep it running. It still serves reads "
+        "and backups. See 'Files were deleted' in docs/guides/troubleshooting.md.",
     [OBSTACLE_DIVERGED] = "Keep its files, since they may have writes that the others lack. See 'A node has diverged' "
                           "in docs/guides/troubleshooting.md.",
     [OBSTACLE_REMOVED] = SEE_ADMISSION,

@@ -4,7 +4,7 @@
  * This is the only list of such reasons. The node's log, /readyz, the status, `coracle doctor` and the console all print
  * from it. An obstacle is computed from the member's current state (member_get_obstacle), and changes nothing.
  *
- * A split is the only reason that a node may have while it serves.
+ * A node may have two reasons while it serves: a split, and deleted files.
  *
  * An obstacle states facts, and leaves the conclusion to a person. To a node, a partition looks exactly like the loss of
  * the other machines, and the remedy for one destroys data in the other. So no text here tells anybody to stop, erase,
@@ -51,6 +51,7 @@
     X(OBSTACLE_NO_QUORUM,         "no_quorum",             ERROR, DELAYED, "no leader; reads and writes are blocked until a majority of the members is available") \
     X(OBSTACLE_DATA_LOST,         "data_lost",             ERROR, DELAYED, "no leader; a majority of the members may have lost data, and can't vote") \
     X(OBSTACLE_AWAITING_MEMBERS,  "waiting_for_members",   WARN,  DELAYED, "this member lost its data and can't vote; waiting for a response from every other member") \
+    X(OBSTACLE_FILES_DELETED,     "files_deleted",         ERROR, AT_ONCE, "this member accepts no writes, because its files were deleted") \
     X(OBSTACLE_DIVERGED,          "diverged",              ERROR, DELAYED, "this member's data has diverged from its peers, so it serves no requests") \
     X(OBSTACLE_REMOVED,           "removed",               WARN,  AT_ONCE, "this member was removed from the cluster")
 // clang-format on

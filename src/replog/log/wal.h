@@ -237,11 +237,12 @@ bool wal_resaving_metadata(const struct wal *wal);
 struct wal_segment_view {
     uint64_t log_id;
     struct wal_file file;
-    uint64_t size_bytes; /* of the file */
-    uint64_t used_bytes; /* written and synced; a multiple of WAL_BATCH_ALIGNMENT */
-    uint64_t identity;   /* disk_identity of the file to which this process has appended; otherwise 0 */
-    bool corrupt;        /* already known to be corrupt */
-    bool headless;       /* a crash left the header unwritten or partial */
+    uint64_t size_bytes;   /* of the file */
+    uint64_t used_bytes;   /* written and synced; a multiple of WAL_BATCH_ALIGNMENT */
+    uint64_t identity;     /* disk_identity of the file to which this process has appended; otherwise 0 */
+    raft_index next_index; /* the first entry after this segment; 0 for the last segment */
+    bool corrupt;          /* already known to be corrupt */
+    bool headless;         /* a crash left the header unwritten or partial */
     bool unread; /* startup recovery skipped the segment, so its used size is unknown and used_bytes is the file size */
 };
 /* Finds the oldest live segment whose number is above `after`. Returns false if there is none. */
@@ -252,6 +253,8 @@ const struct slot_file *wal_metadata_file(const struct wal *wal);
 
 /* Retries preallocation if the disk was full, and resumes deferred cleanup. Call it about every WAL_SPACE_RETRY. */
 void wal_tick(struct wal *wal);
+/* While the WAL is paused, it begins no maintenance, except for what an append or a reset is waiting for. */
+void wal_set_paused(struct wal *wal, bool is_paused);
 
 /* Returns true if no disk job is in flight. */
 bool wal_idle(const struct wal *wal);

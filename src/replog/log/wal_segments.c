@@ -74,6 +74,7 @@ bool wal_next_segment(const struct wal *wal, uint64_t after, struct wal_segment_
                                          .size_bytes = segment->size_bytes,
                                          .used_bytes = segment->used_bytes,
                                          .identity = segment->identity,
+                                         .next_index = i + 1 < wal->segment_count ? wal_index_first(wal, i + 1) : 0,
                                          .corrupt = segment->corrupt,
                                          .headless = segment->headless,
                                          .unread = segment->unread};
@@ -716,6 +717,8 @@ static bool has_outdated_files(const struct wal *wal)
 void wal_schedule_maintenance(struct wal *wal)
 {
     if (wal->failed || wal->task.active) return;
+    if (wal->is_paused && !wal->write.waiting && !wal->resetting) return;
+
     /* Free space for the spare that a reset needs. The last segment stays until its replacement is listed. */
     if (wal->resetting && !wal->spare.ready && wal->segment_count > 1)
         retire_segments(wal, wal->segment_count - 1, false);
@@ -743,6 +746,12 @@ bool wal_has_obsolete_files(const struct wal *wal)
 void wal_tick(struct wal *wal)
 {
     wal->retry = true;
+    wal_schedule_maintenance(wal);
+}
+
+void wal_set_paused(struct wal *wal, bool is_paused)
+{
+    wal->is_paused = is_paused;
     wal_schedule_maintenance(wal);
 }
 

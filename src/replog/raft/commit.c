@@ -33,7 +33,7 @@ void leader_advance_commit(struct raft *raft)
     if (raft->role != RAFT_LEADER) return;
     raft_index match[MEMBERS_MAX + 1] = {0}; /* the extra element is a dummy for non-members */
     /* The leader counts only what is durable here (durability rule 3 in raft.h). */
-    match[raft->number] = raft->log.durable_index;
+    match[raft->number] = raft_kept_index(raft);
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         match[raft->peers[i].number] = raft->peers[i].recovering ? 0 : raft->peers[i].match;
     }

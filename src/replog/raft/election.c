@@ -97,6 +97,7 @@ static bool log_is_up_to_date(const struct raft *raft, raft_index index, raft_te
 /* Checks the conditions that a candidate must meet for both a vote and a pre-vote. */
 static enum vote_decision check_candidate(const struct raft *raft, const struct peer_message *request)
 {
+    if (raft->lacks_files) return VOTE_DENIED_LACKS_FILES;
     if (election_in_startup_wait(raft)) return VOTE_DENIED_JUST_STARTED;
     if (raft->recovering && !raft->extent_known && !raft->suspected) return VOTE_DENIED_RECOVERING;
     if (request->term < raft->no_vote_before_term) return VOTE_DENIED_MAY_HAVE_VOTED;
@@ -239,6 +240,7 @@ static bool learner_must_campaign(const struct raft *raft)
 
 static bool may_campaign(const struct raft *raft)
 {
+    if (raft->lacks_files) return false;
     if (!election_is_voter(raft) && !learner_must_campaign(raft)) return false;
     if (raft->config.witness && !raft->is_ahead) return false;
     return (!raft->recovering || raft->suspected) && !raft->must_not_lead &&

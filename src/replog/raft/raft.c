@@ -153,6 +153,18 @@ static void raft_on_log_written(struct raft *raft, uint64_t number, struct raft_
     recovering_continue(raft, effects);
 }
 
+static void raft_on_files_checked(struct raft *raft, bool lacks_files, struct raft_effects *effects)
+{
+    raft->lacks_files = lacks_files;
+    raft->ack_due = true;
+    leader_advance_commit(raft);
+
+    /* A leader that has committed nothing yet could serve no reads, and would only keep the others from electing one. */
+    bool may_stay =
+        raft->role == RAFT_FOLLOWER || (raft->role == RAFT_LEADER && raft->commit >= raft->term_first_index);
+    if (lacks_files && !may_stay) raft_become_follower(raft, raft->term, 0, effects);
+}
+
 /* Evicts applied and durable entries from memory. Some stay cached, up to a budget, for peers that may lack them. */
 static void evict_entries(struct raft *raft)
 {
@@ -313,6 +325,9 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
         break;
     case RAFT_STALE_DISK:
         recovering_on_stale_disk(raft, effects);
+        break;
+    case RAFT_FILES_CHECKED:
+        raft_on_files_checked(raft, event->lacks_files, effects);
         break;
     case RAFT_FORK:
         raft_fork(raft, event->entry, effects);

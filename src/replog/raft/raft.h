@@ -45,6 +45,15 @@
  * aren't durable, it stops doing so. While a new term isn't saved, its replies and read requests are marked `unsaved`.
  * The leader neither records such a term, nor counts such a reply for a commit, a read or CheckQuorum.
  *
+ * ---- Missing files ----
+ *
+ * A member whose files were deleted still has a correct log in memory, but would lose it in a restart. It acts as if its
+ * disk hung (see above): it writes nothing, and follows the leader for as long as its memory allows. Its copy counts
+ * toward no commit, and it neither votes nor campaigns, because no leader could commit with its help. But it confirms
+ * the leader for reads and for CheckQuorum, and a leader stays one. So reads continue even if all members are affected.
+ *
+ * Nothing is lost or promised meanwhile. If the same files come back, the member simply continues.
+ *
  * ---- Recovering ----
  *
  * A member whose log is corrupt, or whose disk was wiped, is recovering: it may have lost entries that it acknowledged.
@@ -187,7 +196,8 @@ enum raft_event_type {
     /* The state machine has diverged, so this member must not lead again until it restarts. Its votes and
        acknowledgments still count, because its log is intact. */
     RAFT_STEP_DOWN,
-    RAFT_STALE_DISK, /* the disk lacks state that peers have seen, so the member is treated as wiped */
+    RAFT_STALE_DISK,    /* the disk lacks state that peers have seen, so the member is treated as wiped */
+    RAFT_FILES_CHECKED, /* lacks_files: the result of the check; see 'Missing files' above */
     /* entry: a configuration with only this member, which the caller has already saved (recovery/fork.h). It is appended
        in a new term, without a leader or a quorum. This must be the first event after the log's replay. */
     RAFT_FORK,
@@ -210,6 +220,7 @@ struct raft_event {
         uint64_t number;
         raft_index index;
         member_id target;
+        bool lacks_files;
         struct {
             member_id peer;
             struct entry *const *entries; /* borrowed */

@@ -145,6 +145,8 @@ void raft_issue_write(struct raft *raft, struct raft_effects *effects)
 {
     struct raft_log *log = &raft->log;
     if (log->write_pending || raft->installing || log->unwritten_first > log->last_index) return;
+    if (raft->lacks_files) return;
+
     uint64_t bytes = 0;
     raft_index first = log->unwritten_first;
     uint32_t count = raft_log_count_that_fits(log, first, raft->config.write_bytes_max, &bytes);

@@ -183,6 +183,7 @@ enum vote_decision {
     VOTE_DENIED_ALREADY_VOTED,
     VOTE_DENIED_JUST_STARTED,   /* see raft_config.listen_time */
     VOTE_DENIED_RECOVERING,     /* this member lost entries, and doesn't know how many */
+    VOTE_DENIED_LACKS_FILES,    /* see 'Missing files' in raft.h */
     VOTE_DENIED_MAY_HAVE_VOTED, /* this member lost its votes, and may have cast one in this term */
     VOTE_DENIED_LOG_BEHIND,     /* the election restriction (dissertation §3.6.1) */
 };
@@ -226,6 +227,8 @@ struct raft {
     time_ns paused_since;   /* when the vote was cast that isn't durable yet, or 0 */
     struct waiting_message *waiting;
     uint32_t waiting_count, waiting_capacity;
+
+    bool lacks_files; /* see 'Missing files' in raft.h */
 
     /* Recovering (raft.h). */
     bool recovering;
@@ -324,11 +327,17 @@ static inline time_ns raft_random_time(struct raft *raft, time_ns low, time_ns h
     return (time_ns)random_between(&raft->random, (uint64_t)low, (uint64_t)high);
 }
 
-/* Returns the last index that this member may acknowledge: the entries up to it match the leader's, and are durable
-   (durability rule 2 in raft.h). */
+/* Returns the last index for which this member's copy may count toward a quorum (durability rules 2 and 3 in raft.h).
+   A write to a deleted file succeeds, so without its files, the member confirms only what is committed anyway. */
+static inline raft_index raft_kept_index(const struct raft *raft)
+{
+    return raft->lacks_files ? min_u64(raft->log.durable_index, raft->commit) : raft->log.durable_index;
+}
+
+/* Returns the last index that this member may acknowledge: the entries up to it match the leader's, and are kept. */
 static inline raft_index raft_acknowledged(const struct raft *raft)
 {
-    return raft->verified < raft->log.durable_index ? raft->verified : raft->log.durable_index;
+    return min_u64(raft->verified, raft_kept_index(raft));
 }
 
 /* Returns the hint_index of the leader's appends to this peer. */

@@ -118,7 +118,7 @@ void raft_trace_vote_denial(const struct raft *raft, const struct peer_message *
         [VOTE_DENIED_STALE_TERM] = "stale_term",           [VOTE_DENIED_LEADER_ACTIVE] = "leader_active",
         [VOTE_DENIED_ALREADY_VOTED] = "already_voted",     [VOTE_DENIED_JUST_STARTED] = "just_started",
         [VOTE_DENIED_RECOVERING] = "recovering",           [VOTE_DENIED_MAY_HAVE_VOTED] = "may_have_voted",
-        [VOTE_DENIED_LOG_BEHIND] = "candidate_log_behind",
+        [VOTE_DENIED_LOG_BEHIND] = "candidate_log_behind", [VOTE_DENIED_LACKS_FILES] = "lacks_files",
     };
     logger_debug(raft->logger, request->type == PEER_PREVOTE ? "denied a pre-vote" : "denied a vote",
                  "reason=%s candidate=%016" PRIx64 " term=%" PRIu64 " last_index=%" PRIu64 " last_term=%" PRIu64

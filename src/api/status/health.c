@@ -43,6 +43,8 @@ static const char *health_problem(const struct api *api, struct bytes query, boo
     struct alarms alarms = api_alarms(api);
     if (alarms_any(&alarms, ALARM_NO_SPACE) && !is_excluded(query, "NOSPACE")) return "ALARM NOSPACE";
     if (alarms_any(&alarms, ALARM_CORRUPT) && !is_excluded(query, "CORRUPT")) return "ALARM CORRUPT";
+    /* kubeadm's liveness probe is serializable, and a restart would lose what only the memory has. */
+    if (!serializable && api_log(api)->lacks_files) return "FILES DELETED";
     if (!serializable && api_log(api)->raft.leader == 0) return "RAFT NO LEADER";
     if (!serializable && api->host->requires_auth && !kv_users(api->kv)->enabled) return "WAITING FOR AUTHENTICATION";
     if (!serializable && api_rejects_all_remote_clients(api)) return "CLOSED TO REMOTE CLIENTS: AUTHENTICATION IS OFF";
@@ -116,7 +118,8 @@ static const char *check_problem(const struct api *api, enum check check, bool l
     const struct replog_status *log = api_log(api);
     switch (check) {
     case CHECK_DATA_CORRUPTION:
-        return log->diverged ? error_text(ERR_DIVERGED) : NULL;
+        if (log->diverged) return error_text(ERR_DIVERGED);
+        return log->lacks_files ? obstacle_sentence(OBSTACLE_FILES_DELETED) : NULL;
     case CHECK_LINEARIZABLE_READ:
         if (replog_unavailable_error(api->replog) == ERR_NOT_READY) return "the node is too far behind the leader";
         if (read != ERR_OK) return error_text(read);

@@ -376,6 +376,16 @@ void proposals_fork(struct replog *replog, const struct configuration *members, 
     replog_step_raft(replog, &(struct raft_event){RAFT_FORK, .entry = entry}, effects);
 }
 
+void proposals_jump_if_needed(struct replog *replog, struct replog_effects *effects)
+{
+    if (!effects->raft.needs_jump) return;
+    logger_info(replog->logger, "a majority runs on copied files, which may lack the last writes; the revision jumps",
+                "last_index=%" PRIu64, raft_status(replog->raft).last_index);
+    struct entry *entry = configuration_recovery_entry(replog_members(replog), replog->wall_clock);
+    proposal_set_identity(replog, entry, proposal_next_sequence(replog));
+    replog_step_raft(replog, &(struct raft_event){RAFT_JUMP, .entry = entry}, effects);
+}
+
 /* ---- forwarded ---- */
 
 void proposals_retransmit(struct replog *replog, member_id peer, struct replog_effects *effects)

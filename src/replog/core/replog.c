@@ -130,6 +130,7 @@ static void replog_on_message(struct replog *replog, const struct peer_message *
         return;
     }
     replog_step_raft(replog, &(struct raft_event){.type = RAFT_MESSAGE, .message = message}, effects);
+    proposals_jump_if_needed(replog, effects);
     witness_receive(replog, message);
     if (message->type == PEER_APPEND_REPLY) {
         leadership_receive(replog, message);
@@ -280,6 +281,7 @@ static void replog_on_raft_event(struct replog *replog, const struct replog_even
         return;
     }
     replog_step_raft(replog, raft, effects);
+    proposals_jump_if_needed(replog, effects);
 }
 
 static void replog_on_stop(struct replog *replog, struct replog_effects *effects)
@@ -308,6 +310,7 @@ static void replog_dispatch_event(struct replog *replog, const struct replog_eve
 {
     switch (event->type) {
     case REPLOG_TICK:
+        replog->wall_clock = event->wall_clock;
         replog_tick(replog, effects);
         break;
     case REPLOG_FLUSH:

@@ -111,9 +111,10 @@ struct replog_entry {
     uint64_t request;
     struct entry_identity identity;      /* who proposed the entry */
     const struct configuration *members; /* the new configuration if this is a membership change, otherwise NULL */
-    /* The entry begins a fork (recovery/fork.h). Clients may have seen entries that this log lacks. */
+    /* The entry begins a fork (recovery/fork.h), or is a jump ('Suspected' in raft/raft.h). Clients may have seen entries
+       that this log lacks. */
     bool is_recovery;
-    time_ns recovered_at; /* with is_recovery: the wall clock of the member that forked */
+    time_ns recovered_at; /* with is_recovery: the wall clock of the member that appended it */
     /* An output of `apply`. To defer the response, `apply` sets this to a nonzero value of its choice. The response is
        then delivered through `respond`, once commands.is_complete returns true for that value. */
     uint64_t waits_for;
@@ -330,7 +331,7 @@ struct replog_config {
 
 /* An event's payload, if it has one, is a field of the union in struct replog_event. */
 enum replog_event_type {
-    REPLOG_TICK,
+    REPLOG_TICK, /* Time has passed. `wall_clock` is only used for the jump of a new leader (RAFT_JUMP). */
     REPLOG_FLUSH,
     REPLOG_MESSAGE, /* A peer sent `message`, which may have any type except PEER_GOODBYE. */
     /* Passes `raft` to Raft. The caller may send RAFT_STATE_SAVED, RAFT_LOG_WRITTEN, RAFT_LOG_READ, RAFT_LOG_REMOVED,

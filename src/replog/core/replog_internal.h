@@ -212,6 +212,7 @@ struct replog {
     struct dedup_table dedup;
 
     time_ns last_event_at;      /* time of the last event */
+    time_ns wall_clock;         /* as of the last tick */
     uint64_t apply_left;        /* the remaining apply budget until the next tick (apply_committed.c) */
     bool apply_waits;           /* committed entries wait for the next tick */
     raft_index announced;       /* the commit index as of the last flush, which sent it to the connected members */
@@ -392,6 +393,8 @@ void proposals_new_term(struct replog *replog, raft_term term);
 void proposals_flush(struct replog *replog, struct replog_effects *effects);
 void proposals_fork(struct replog *replog, const struct configuration *members, time_ns wall_clock,
                     struct replog_effects *effects);
+/* Appends the jump if the last step of Raft has asked for one. Call it after each step that can win an election. */
+void proposals_jump_if_needed(struct replog *replog, struct replog_effects *effects);
 void proposals_expire(struct replog *replog);
 /* Called after a snapshot is installed. Fails the commands that it covers, because their results are unknown. */
 void proposals_after_install(struct replog *replog);

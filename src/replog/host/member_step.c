@@ -41,6 +41,7 @@ void member_warn_if_slow(struct member *member, const char *event, const char *w
 void member_step_replog(struct member *member, struct replog_event *event)
 {
     event->now = member_now(member);
+    if (event->type == REPLOG_TICK) event->wall_clock = loop_wall_clock(member->ports.loop);
     if (event->type == REPLOG_READ || event->type == REPLOG_PROPOSE) { /* too little work to measure */
         replog_step(member->replog, event, &member->effects);
         return;

@@ -190,12 +190,15 @@ static void election_tally_votes(struct raft *raft, struct raft_effects *effects
         leader_begin(raft, effects);
     } else if (is_won_with_all_voters(raft, PEER_VOTE)) {
         PROBE(ELECTED_BY_ALL_VOTERS);
+        member_set suspected = members_with_ballot(raft, PEER_VOTE, BALLOT_SUSPECTED);
+        effects->needs_jump = configuration_is_quorum(raft_members(raft), suspected);
         raft->state_dirty |= raft->suspected;
         if (raft->suspected) raft->no_vote_before_term = 0;
         raft->recovering = raft->suspected = false;
         for (uint32_t i = 0; i < raft->peer_count; i++)
             raft->peers[i].recovering |= raft->peers[i].vote == BALLOT_SUSPECTED;
         leader_begin(raft, effects);
+        if (effects->needs_jump) raft->jump_index = raft->log.last_index + 1;
     }
 }
 

@@ -54,6 +54,16 @@ void leader_begin(struct raft *raft, struct raft_effects *effects)
     logger_info(raft->logger, "became leader", "term=%" PRIu64 " index=%" PRIu64, raft->term, raft->term_first_index);
 }
 
+/* The jump is a configuration, but needn't wait for a commit in this term, because it changes no member. Nor could it:
+   the suspected voters count for no commit before they have it. */
+void leader_jump(struct raft *raft, struct entry *entry, struct raft_effects *effects)
+{
+    CHECK(effects->needs_jump && raft->role == RAFT_LEADER && raft->jump_index == raft->log.last_index + 1);
+    effects->needs_jump = false;
+    leader_append_entry(raft, entry);
+    raft->term_first_index = raft->jump_index;
+}
+
 void leader_propose(struct raft *raft, struct entry *entry, struct raft_effects *effects)
 {
     bool must_wait = entry_type_of(entry) == ENTRY_MEMBERSHIP && !raft_may_change_members(raft);

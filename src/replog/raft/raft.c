@@ -332,6 +332,9 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
     case RAFT_FORK:
         raft_fork(raft, event->entry, effects);
         break;
+    case RAFT_JUMP:
+        leader_jump(raft, event->entry, effects);
+        break;
     case RAFT_RESUMED:
         election_on_resume(raft);
         leader_on_resume(raft);

@@ -85,6 +85,11 @@
  * an intact voter, which has to agree. The winner is no longer suspected. Each suspected member that voted for it is
  * cleared once it has the first entry of the new term.
  *
+ * If the suspected voters are a quorum, committed entries may be missing on all members, and clients may have seen them.
+ * The winner then appends a *jump* (RAFT_JUMP), an entry that tells the state machine so, and serves nothing before that
+ * is committed. No member is cleared on its disk before it has the jump there, not even the winner. So after any crash,
+ * either the same quorum is still suspected, or every quorum has a voter that only elects a log with a jump.
+ *
  * ---- Members ----
  *
  * A configuration is a log entry of type ENTRY_MEMBERSHIP, and takes effect as soon as it is appended
@@ -201,6 +206,9 @@ enum raft_event_type {
     /* entry: a configuration with only this member, which the caller has already saved (recovery/fork.h). It is appended
        in a new term, without a leader or a quorum. This must be the first event after the log's replay. */
     RAFT_FORK,
+    /* entry: a copy of the latest configuration, which the new leader appends as its jump (see 'Suspected' above). This
+       event must directly follow the one that has set raft_effects.needs_jump. */
+    RAFT_JUMP,
     /* This process was paused or busy, so the lack of messages doesn't mean that its peers are down. Raft restarts the
        election and CheckQuorum timers. A second RAFT_RESUMED has no effect unless the peers have been in contact since
        the first. The caller must send this event before any events that queued up during the pause. */
@@ -286,6 +294,7 @@ struct raft_effects {
     struct raft_write write;  /* the log write to issue; write.entry_count is 0 if there is none */
     struct raft_save save;    /* the term and vote to save; save.number is 0 if there is none */
     bool role_changed;        /* role, leader or term changed: see raft_status */
+    bool needs_jump;          /* the next event must be RAFT_JUMP, which resets this */
     enum error propose_error; /* of a RAFT_PROPOSE: ERR_OK, ERR_NO_LEADER (not the leader), ERR_OVERLOADED */
     raft_index proposed_index;
 };

@@ -110,6 +110,11 @@ void raft_state_saved(struct raft *raft, uint64_t number, struct raft_effects *e
 
 void raft_issue_save(struct raft *raft, struct raft_effects *effects)
 {
+    /* The save would end this member's suspicion. If a crash then lost the jump, nothing would ask for another one. The
+       log can only end before the jump if a later leader has replaced that, and every later leader has a jump, too. */
+    if (raft->log.durable_index < min_u64(raft->jump_index, raft->log.last_index)) return;
+    raft->jump_index = 0;
+
     if (!raft->state_dirty || raft->saved_number < raft->save_number) return;
     CHECK(effects->save.number == 0);
     raft->state_dirty = false;

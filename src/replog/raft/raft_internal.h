@@ -234,6 +234,7 @@ struct raft {
     bool recovering;
     bool suspected;
     raft_index clearing_index; /* a suspected member has recovered once it has this entry; 0 if there is none */
+    raft_index jump_index;     /* of this member's own jump, until that is durable; no save is issued meanwhile */
     bool extent_known;
     raft_index known_last_index;
     raft_term known_last_term;
@@ -294,7 +295,7 @@ struct raft {
     struct timer heartbeat_timer;
     struct timer quorum_timer;   /* when the leader next checks that it still has a quorum (CheckQuorum) */
     time_ns quorum_postponed_at; /* when RAFT_RESUMED last postponed CheckQuorum */
-    raft_index term_first_index; /* index of this leader's first entry */
+    raft_index term_first_index; /* index of this leader's first entry, or of its jump if it has one */
     member_id transfer_target;
     struct timer transfer_timer;
     bool transfer_sent;
@@ -487,6 +488,8 @@ void follower_acknowledge(struct raft *raft, struct raft_effects *effects);
 
 /* ---- leader_replication.c ---- */
 void leader_begin(struct raft *raft, struct raft_effects *effects);
+/* Handles RAFT_JUMP, and takes ownership of the entry. */
+void leader_jump(struct raft *raft, struct entry *entry, struct raft_effects *effects);
 void leader_propose(struct raft *raft, struct entry *entry, struct raft_effects *effects);
 void leader_tick(struct raft *raft, struct raft_effects *effects);
 void leader_flush(struct raft *raft, struct raft_effects *effects);

@@ -37,7 +37,7 @@ static const char *fork_advice(const struct member_config *config, const struct 
 static bool fork_is_interrupted(const struct raft_state *state, const struct replog *replog)
 {
     bool is_alone = state->members.count == 1 && state->members.items[0].id == state->member;
-    return replog != NULL && is_alone && !state->recovering &&
+    return replog != NULL && is_alone && (!state->recovering || state->suspected) &&
            state->members.index > replog_consensus(replog).last_index;
 }
 

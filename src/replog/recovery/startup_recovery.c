@@ -226,17 +226,11 @@ static void detect_live_copy(const struct startup *startup, struct raft_state *s
 {
     const struct member_config *config = startup->config;
     bool copied = is_other_file(startup, state) && !state->stopped && state->cluster_id != 0;
-    if (copied && is_sole_voter(startup, state)) {
-        /* Keep the old file_identity until the WAL is recovered. If the node crashes before then, the next start must
-           detect the copy again. */
-        wal_expect_gap(startup->wal);
-        return;
-    }
     state->file_identity = disk_identity(startup->ports->disk, config->raft_state_file);
     if (!copied) return;
     PROBE(COPIED_FILES);
-    logger_warn(startup->ports->logger,
-                "the data directory was copied while the member was running; catching up before voting", "file=%s",
+    logger_info(startup->ports->logger,
+                "the data directory was copied while the member was running, and may lack the last writes", "file=%s",
                 config->raft_state_file);
     if (!state->recovering) state->suspected = true;
     state->recovering = true;
@@ -474,7 +468,7 @@ static enum error enter_recovery_if_needed(const struct startup *startup, struct
         logger_error(
             logger, "the corrupt snapshot had entries that the WAL lacks; recovering them from the other members",
             "from_index=%" PRIu64 " known_last_index=%" PRIu64, scan->last_index + 1, uncertainty.known_last_index);
-    } else {
+    } else if (!is_sole_voter(startup, state)) {
         logger_info(logger, "this member must catch up before it votes again", "last_index=%" PRIu64, scan->last_index);
     }
     if (state->recovering && state->suspected == uncertainty.suspected) return ERR_OK;
@@ -517,15 +511,9 @@ enum error startup_recover_log(const struct startup *startup, struct raft_state 
                             status.raft.last_term, replog_applied_chain(replog), &sink, replog, &scan, text);
     }
     if (error == ERR_OK && scan.outcome == WAL_TORN && scan.gap.segment_number != 0) {
-        logger_warn(logger,
+        logger_info(logger,
                     "the data directory was copied while the node was running; truncated the WAL at the first gap",
                     "last_index=%" PRIu64 " what=\"%s\"", scan.last_index, scan.corruption);
-    } else if (error == ERR_OK && is_other_file(startup, state)) {
-        /* Only a sole voter's live copy still has the old identity. Its newest segments may be missing without a gap. */
-        logger_warn(logger,
-                    "the data directory was copied while the node was running or after a crash; if the copy is "
-                    "incomplete, later writes are lost",
-                    "last_index=%" PRIu64, scan.last_index);
     } else if (error == ERR_OK && scan.outcome == WAL_TORN) {
         PROBE(LOG_TORN);
         logger_info(logger, "truncated a torn write at the end of the WAL", "last_index=%" PRIu64 " what=\"%s\"",

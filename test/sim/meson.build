@@ -7,6 +7,7 @@ sim_sources = files(
     'checks/sim_contents.c',
     'checks/sim_forks.c',
     'checks/sim_history.c',
+    'checks/sim_jumps.c',
     'checks/sim_liveness.c',
     'checks/sim_removal.c',
     'checks/sim_slow_check.c',

@@ -144,6 +144,9 @@
     X(SLOW_SUCCESSOR, "a leader that must hand over ignores the penalties of its successor")                           \
     X(BARRIERS_PILE_UP, "read barriers begin at the same rate, however many are in flight")                            \
     X(BURSTS_IGNORED, "a member that is slow for one second at a time is never judged slow")                           \
+    X(PROMOTED_BEFORE_RECOVERY_SAVED, "a node is promoted before its recovery is saved")                               \
+    X(ACKNOWLEDGES_WITHOUT_FILES, "a member that has noticed that its files were deleted still counts for a commit")   \
+    X(COPIES_REUSE_REVISIONS, "a cluster that starts from copied files continues with its old revision")               \
     X(WATCH_OUTLIVES_PERMISSION, "a watch continues after its permission was removed")
 
 #define MUTANT_ENUM(name, text) MUTANT_##name,

@@ -110,10 +110,19 @@ struct sim_cluster_hooks {
     void (*ended)(void *user, unsigned node, int exit_code, const char *text);
 };
 
+/* The state of checks/sim_jumps.c. */
+struct sim_jumps {
+    raft_index applied; /* the highest of any node */
+    store_revision revision;
+    bool is_allowed, is_due;
+    bool has_ended; /* a fork has begun another history */
+};
+
 struct sim_cluster {
     struct sim_world *world;
     struct sim_net *network;
     struct sim_checker checker;
+    struct sim_jumps jumps;
     struct server_config config;         /* shared by all nodes; each node's own fields are set when it starts */
     uint32_t without_secret;             /* the nodes that are started without config.member.secret, one bit each */
     struct configuration expected_nodes; /* see sim_cluster_expect_all */

@@ -7,6 +7,7 @@
 #include "base/probe.h"
 #include "test/sim/checks/sim_contents.h"
 #include "test/sim/checks/sim_forks.h"
+#include "test/sim/checks/sim_jumps.h"
 #include "test/sim/checks/sim_liveness.h"
 #include "test/sim/checks/sim_removal.h"
 #include "test/sim/checks/sim_slow_check.h"
@@ -885,6 +886,12 @@ static void log_in_as_root(struct run *run)
     if (run->tokens.cluster != NULL) sim_rest_set_user(&run->tokens.rest, "root", password);
 }
 
+static void check_history_of_node(struct sim_node *node)
+{
+    sim_forks_check(node);
+    sim_jumps_check(node);
+}
+
 void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged, struct sim_run_report *report)
 {
     *report = (struct sim_run_report){.outcome = SIM_RUN_CLEAN};
@@ -923,7 +930,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     unsigned node_count = options.node_count + extra_nodes;
     if (extra_nodes > 0) config.member.steady_time = (time_ns)SIM_PICK(&own, 0, 100, 1000) * TIME_NS_PER_MS;
     sim_cluster_init(&run->cluster, &run->world, &run->network, &config, node_count, logged);
-    run->cluster.check_node = sim_forks_check;
+    run->cluster.check_node = check_history_of_node;
     if (extra_nodes > 0) sim_cluster_set_initial_members(&run->cluster, options.node_count);
     /* In half of the runs, the operator left this one-time setting on all nodes. It must never take effect. */
     run->cluster.config.member.force_new_cluster = run->world.seed % 2 == 1;

@@ -325,6 +325,7 @@ static void check_quorum(struct sim_checker *checker, unsigned by)
             scan_log(checker, node, &status.raft, checker->nodes[node].restarted);
         }
         bool has = checked->durable_last >= checker->commit && chain_of(checked, checker->commit) == chain;
+        has &= !checked->lacks_files || checked->kept_last >= checker->commit;
         /* The node acknowledged this entry before its disk was corrupted, and the leader rightly counted it. */
         bool taken = checked->corrupt && checked->first_corrupt != 0 && checker->commit >= checked->first_corrupt &&
                      checker->commit <= checked->had_before_corruption;
@@ -678,21 +679,74 @@ static void check_lost_vote(struct sim_checker *checker, unsigned node, const st
                          node + 1, number(checked->voted_term));
 }
 
+static uint64_t sum_of_members(const struct configuration *members)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < members->count; i++) sum += members->items[i].id * (1 + members->items[i].role);
+    return sum;
+}
+
+struct last_header {
+    const struct sim_disk *disk;
+    struct wal_segment_header header;
+};
+
+static void read_durable_header(void *user, const char *path)
+{
+    struct last_header *last = user;
+    uint8_t block[WAL_BLOCK_BYTES];
+    struct wal_segment_header header;
+    if (sim_disk_read_durable(last->disk, path, 0, block, sizeof block) != sizeof block) return;
+    if (wal_segment_header_decode(block, &header) == ERR_OK && header.file.number > last->header.file.number)
+        last->header = header;
+}
+
+/* Checks a member that the leader of `term` has just promoted. It may have lost data again since its last reply, but then
+   it hasn't finished recovering with this leader. */
+static void check_promoted(struct sim_checker *checker, member_id id, raft_term term)
+{
+    for (unsigned node = 0; node < checker->node_count && checker->view.disk != NULL; node++) {
+        const struct sim_checked_node *checked = &checker->nodes[node];
+        if (checked->self != id || !checked->running || checked->last.recovering || checked->last.term != term)
+            continue;
+
+        struct last_header last = {.disk = checker->view.disk(checker->user, node)};
+        sim_disk_each_file(last.disk, checker->log_prefix, read_durable_header, &last);
+        if (!last.header.uncertain) continue;
+        sim_checker_failed(checker, SIM_FAILURE_OUTAGE, "node-%u is promoted, but would be recovering after a crash",
+                           node + 1);
+    }
+}
+
 /* Checks that a leader changes the members only after the previous change and an entry of its own term are
    committed. */
 static void check_change(struct sim_checker *checker, unsigned node, const struct replog_status *status)
 {
     const struct raft_status *raft = &status->raft;
     struct sim_checked_node *checked = &checker->nodes[node];
-    raft_index before = checked->members_index, newest = checker->view.members(checker->user, node)->index;
+    const struct configuration *members = checker->view.members(checker->user, node);
+    raft_index before = checked->members_index, newest = members->index;
+    if (newest == before && sum_of_members(members) == checked->members_sum) return;
+
+    /* A jump repeats the configuration, at the very beginning of a term (raft.h, 'Suspected'). */
+    bool is_jump = checked->last.role != RAFT_LEADER && sum_of_members(members) == checked->members_sum;
+    member_id nonvoters[MEMBERS_MAX];
+    memcpy(nonvoters, checked->nonvoters, sizeof nonvoters);
     checked->members_index = newest;
+    checked->members_sum = sum_of_members(members);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        checked->nonvoters[i] = i < members->count && members->items[i].role != MEMBER_VOTER ? members->items[i].id : 0;
+
     raft_term term;
     uint32_t chain;
     /* The leader may also have learned a committed configuration from a peer. */
     if (raft->role != RAFT_LEADER || newest <= before || newest == status->members->index ||
-        !checker->view.entry(checker->user, node, newest, &term, &chain))
+        !checker->view.entry(checker->user, node, newest, &term, &chain) || term != raft->term)
         return;
-    if (term == raft->term && (raft->commit < before || !raft->may_serve)) {
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        if (configuration_is_voter(members, nonvoters[i])) check_promoted(checker, nonvoters[i], term);
+    }
+    if (!is_jump && (raft->commit < before || !raft->may_serve)) {
         sim_checker_violated(
             checker,
             "node-%u changed the membership at index %llu too early: commit index %llu, previous change at %llu",
@@ -708,8 +762,7 @@ static void check_members(struct sim_checker *checker, unsigned node, const stru
     while (at > 0 && checker->members[at - 1].index > members->index) at--;
     bool known = at > 0 && checker->members[at - 1].index == members->index;
     raft_index next = at < checker->members_count ? checker->members[at].index : UINT64_MAX;
-    uint64_t ids = 0;
-    for (uint32_t i = 0; i < members->count; i++) ids += members->items[i].id * (1 + members->items[i].role);
+    uint64_t ids = sum_of_members(members);
     if (status->raft.commit >= next || (known && checker->members[at - 1].ids != ids)) {
         sim_checker_violated(checker, "node-%u has %llu committed, but its configuration differs from other nodes'",
                              node + 1, number(status->raft.commit));
@@ -771,6 +824,8 @@ void sim_checker_check(struct sim_checker *checker, unsigned node)
     }
     checked->restarted = false;
     scan_log(checker, node, raft, restarted);
+    if (!checked->lacks_files) checked->kept_last = checked->durable_last;
+    checked->lacks_files = status.lacks_files;
     if (more_durable) check_disk(checker, node, raft);
     if (restarted || status.snapshot_index != checked->snapshot_index) {
         checked->snapshot_index = status.snapshot_index;

@@ -19,13 +19,14 @@
  * - Durability: after a restart, a node still has its term, its vote and every entry that it had made durable. Crashes
  *   alone never put it into recovery.
  * - A node that leaves recovery has everything that was committed before its restart.
+ * - A node that has noticed that it lacks files counts for no entry that it hadn't made durable by then.
  *
  * A node with a corrupt disk is exempt from the durability rule, to the extent given to sim_checker_corrupt. If it has
  * lost durable entries, it must be recovering.
  *
  * Quorums are computed from the configuration in the leader's log. A leader changes the membership only after an entry
- * of its own term and the previous change are committed. Nodes that have committed the same entries have the same
- * configuration. A removed member never returns.
+ * of its own term and the previous change are committed. It promotes no member whose WAL still records a recovery. Nodes
+ * that have committed the same entries have the same configuration. A removed member never returns.
  *
  * A witness has no state, so its apply hash isn't compared. These rules apply instead:
  * - its base is a committed entry that each data member has had on its disk, unless the member was added later;
@@ -66,8 +67,12 @@ struct sim_checked_node {
     raft_index seen_last;    /* the end of its log at the last check */
     raft_index durable_last; /* the last entry of its log that was ever durable */
     raft_index snapshot_index;
-    raft_index members_index; /* index of the newest configuration in its log at the last check */
-    raft_index ever_durable;  /* the highest durable index of this member, whatever has happened to its disk since */
+    raft_index members_index;         /* index of the newest configuration in its log at the last check */
+    uint64_t members_sum;             /* of its IDs and roles */
+    member_id nonvoters[MEMBERS_MAX]; /* in that configuration; 0 for a voter */
+    bool lacks_files;
+    raft_index kept_last;    /* with lacks_files: durable_last when it noticed that */
+    raft_index ever_durable; /* the highest durable index of this member, whatever has happened to its disk since */
 
     /* A witness's base and snapshot, as they were on the device after this number of syncs. */
     bool witness;

@@ -3,10 +3,12 @@
 #include "api/api.h"
 #include "base/check.h"
 #include "replog/log/wal_format.h"
+#include "test/sim/checks/sim_jumps.h"
 #include "test/sim/faults/sim_files.h"
 #include "test/sim/ports/sim_corruption.h"
 #include "test/sim/ports/sim_keys.h"
 
+#define RECOVERY_DELAY_NS_MAX (2 * TIME_NS_PER_S)
 #define POLL_INTERVAL (200 * TIME_NS_PER_MS)
 #define OPERATOR_NS_MAX (2 * TIME_NS_PER_S)
 #define TRIES_MAX 20
@@ -548,12 +550,44 @@ bool sim_budget_wipe(struct sim_fault_budget *budget, unsigned number, time_ns d
     return true;
 }
 
+/* Gives a wiped node its old segments, as if they were on a volume of their own. It then joins with an uncertain WAL. */
+static void put_back_segments(struct sim_fault_budget *budget, unsigned number, const struct sim_disk *old)
+{
+    struct file_list list = {.kind = SIM_FILE_LOG};
+    sim_disk_each_file(old, SIM_LOG_DIRECTORY, list_file, &list);
+    for (unsigned i = 0; i < list.count; i++)
+        sim_disk_copy_part(disk_of(budget, number), old, list.paths[i], 0, UINT64_MAX);
+    sim_disk_sync_all(disk_of(budget, number));
+    sim_world_note(budget->cluster->world, number, "disk: the old segments are left");
+    budget->cluster->nodes[number].was_corrupted = true;
+    budget->nodes[number].has_old_log = true;
+}
+
+void sim_budget_on_iteration(struct sim_fault_budget *budget, unsigned number)
+{
+    struct replog_status status;
+    if (!budget->nodes[number].has_old_log || !sim_cluster_status(budget->cluster, number, &status)) return;
+    if (status.raft.leader_commit == 0 || status.raft.last_index < status.raft.leader_commit) return;
+
+    budget->nodes[number].has_old_log = false;
+    sim_world_note(budget->cluster->world, number, "disk: background jobs are delayed");
+    budget->cluster->nodes[number].queue.normal_held_until =
+        budget->cluster->world->now + sim_up_to(&budget->random, RECOVERY_DELAY_NS_MAX);
+}
+
 bool sim_budget_replace(struct sim_fault_budget *budget, unsigned number, time_ns down_for)
 {
+    struct sim_disk old;
+    sim_disk_init(&old, budget->cluster->world, SIM_NODES_MAX);
+    bool keeps_log = random_chance(&budget->random, 500);
+    if (keeps_log) sim_disk_copy(&old, disk_of(budget, number), false);
+
     bool joined = budget->cluster->nodes[number].joins;
     budget->cluster->nodes[number].joins = true;
     bool replaced = sim_budget_wipe(budget, number, down_for);
     if (!replaced) budget->cluster->nodes[number].joins = joined;
+    if (replaced && keeps_log) put_back_segments(budget, number, &old);
+    sim_disk_free(&old);
     return replaced;
 }
 
@@ -680,6 +714,7 @@ void sim_budget_copy_all(struct sim_fault_budget *budget, bool power_loss, time_
     if (cluster->voters == 1 && cluster->node_count > 1) return;
 
     budget->saved_disk_node = SIM_NODES_MAX;
+    sim_jumps_expect(cluster);
     for (unsigned i = 0; i < cluster->node_count; i++) {
         struct sim_node *node = &cluster->nodes[i];
         if (node->absent) continue;
@@ -750,6 +785,12 @@ static void poll_node(struct sim_fault_budget *budget, unsigned number)
         sim_cluster_exempt(budget->cluster, SIM_EXEMPT_MISSED_REPLACEMENT);
         node->joins = true;
         wipe_node(budget, number, 0);
+        return;
+    }
+    /* 'Files were deleted' in the troubleshooting guide. The operator takes a few seconds. */
+    bool lacks_files = sim_cluster_status(budget->cluster, number, &status) && status.lacks_files;
+    if (lacks_files && !node->stopping && !budget->cluster->operators_wait && random_chance(&budget->random, 100)) {
+        sim_cluster_stop(budget->cluster, number, 0);
         return;
     }
     if (tracked->has_moved && knows_own_address(budget, number)) tracked->has_moved = false;

@@ -44,7 +44,7 @@
  * - sim_budget_lose_majority destroys the disks of a majority.
  *
  * This module also acts as the operator: if a member can't start because its data is beyond repair, its disk is wiped
- * as soon as all other members are healthy.
+ * as soon as all other members are healthy. A member that reports deleted files is restarted.
  */
 #ifndef CORACLE_SIM_FAULTS_SIM_FAULT_BUDGET_H
 #define CORACLE_SIM_FAULTS_SIM_FAULT_BUDGET_H
@@ -86,7 +86,8 @@ struct sim_budget_node {
     bool votes_lost; /* it may have lost its term and vote */
     bool was_copied; /* after a crash, and it hasn't left recovery since */
     bool has_moved;
-    bool only_wiped; /* nothing was corrupted since its disk was wiped */
+    bool has_old_log; /* it joins with the segments of an earlier member, and hasn't caught up yet */
+    bool only_wiped;  /* nothing was corrupted since its disk was wiped */
     /* Its files may lack an incarnation; lasts until all others have persisted its current one. */
     bool incarnation_lost;
     uint64_t starts;        /* number of starts when the last corruption happened */
@@ -129,8 +130,11 @@ bool sim_budget_lose_file(struct sim_fault_budget *budget, unsigned node);
 /* Wipes the node's disk by the safe procedure: one node at a time, while all others are healthy. Returns false if that
    isn't possible now. */
 bool sim_budget_wipe(struct sim_fault_budget *budget, unsigned node, time_ns down_for);
-/* Like sim_budget_wipe, but the host is lost too: a new node joins under the same name, as a new member. */
+/* Like sim_budget_wipe, but the host is lost too: a new node joins under the same name, as a new member.
+   Sometimes it finds the old segments. */
 bool sim_budget_replace(struct sim_fault_budget *budget, unsigned node, time_ns down_for);
+/* Call it after each loop iteration. Once such a node has received the log, its disk is slow to record the recovery. */
+void sim_budget_on_iteration(struct sim_fault_budget *budget, unsigned node);
 /* Stops a node that the cluster has locked out, and empties its disk, so that it can join as another member. Returns
    false if the cluster may need that disk. */
 bool sim_budget_reinstall(struct sim_fault_budget *budget, unsigned node);

@@ -619,6 +619,7 @@ static void iteration_ended(void *user, unsigned node)
 {
     struct sim_nemesis *nemesis = user;
     check_deletion(nemesis, node);
+    sim_budget_on_iteration(&nemesis->budget, node);
     sim_scenario_on_iteration(&nemesis->scenario, node);
 }
 

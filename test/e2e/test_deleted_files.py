@@ -7,14 +7,14 @@ import shlex
 import shutil
 
 from support import cluster as e2e
-from support.members import wait_until_durable
+from support.members import is_ready, wait_for_obstacle, wait_until_durable
 
 VALUE = e2e.incompressible(300_000).encode()
 SEGMENT_BYTES = 4 << 20
 
 
 def wait_until_idle(node):
-    """Waits until the node has prepared its next segment. A node exits when it has to write to a missing directory."""
+    """Waits until the node has prepared its next segment. A node exits if it writes to a missing directory before it has noticed that."""
 
     def has_spare():
         content = max(node.data.glob("log/*.seg")).read_bytes()
@@ -63,11 +63,60 @@ class DeletedFilesTest(e2e.TestCase):
         for number in range(self.count):
             self.assertEqual(node.request("GET", f"/v1/data/key-{number}").status, 200)
 
+    def assert_only_reads(self, node):
+        wait_for_obstacle(node, "files_deleted")
+        self.assert_json_error(node.request("PUT", "/v1/data/later", b"x"), 503, "files_deleted")
+        self.assertIn("files were deleted", e2e.coracle("put", "later", "x", f"--endpoints={node.endpoint()}", "--timeout=1000").stderr)
+        self.assertEqual(node.request("GET", f"/v1/data/key-{self.count - 1}").status, 200)
+
+        # A failed liveness probe would kill the process, and the data with it.
+        probes = {"/readyz": 503, "/health": 503, "/livez": 200, "/health?serializable=true": 200}
+        self.assertEqual({path: node.request("GET", path).status for path in probes}, probes)
+
+    def test_all_members_wait_for_directories_that_were_moved_away(self):
+        cluster = self.start(3)
+        for node in cluster.nodes:
+            node.data.rename(node.directory / "away")
+        for node in cluster.nodes:
+            self.assert_only_reads(node)
+            done = e2e.coracle("backup", self.directory() / "last.snap", f"--endpoints={node.endpoint()}")
+            self.assertEqual(done.returncode, 0, done)
+
+        for node in cluster.nodes:
+            (node.directory / "away").rename(node.data)
+        e2e.wait_until(lambda: all(map(is_ready, cluster.nodes)), "all continue by themselves")
+        self.put_keys(cluster.nodes[0])
+        for node in cluster.nodes:
+            node.kill()
+        cluster.start()
+        self.assert_has_keys(cluster.nodes[0])
+
+    def test_the_others_go_on_without_their_leader(self):
+        cluster = self.start(3)
+        node, others = cluster.wait_for_leader(), cluster.followers()
+        self.delete(node, "member")
+        wait_for_obstacle(node, "files_deleted")
+        self.put_keys(cluster.wait_for_leader(others))
+        self.assert_only_reads(node)
+
+        # Its copy doesn't count, so one more failure stops the writes.
+        leader = cluster.wait_for_leader(others)
+        next(other for other in others if other is not leader).kill()
+
+        def is_rejected():
+            done = e2e.coracle("put", "later", "x", f"--endpoints={leader.endpoint()}", "--timeout=500")
+            self.assertNotEqual(done.returncode, 0)
+            return "files were deleted" in done.stderr
+
+        e2e.wait_until(is_rejected, "the leader says why")
+        node.kill()
+
     def test_a_single_node_asks_for_a_backup_that_has_everything(self):
         cluster = self.start()
         node, backup = cluster.nodes[0], self.directory() / "last.snap"
         shutil.rmtree(node.data_dir)
         e2e.wait_until(lambda: "keep this node running" in node.log(), "the node notices")
+        self.assert_only_reads(node)
         self.assertEqual(node.metrics()["coracle_files_missing"], 1)
         self.assertIn("were deleted or replaced", e2e.coracle("doctor", f"--endpoints={node.endpoint()}").stdout)
 
@@ -168,16 +217,6 @@ class DeletedFilesTest(e2e.TestCase):
         self.assertEqual(node.stop(), 1)
         self.assert_recovers(node)
         self.assertIn("the data directory was copied while the member was running", node.log())
-
-    def test_a_single_node_warns_of_a_copy_that_may_be_incomplete(self):
-        node = self.start().nodes[0]
-        node.kill()
-        shutil.copytree(node.data.rename(node.directory / "old"), node.data)
-        for _ in range(2):
-            node.start()
-            e2e.wait_until_writable(node)
-            self.assertEqual(node.log().count("if the copy is incomplete, later writes are lost"), 1)
-            node.kill()
 
     def test_files_that_replace_the_directory_are_not_overwritten(self):
         node, other = self.start().nodes[0], self.start().nodes[0]

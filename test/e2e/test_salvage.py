@@ -359,7 +359,7 @@ class MemberTest(e2e.TestCase):
         shutil.rmtree(leader.data / "snapshot")
         shutil.copytree(copied.data.rename(copied.directory / "old"), copied.data)
         copied.start()
-        e2e.wait_until(lambda: "catching up before voting" in copied.log(), "the member has noticed the copy")
+        e2e.wait_until(lambda: "copied while the member was running" in copied.log(), "the member has noticed the copy")
         e2e.wait_until(lambda: copied.log().count("WAL recovery finished") == 2, "the member has started")
         copied.stop()
         for node in leader, copied:

@@ -1,11 +1,16 @@
 """Tests stale disks, which lack state that their member has acknowledged: restored, copied, or in use twice."""
 
+import contextlib
+import http.client
 import json
 import re
 import shutil
 import unittest
 
 from support import cluster as e2e
+from support.archiver import encoded, put
+from support.members import is_ready
+from support.witnesses import TwoAndOne
 
 KEYS = 20
 
@@ -56,7 +61,7 @@ class StaleDiskTest(e2e.TestCase):
                 self.put_back(stale, copy)
                 stale.start()
                 third.start()
-                e2e.wait_until(lambda: re.search("will not vote until it has caught up|catching up before voting", stale.log()), "it knows")
+                e2e.wait_until(lambda: re.search("will not vote until it has caught up|copied while the member was running", stale.log()), "it knows")
                 self.assert_unavailable(stale, "PUT", "/v1/data/between")
                 up_to_date.start()
                 cluster.wait_until_writable()
@@ -109,6 +114,58 @@ class StaleDiskTest(e2e.TestCase):
         last.start()
         cluster.wait_until_writable()
         self.assert_all_have(cluster, "before")
+
+
+class RevisionsTest(TwoAndOne):
+    """A watcher has seen writes that the copies lack. It must not take the next writes for those."""
+
+    def restart(self, cluster, copied):
+        """Returns the last revision before the restart."""
+        e2e.wait_until(lambda: all(map(is_ready, cluster.nodes)), "all take part")
+        cluster.wait_until_equal(cluster.nodes[:2])
+        copies = self.directory()
+        for node in copied:
+            node.pause()
+            shutil.copytree(node.data, copies / node.name)
+            node.resume()
+        e2e.wait_until_writable(cluster.nodes[0])
+        seen = [put(cluster.nodes[0], "key") for _ in range(5)][-1]
+
+        for node in cluster.nodes:
+            node.kill()
+        for node in copied:
+            shutil.rmtree(node.data)
+            shutil.copytree(copies / node.name, node.data)
+        cluster.start()
+        e2e.wait_until(lambda: all(map(is_ready, cluster.nodes)), "all have recovered")
+        return seen
+
+    def resume_watch(self, node, seen):
+        """Makes one more change. Returns what a watch from after `seen` gets first."""
+        self.assertGreater(put(node, "key", "next"), seen)
+        connection = http.client.HTTPConnection(node.api_host, node.api_port, timeout=e2e.WAIT_S)
+        with contextlib.closing(connection):
+            connection.request("POST", "/v3/watch", json.dumps({"create_request": {"key": encoded("key"), "start_revision": seen + 1}}))
+            results = (json.loads(line)["result"] for line in connection.getresponse())
+            return next(result for result in results if "events" in result or "canceled" in result)
+
+    def assert_only_copies_of_all_jump(self, cluster):
+        node = cluster.nodes[0]
+        self.assertIn("compact_revision", self.resume_watch(node, self.restart(cluster, cluster.nodes)))
+
+        for copied in [[], cluster.nodes[1:2]] if len(cluster.nodes) > 1 else [[]]:
+            result = self.resume_watch(node, self.restart(cluster, copied))
+            self.assertEqual(result["events"][-1]["kv"]["value"], encoded("next"))
+
+    def test_one_member(self):
+        self.assert_only_copies_of_all_jump(self.cluster(1).start())
+
+    def test_three_members(self):
+        self.assert_only_copies_of_all_jump(self.cluster(3).start())
+
+    def test_two_members_and_a_witness(self):
+        self.bootstrap()
+        self.assert_only_copies_of_all_jump(self.all)
 
 
 class WipedTest(e2e.TestCase):

@@ -391,6 +391,80 @@ TEST(test_a_new_leader_does_not_count_on_a_member_that_has_not_responded)
     harness_free(harness);
 }
 
+static void set_recovery_unsaved(struct harness *harness, member_id id, bool is_unsaved)
+{
+    replog_set_recovery_unsaved(harness->members[id].replog, is_unsaved);
+    harness_run(harness, 2 * HARNESS_ELECTION_TIMEOUT);
+}
+
+static enum member_role role_of(const struct harness *harness, member_id id)
+{
+    return configuration_find(replog_members(harness->members[1].replog), id)->role;
+}
+
+/* Member 1 is the only voter. If it promoted member 2, and that one crashed, neither could ever serve again. */
+static struct harness *begin_with_unsaved_recovery(enum member_role role, bool is_witness)
+{
+    struct harness *harness = harness_new(
+        &(struct harness_options){.count = 2, .witness = is_witness ? 2 : 0, .seed = 1, .any_commands = true});
+    for (member_id id = 1; id <= 2; id++) {
+        struct configured_member *second = &harness->members[id].initial_members.items[1];
+        second->role = role;
+        strcpy(second->node_id, "node-2");
+    }
+    harness_start_all(harness);
+    set_recovery_unsaved(harness, 2, true);
+    harness_run(harness, 10 * HARNESS_ELECTION_TIMEOUT);
+    struct raft_peer_status peers[MEMBERS_MAX];
+    assert_true(replog_peers(harness->members[1].replog, peers) == 1 && peers[0].caught_up);
+    return harness;
+}
+
+TEST(test_a_joining_member_is_promoted_once_its_recovery_is_saved)
+{
+    for (unsigned is_witness = 0; is_witness < 2; is_witness++) {
+        struct harness *harness = begin_with_unsaved_recovery(MEMBER_JOINING, is_witness);
+        assert_int_equal(role_of(harness, 2), MEMBER_JOINING);
+        set_recovery_unsaved(harness, 2, false);
+        assert_int_equal(role_of(harness, 2), MEMBER_VOTER);
+        requests_end(harness);
+    }
+}
+
+TEST(test_not_even_force_promotes_a_learner_whose_recovery_is_unsaved)
+{
+    struct harness *harness = begin_with_unsaved_recovery(MEMBER_LEARNER, false);
+    struct member_change promotion = {.kind = MEMBER_PROMOTE, .forced = true, .member.id = 2};
+    assert_leader_responds(harness, &promotion, ERR_LEARNER_BEHIND);
+    set_recovery_unsaved(harness, 2, false);
+    assert_leader_responds(harness, &promotion, ERR_OK);
+    requests_end(harness);
+}
+
+/* The two that would be left need each other. */
+TEST(test_no_removal_counts_on_a_member_that_a_restart_would_cost_its_vote)
+{
+    for (unsigned round = 0; round < 3; round++) {
+        struct harness *harness = begin_cluster(ADMISSION_ADDRESSES);
+        member_id leader = harness_leader(harness), leaving = harness_follower(harness);
+        member_id fragile = round == 0 ? leader : requests_third(leader, leaving);
+        struct replog_event files = {REPLOG_RAFT, .raft = {RAFT_FILES_CHECKED, .lacks_files = round == 2}};
+        harness_step(harness, fragile, &files);
+        set_recovery_unsaved(harness, fragile, round != 2);
+
+        struct member_change removal = {.kind = MEMBER_REMOVE, .member.id = leaving};
+        assert_leader_responds(harness, &removal, ERR_UNHEALTHY);
+
+        files.raft.lacks_files = false;
+        harness_step(harness, fragile, &files);
+        set_recovery_unsaved(harness, fragile, false);
+        uint64_t number = harness_command(harness, leader, member_change_entry(&removal));
+        harness_run(harness, 3 * HARNESS_HEARTBEAT);
+        requests_assert_done(harness, number, ERR_OK);
+        harness_free(harness);
+    }
+}
+
 /* Peers of configurations that a member doesn't know displace each other, and never a member. */
 TEST(test_many_non_members)
 {

@@ -3,6 +3,7 @@ server_tests = [
     'connection_limits',
     'connection_memory',
     'connections',
+    'copied_files',
     'costs',
     'denied_requests',
     'failover_check',

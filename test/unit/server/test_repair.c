@@ -761,7 +761,22 @@ TEST(test_a_failed_node_finishes_no_snapshot)
 
 #define DELETION_EVENT "files of this node were deleted or replaced"
 
-/* The node has the only copy, in its memory. It says so, and keeps serving it. */
+static void assert_accepts_no_write(void)
+{
+    uint64_t acknowledged = scene->workload.puts_done + scene->workload.deletes_done;
+    sim_workload_run(&scene->workload);
+    run_for(2 * TIME_NS_PER_S);
+    sim_workload_quiet(&scene->workload);
+    assert_true(run_until(is_quiet, 30 * TIME_NS_PER_S));
+    assert_int_equal(scene->workload.puts_done + scene->workload.deletes_done, acknowledged);
+}
+
+static bool has_failed_or_noticed(void)
+{
+    return has_failed() || count_logged(DELETION_EVENT) > 0;
+}
+
+/* The node has the only copy, in its memory. It says so, and keeps serving it, but only for reads. */
 TEST(test_all_files_are_deleted)
 {
     begin(1, 1, TIME_NS_PER_S);
@@ -773,8 +788,90 @@ TEST(test_all_files_are_deleted)
     sim_disk_delete_directory(&node(0)->disk, "/data");
     run_for(3 * DELETED_FILES_INTERVAL);
     assert_int_equal(count_logged(DELETION_EVENT), 1);
+    assert_accepts_no_write();
     assert_int_equal(count_files(0, "/data/", ""), 0);
     assert_nothing_is_lost();
+    end();
+}
+
+static void delete_log_metadata(unsigned number)
+{
+    sim_checker_corrupt(&scene->cluster.checker, number, 1, true);
+    sim_disk_unlink(&node(number)->disk, LOG_METADATA);
+}
+
+/* Whoever leads, and whichever members are affected, reads continue. */
+TEST(test_a_majority_lacks_files)
+{
+    for (unsigned intact = 0; intact <= 3; intact++) {
+        begin(1, 3, 0);
+        write_more(50);
+        run_for(TIME_NS_PER_S);
+        for (unsigned i = 0; i < 3; i++) {
+            if (i != intact) delete_log_metadata(i);
+        }
+        run_for(2 * DELETED_FILES_INTERVAL);
+        assert_accepts_no_write();
+        assert_true(agrees()); /* no rejected write has entered a log */
+        assert_nothing_is_lost();
+        end();
+    }
+}
+
+/* It can't even save the new term, and follows all the same. */
+TEST(test_a_leader_without_files_hands_over)
+{
+    begin(1, 3, 0);
+    write_more(50);
+    run_for(TIME_NS_PER_S);
+    unsigned first = leader();
+    sim_checker_corrupt(&scene->cluster.checker, first, 1, true);
+    sim_disk_delete_directory(&node(first)->disk, "/data");
+    run_for(2 * DELETED_FILES_INTERVAL);
+    assert_int_not_equal(leader(), first);
+    assert_int_equal(sim_node_obstacle(node(first)).reason, OBSTACLE_FILES_DELETED);
+
+    raft_index durable = replog_consensus(sim_node_replog(node(first))).durable_index;
+    write_more(500); /* enough for new segments and snapshots */
+    assert_healthy();
+    assert_int_equal(replog_consensus(sim_node_replog(node(first))).durable_index, durable);
+    assert_int_equal(count_files(first, "/data/", ""), 0);
+    end();
+}
+
+/* A cleanup job has deleted the oldest segment on all members. No start needs it, so nothing stops. */
+TEST(test_a_segment_that_the_snapshot_covers_is_deleted)
+{
+    begin(1, 3, 0);
+    write_more(500);
+    run_for(TIME_NS_PER_S);
+    for (unsigned i = 0; i < 3; i++) sim_disk_unlink(&node(i)->disk, oldest_segment(i));
+    run_for(2 * DELETED_FILES_INTERVAL);
+    assert_int_equal(count_logged("an old WAL segment was deleted; the snapshot has its entries"), 3);
+    assert_int_equal(count_logged(DELETION_EVENT), 0);
+    write_more(10);
+
+    for (unsigned i = 0; i < 3; i++) sim_cluster_crash(&scene->cluster, i, true, 0);
+    assert_healthy();
+    end();
+}
+
+/* An I/O error proves neither that a file is gone, nor that it is back. */
+TEST(test_an_error_in_the_check_changes_nothing)
+{
+    begin(1, 1, 0);
+    write_more(10);
+    run_for(TIME_NS_PER_S);
+    struct sim_disk *disk = &node(0)->disk;
+    for (unsigned is_deleted = 0; is_deleted < 2; is_deleted++) {
+        if (is_deleted) delete_log_metadata(0);
+        run_for(2 * DELETED_FILES_INTERVAL);
+        for (unsigned operation = 1; operation <= 6; operation++) {
+            disk->fail_read_at = disk->counters.reads + operation;
+            run_for(2 * DELETED_FILES_INTERVAL);
+            assert_int_equal(count_logged(DELETION_EVENT), is_deleted);
+        }
+    }
     end();
 }
 
@@ -792,9 +889,10 @@ TEST(test_a_directory_is_deleted_during_writes)
         node(0)->may_fail = node(0)->stay_down = true;
         sim_checker_corrupt(&scene->cluster.checker, 0, 1, true);
         sim_disk_delete_directory(&node(0)->disk, directories[round % 2]);
-        assert_true(run_until(has_failed, 60 * TIME_NS_PER_S));
+        assert_true(run_until(has_failed_or_noticed, 60 * TIME_NS_PER_S));
         write_more(20);
 
+        sim_cluster_crash(&scene->cluster, 0, false, 0);
         sim_cluster_start(&scene->cluster, 0);
         assert_healthy();
         end();

@@ -218,6 +218,21 @@ class DeletedFilesTest(e2e.TestCase):
         self.assert_recovers(node)
         self.assertIn("the data directory was copied while the member was running", node.log())
 
+    def test_a_restored_node_does_not_start_without_its_snapshot(self):
+        node, backup = self.start().nodes[0], self.directory() / "last.snap"
+        e2e.run(e2e.BINARY, "backup", backup, f"--endpoints={node.endpoint()}")
+        node.kill()
+        shutil.rmtree(node.data_dir)
+        e2e.run(e2e.BINARY, "restore", backup, *node.command()[2:])
+
+        away = (node.data / "snapshot").rename(node.directory / "away")
+        for _ in range(2):
+            node.start()
+            self.assertNotEqual(node.wait(), 0)
+            self.assertIn("has no snapshot", node.tail())
+        away.rename(node.data / "snapshot")
+        self.assert_recovers(node)
+
     def test_files_that_replace_the_directory_are_not_overwritten(self):
         node, other = self.start().nodes[0], self.start().nodes[0]
         other.stop()

@@ -237,6 +237,31 @@ static void detect_live_copy(const struct startup *startup, struct raft_state *s
     if (state->no_vote_before_term == 0) state->no_vote_before_term = 1;
 }
 
+static bool has_key(const struct raft_state *state)
+{
+    return memcmp(&state->key, &(struct private_key){{0}}, sizeof state->key) != 0;
+}
+
+/* A restore leaves a snapshot, and no segment. Without that snapshot, the files would look like those of a new cluster, and
+   the node would serve an empty store. Later starts notice the gap before the first segment. Changes no file. */
+static enum error require_restored_snapshot(const struct startup *startup, const struct raft_state *state,
+                                            char text[static ERROR_TEXT_BYTES])
+{
+    /* Each start saves a key, so only a restore leaves none. */
+    if (has_key(state) || member_config_self(startup->config)->witness) return ERR_OK;
+
+    char *data;
+    enum error error = find_data_file(startup, &data, text);
+    if (error == ERR_OK && data == NULL) {
+        error = error_format(text, ERR_CONFIG,
+                             "%s was written by a restore, but %s has no snapshot. Mount that directory, or check "
+                             "snapshot_path. Otherwise move the data directory away, and repeat the restore",
+                             startup->config->raft_state_file, startup->config->snapshot_directory);
+    }
+    mem_free(data);
+    return error;
+}
+
 /* Called when the configured node name differs from the name in the raft state. Returns true if the node may have been
    renamed. Returns false if the two names belong to different nodes, which suggests a wrong data directory. */
 static bool is_renamed(const struct startup *startup, const struct raft_state *state)
@@ -327,6 +352,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     /* Check that this release is compatible with the cluster before writing any file. If it isn't, the error message
        tells the operator to run another release, and that release must find the files unchanged. */
     if (!member_config_is_compatible(config, &state->members, state->member, text)) return ERR_BAD_VERSION;
+    if (loaded == ERR_OK) error = require_restored_snapshot(startup, state, text);
     if (loaded == ERR_CORRUPT_FILE) error = quarantine_raft_state(startup, text);
     if (error != ERR_OK) return error;
     if (loaded == ERR_CORRUPT_FILE || (loaded == ERR_NO_FILE && state->recovering)) {
@@ -339,10 +365,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
        that term is reached. If it stayed set and the WAL later turned out to be corrupt, recovery would wrongly
        conclude that the votes are lost, too. */
     if (!state->recovering && state->term >= state->no_vote_before_term) state->no_vote_before_term = 0;
-    struct private_key none = {{0}};
-    if (memcmp(&state->key, &none, sizeof none) == 0) {
-        loop_entropy(startup->ports->loop, &state->key, sizeof state->key);
-    }
+    if (!has_key(state)) loop_entropy(startup->ports->loop, &state->key, sizeof state->key);
     if (state->cluster_id != 0 && state->members.count == 0) { /* bootstrapping a single-node cluster */
         raft_state_record_initial_members(&config->members, state);
         state->members.release = member_config_release(config);

@@ -34,6 +34,7 @@
  *    uncertain WAL                            recovering                         fail to start
  *    snapshot lost                            recovering if the WAL lacks its    fail to start if no valid
  *                                             entries                            snapshot is left
+ *    restored, but the snapshot is missing    fail to start                      fail to start
  *    files copied while the member ran        suspected; truncate at a gap       the same, and so it jumps (raft.h)
  *
  * A wiped or rolled-back disk looks healthy, so it is detected later, in the handshake with the peers (stale_disk.h).

@@ -288,10 +288,8 @@ class Operator:
             for node in self.nodes[:2]:
                 node.paste("rm /var/lib/coracle/member/log/metadata")
                 node.wait_for_log("files of this node were deleted or replaced")
-            self.computer.paste("coracle backup restore.snap")
-            writer.wait_for_progress()
+            self.computer.paste("coracle backup restore.snap")  # the writer still runs, but gets nothing acknowledged
             writer.stop()
-            self.computer.paste("coracle backup restore.snap")
             self.restore(page, "orange")
 
     def restore_on_new_machines(self, page):

@@ -225,12 +225,31 @@ static void read_optional_file(const char *path, const char *name, struct buffer
     buffer_free(&problems);
 }
 
-bool join_k8s_has_size(const char *path)
+static bool downward_api_has(const char *path, const char *name)
 {
-    char *file = downward_api_path(path, "size");
+    char *file = downward_api_path(path, name);
     bool found = access(file, F_OK) == 0;
     mem_free(file);
     return found;
+}
+
+bool join_k8s_has_size(const char *path)
+{
+    return downward_api_has(path, "size");
+}
+
+bool join_k8s_had_data(const char *path)
+{
+    return downward_api_has(path, "had-data");
+}
+
+bool join_k8s_has_consent(const char *path, const char *code)
+{
+    struct buffer text = {0};
+    read_optional_file(path, "consent", &text);
+    bool matches = bytes_equal(without_line_breaks(buffer_bytes(&text)), bytes_of_string(code));
+    buffer_free(&text);
+    return matches;
 }
 
 uint32_t join_k8s_read_size(const char *path)

@@ -9,6 +9,8 @@
  *      size      optional: the StatefulSet's size, which may change while the pod runs. It replaces the label
  *                raft-cluster/size, and makes the pod follow the rules of pod.h
  *      pod-uid   the pod's UID; required with `size`
+ *      had-data  optional: exists if a pod of this StatefulSet has ever been ready
+ *      consent   optional: the pod's annotation with which an operator gives up lost data (pod.h)
  *
  * Member i, from 0 to size - 1, is the pod `<id>-<i>`, at `<id>-<i>.<svcName>`. All members use the same ports as this
  * node.
@@ -40,6 +42,9 @@ uint32_t join_k8s_read_size(const char *path);
 /* Writes "" if the file `pod-uid` is missing or too long. */
 #define JOIN_K8S_UID_BYTES 128u
 void join_k8s_read_uid(const char *path, char out[static JOIN_K8S_UID_BYTES]);
+bool join_k8s_had_data(const char *path);
+/* Returns true if the file `consent` has this code. */
+bool join_k8s_has_consent(const char *path, const char *code);
 /* Reads the pod's namespace. Writes "" if the file is missing or invalid. */
 void join_k8s_read_namespace(const char *path, char *out, size_t size);
 

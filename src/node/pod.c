@@ -22,13 +22,19 @@
 #define QUERY_INTERVAL (500 * TIME_NS_PER_MS)
 /* How often an unchanged reason for waiting is logged. */
 #define REPORT_INTERVAL (30 * TIME_NS_PER_S)
+/* The prefix keeps YAML from reading a code as a number. Twelve random hex digits follow. */
+#define CONSENT_CODE_PREFIX "volume-"
+#define CONSENT_CODE_BYTES (sizeof CONSENT_CODE_PREFIX + 12)
+
+#define LOST_DATA_TEXT "this release has had data, but the volumes of all its pods are empty"
+#define LOST_DATA_GUIDE "see 'All volumes are lost' in docs/guides/kubernetes-restore.md"
 
 struct pod {
     const struct config *config;
     struct configuration contacts; /* this pod and those below `size` */
     struct configuration all;      /* by ordinal */
     char uid[JOIN_K8S_UID_BYTES];
-    char *member_directory, *removed_directory, *uid_file, *mailbox_file;
+    char *member_directory, *removed_directory, *uid_file, *code_file, *mailbox_file;
     struct os_disk disk;
 
     struct pod_facts facts;
@@ -38,6 +44,8 @@ struct pod {
     bool owns_volume;    /* uid_file names this pod */
     time_t removed_at_s; /* Unix time; only for POD_VOLUME_REMOVED */
     bool saw_shrink;     /* `size` has excluded this pod since its removal */
+
+    char consent_code[CONSENT_CODE_BYTES]; /* "" unless this is pod 0, and its volume has been empty */
 
     struct peer_query *queries[VOTERS_MAX]; /* all NULL between rounds */
     time_ns query_at;
@@ -94,6 +102,7 @@ struct pod_decision pod_decide(const struct pod_facts *facts)
         reason = bootstrap_obstacle(facts, i);
         if (reason != NULL) return (struct pod_decision){POD_WAIT, reason, i};
     }
+    if (facts->had_data && !facts->has_consent) return (struct pod_decision){POD_AWAIT_CONSENT, LOST_DATA_TEXT, 0};
     return (struct pod_decision){.action = POD_BOOTSTRAP};
 }
 
@@ -151,20 +160,48 @@ static void pod_read_volume(struct pod *pod)
     pod->removed_at_s = stat(pod->config->raft_state_file, &about) == 0 ? about.st_mtime : time(NULL);
 }
 
+static enum error write_text_durably(struct disk *disk, const char *path, const char *text)
+{
+    struct disk_file *file;
+    enum error error = disk_open(disk, path, DISK_WRITE | DISK_CREATE, &file);
+    if (error != ERR_OK) return error;
+    error = disk_write(disk, file, 0, text, strlen(text));
+    if (error == ERR_OK) error = disk_truncate(disk, file, strlen(text));
+    if (error == ERR_OK) error = disk_sync(disk, file);
+    disk_close(disk, file);
+    return error == ERR_OK ? disk_sync_parent(disk, path) : error;
+}
+
 static enum error pod_claim_volume(struct pod *pod)
 {
     if (pod->owns_volume) return ERR_OK;
-    struct disk *disk = &pod->disk.port;
-    struct disk_file *file;
-    enum error error = disk_open(disk, pod->uid_file, DISK_WRITE | DISK_CREATE, &file);
-    if (error != ERR_OK) return error;
-    error = disk_write(disk, file, 0, pod->uid, strlen(pod->uid));
-    if (error == ERR_OK) error = disk_truncate(disk, file, strlen(pod->uid));
-    if (error == ERR_OK) error = disk_sync(disk, file);
-    disk_close(disk, file);
-    if (error == ERR_OK) error = disk_sync_parent(disk, pod->uid_file);
+    enum error error = write_text_durably(&pod->disk.port, pod->uid_file, pod->uid);
     pod->owns_volume = error == ERR_OK;
     return error;
+}
+
+/* Reads the empty volume's code, or draws one. It must outlive the pod, since an upgrade that consents replaces it. */
+static enum error pod_load_consent_code(struct pod *pod)
+{
+    struct disk *disk = &pod->disk.port;
+    char *code = pod->consent_code;
+    size_t size = 0;
+    memset(code, 0, CONSENT_CODE_BYTES);
+    enum error error = disk_read_file(disk, pod->code_file, 0, code, CONSENT_CODE_BYTES - 1, &size);
+    if (error == ERR_OK && strlen(code) == CONSENT_CODE_BYTES - 1) return ERR_OK;
+
+    char digits[KEY_TEXT_BYTES];
+    os_key_generate_text(digits);
+    snprintf(code, CONSENT_CODE_BYTES, CONSENT_CODE_PREFIX "%.12s", digits);
+    return write_text_durably(disk, pod->code_file, code);
+}
+
+/* Without this, old consent would still hold if only the member's directory were lost. */
+static enum error pod_void_consent(struct pod *pod)
+{
+    enum error error = disk_remove(&pod->disk.port, pod->code_file);
+    if (error == ERR_NO_FILE) return ERR_OK;
+    return error == ERR_OK ? disk_sync_parent(&pod->disk.port, pod->code_file) : error;
 }
 
 static void remove_if_own(void *directory, const char *name)
@@ -261,6 +298,7 @@ struct pod *pod_new(const struct config *config, const struct configuration *clu
     pod->member_directory = config_data_directory(data);
     pod->removed_directory = path_join(data, "removed");
     pod->uid_file = path_join(data, "pod-uid");
+    pod->code_file = path_join(data, "consent-code");
     pod->mailbox_file = mem_format("%s" RECOVER_MAILBOX_SUFFIX, config->raft_state_file);
     os_disk_init(&pod->disk);
     return pod;
@@ -273,6 +311,7 @@ void pod_free(struct pod *pod)
     mem_free(pod->member_directory);
     mem_free(pod->removed_directory);
     mem_free(pod->uid_file);
+    mem_free(pod->code_file);
     mem_free(pod->mailbox_file);
     mem_free(pod);
 }
@@ -280,8 +319,11 @@ void pod_free(struct pod *pod)
 static struct pod_decision pod_decide_now(struct pod *pod)
 {
     struct pod_facts *facts = &pod->facts;
-    uint32_t size = join_k8s_read_size(pod_info_path(pod->config));
+    const char *path = pod_info_path(pod->config);
+    uint32_t size = join_k8s_read_size(path);
     if (size != 0) facts->size = size;
+    facts->had_data = join_k8s_had_data(path);
+    facts->has_consent = pod->consent_code[0] != '\0' && join_k8s_has_consent(path, pod->consent_code);
 
     bool was_removed = facts->volume == POD_VOLUME_REMOVED && pod->owns_volume;
     bool is_excluded = facts->ordinal >= facts->size;
@@ -335,6 +377,13 @@ static void pod_report(struct pod *pod, struct pod_decision decision, const stru
 
     if (decision.action == POD_STAND_BY) {
         logger_warn(ports->logger, "standing by", "reason=\"%s\"", decision.reason);
+    } else if (decision.action == POD_AWAIT_CONSENT) {
+        logger_error(
+            ports->logger, LOST_DATA_TEXT,
+            "annotation=\"" POD_CONSENT_ANNOTATION ": %s\" advice=\"Bring the volumes back if you can. To give "
+            "up their data, add this annotation to the chart's podAnnotations. The release then restores what the "
+            "value restore names, or starts empty without it; " LOST_DATA_GUIDE "\"",
+            pod->consent_code);
     } else {
         logger_info(ports->logger, "waiting to find out whether a cluster exists", "pod=%s reason=\"%s\"",
                     pod->all.items[decision.ordinal].node_id, decision.reason);
@@ -372,6 +421,7 @@ static enum error pod_prepare_volume(struct pod *pod, struct logger *logger)
     if (pod->facts.volume != POD_VOLUME_EMPTY) return ERR_OK;
 
     enum error error = pod_forget_join(pod);
+    if (error == ERR_OK && pod->facts.ordinal == 0) error = pod_load_consent_code(pod);
     return error == ERR_OK ? pod_claim_volume(pod) : error;
 }
 
@@ -404,7 +454,7 @@ bool pod_poll(struct pod *pod, const struct member_ports *ports, const struct pr
 {
     if (pod->has_changed) return false;
     enum pod_action action = pod_observe(pod, ports, secret).action;
-    /* Nodes for POD_WAIT and POD_JOIN are the same. */
+    /* Nodes for POD_WAIT, POD_AWAIT_CONSENT and POD_JOIN are the same. */
     pod->has_changed = action == POD_BOOTSTRAP || action == POD_SET_ASIDE ||
                        (action == POD_STAND_BY) != (pod->action == POD_STAND_BY) ||
                        (action == POD_AWAIT_RECOVERY) != (pod->action == POD_AWAIT_RECOVERY);
@@ -413,6 +463,9 @@ bool pod_poll(struct pod *pod, const struct member_ports *ports, const struct pr
 
 void pod_on_ready(struct pod *pod, struct logger *logger)
 {
+    if (pod_void_consent(pod) != ERR_OK)
+        logger_warn(logger, "can't delete the volume's consent code", "cause=\"%s\"", pod->disk.port.error_text);
+
     if (pod_claim_volume(pod) == ERR_OK) return;
     logger_warn(logger, "can't record this pod's UID; if its member is removed, the pod will rejoin", "cause=\"%s\"",
                 pod->disk.port.error_text);
@@ -446,7 +499,7 @@ static void restore_wait_on_signal(void *user, int signal_number)
     _exit(128 + signal_number);
 }
 
-/* Queries the pods until pod->action is POD_JOIN or POD_BOOTSTRAP. */
+/* Queries the pods until pod->action is POD_JOIN, POD_AWAIT_CONSENT or POD_BOOTSTRAP. */
 static enum error pod_query_until_decided(struct pod *pod, struct logger *logger, char text[static ERROR_TEXT_BYTES])
 {
     struct restore_wait wait = {.pod = pod};
@@ -484,9 +537,18 @@ static enum error pod_prepare_restore(struct pod *pod, struct logger *logger, ch
     if (!is_partial && pod->facts.volume != POD_VOLUME_EMPTY) return ERR_OK;
 
     pod->facts.volume = POD_VOLUME_EMPTY;
-    enum error error = pod_query_until_decided(pod, logger, text);
+    enum error error = pod_load_consent_code(pod);
+    if (error != ERR_OK) return error_format(text, error, "%s", disk->error_text);
+    error = pod_query_until_decided(pod, logger, text);
     if (error != ERR_OK) return error;
 
+    if (pod->action == POD_AWAIT_CONSENT) {
+        return error_format(text, ERR_CONFIG,
+                            "nothing was restored: " LOST_DATA_TEXT ", and the source may be left over from an earlier "
+                            "restore. If it is the right one, add \"" POD_CONSENT_ANNOTATION ": %s\" to the chart's "
+                            "podAnnotations; " LOST_DATA_GUIDE,
+                            pod->consent_code);
+    }
     if (pod->action == POD_BOOTSTRAP) {
         error = pod_forget_join(pod);
         if (error == ERR_OK) error = data_dir_begin_restore(pod->config, disk);

@@ -20,6 +20,19 @@
  * One gap remains. A pod that joins after `coracle k8s scale` has ended, and before it is deleted, stays a member. That
  * is the same state as after a plain `kubectl scale` down: it may cost the quorum, and scaling up again heals it.
  *
+ * LOST DATA
+ *
+ * If all volumes are lost, the pods look like those of a new release. What tells the two apart is stored outside the
+ * volumes: the file `had-data`, which `coracle k8s prepare` adds once a pod has been ready. If that file exists, pod 0
+ * neither bootstraps nor restores without the operator's consent. It still joins a member whose volume comes back.
+ *
+ * A setting such as "start empty" would stay in the values, and act again at the next loss. So consent names one empty
+ * volume. Pod 0 draws a random code for it, keeps the code in DATA/consent-code until it is ready, and logs it. The
+ * operator copies the code into the pod's annotation POD_CONSENT_ANNOTATION. The next empty volume has another code.
+ *
+ * The annotation is part of the pod, and not of a ConfigMap, because an upgrade may add it together with a restore.
+ * A ConfigMap would also reach the old pod 0, which has no restore, and would bootstrap an empty cluster.
+ *
  * REMOVED MEMBERS
  *
  * A removed member's pod exists until the StatefulSet shrinks, and must not rejoin meanwhile. It *stands by*: it is
@@ -43,6 +56,7 @@
 #define POD_POLL_INTERVAL_MS 100u
 /* Twice Helm's default timeout for an upgrade. */
 #define POD_REMOVAL_GRACE_S 600
+#define POD_CONSENT_ANNOTATION "coracle/replace-lost-data"
 
 /* ---- the decision ---- */
 
@@ -58,13 +72,16 @@ struct pod_facts {
     enum pod_volume volume;
     bool awaits_deletion;                    /* this very pod was removed, and the StatefulSet is about to shrink */
     bool has_recover_command;                /* `coracle recover` runs in this pod */
+    bool had_data;                           /* a pod of this release has been ready */
+    bool has_consent;                        /* the operator has named this empty volume's code */
     enum peer_query_result pods[VOTERS_MAX]; /* by ordinal, including this pod */
 };
 
 enum pod_action {
     POD_RESUME, /* start with the files as they are */
     POD_JOIN,
-    POD_WAIT, /* pod 0 can't tell yet whether there is a cluster; it joins if it finds one */
+    POD_WAIT,          /* pod 0 can't tell yet whether there is a cluster; it joins if it finds one */
+    POD_AWAIT_CONSENT, /* like POD_WAIT, but all volumes are known to be empty, and the release has had data */
     POD_BOOTSTRAP,
     POD_STAND_BY,
     POD_AWAIT_RECOVERY, /* start with the removed member's files, to respond to `coracle recover` */
@@ -73,7 +90,7 @@ enum pod_action {
 
 struct pod_decision {
     enum pod_action action;
-    const char *reason; /* static; NULL except for POD_WAIT and POD_STAND_BY */
+    const char *reason; /* static; NULL except for POD_WAIT, POD_AWAIT_CONSENT and POD_STAND_BY */
     uint32_t ordinal;   /* the pod that `reason` is about */
 };
 
@@ -103,7 +120,7 @@ enum error pod_prepare(struct pod *pod, struct member_config *member, struct log
    because the action has changed. `secret` and the ports are borrowed until pod_cancel_queries. */
 bool pod_poll(struct pod *pod, const struct member_ports *ports, const struct private_key *secret);
 void pod_cancel_queries(struct pod *pod);
-/* Records that this pod is a member. Call it when the node is ready. A failure is only logged. */
+/* Records that this pod is a member, and voids any consent. Call it when the node is ready. A failure is only logged. */
 void pod_on_ready(struct pod *pod, struct logger *logger);
 /* Returns true if the node that just stopped must be followed by another: pod_poll stopped it, or it was removed. */
 bool pod_continues(struct pod *pod);
@@ -113,7 +130,11 @@ bool pod_continues(struct pod *pod);
 /*
  * Blocks until it is known whether this pod would bootstrap, and stores that in *restores. If so, the volume is marked
  * as having an unfinished restore (data_dir.h), so that no node starts on it until a restore has completed. Errors are
- * ERR_CONFIG and those of pod_prepare, described in `text`. A termination signal exits the process.
+ * ERR_CONFIG, also if consent is missing, and those of pod_prepare, described in `text`. A termination signal exits the
+ * process.
+ *
+ * It doesn't wait for consent: that usually comes with a new pod, and `coracle k8s prepare` never replaces a pod whose
+ * init container runs.
  */
 enum error pod_await_restore(struct pod *pod, struct logger *logger, bool *restores,
                              char text[static ERROR_TEXT_BYTES]);

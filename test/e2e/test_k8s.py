@@ -3,6 +3,7 @@ service. Each pod has its own network and its own hosts file."""
 
 import os
 import re
+import shutil
 import signal
 import time
 import unittest
@@ -11,7 +12,7 @@ from support import cluster as e2e
 from support.archiver import Archiver, next_second
 from support.members import stop_once_it_says
 from support.foreign_files import ForeignFiles
-from support.pods import HOOK_ENVIRONMENT, ID, NAMESPACE, SERVICE, Pods, Release
+from support.pods import HOOK_ENVIRONMENT, ID, NAMESPACE, SERVICE, Pods, Release, consent_code
 
 
 @unittest.skipUnless(e2e.namespaces_work(), "there are no network namespaces")
@@ -150,7 +151,7 @@ class K8sTest(e2e.TestCase):
         pods.publish(0, 1, 2)
         for node in pods.nodes:
             path = node.directory / "podinfo"
-            node.environment = {"NODE_ID": node.name, "CLUSTER_CONFIG_PATH": str(path), "RUNNING_IN_K8S_ENV": "true"}
+            node.environment |= {"NODE_ID": node.name, "CLUSTER_CONFIG_PATH": str(path), "RUNNING_IN_K8S_ENV": "true"}
             node.command = lambda node=node: [*node.prefix, e2e.BINARY, f"--data-dir={node.data_dir}", "--election-timeout=700"]
         pods.start()
         pods.wait_until_writable()
@@ -220,6 +221,74 @@ class ReleaseTest(e2e.TestCase):
         release.assert_live_and_not_ready(0)
         release.publish(0, 1, 2)
         self.assertEqual(release.check(3), cluster_id)
+
+    def started_release(self, size):
+        """Returns a release that has had data."""
+        release = Release(self, size, most=size)
+        release.publish(*range(size))
+        release.create(*range(size))
+        release.check(size)
+        release.record_had_data()
+        return release
+
+    def test_a_release_that_lost_all_volumes_starts_empty_only_with_consent(self):
+        release, codes = self.started_release(2), []
+
+        # At the second loss, the first consent is still there. At the third, only the members' directories are gone.
+        for whole_volumes in True, True, False:
+            release.delete(0, 1, volumes=whole_volumes)
+            for node in () if whole_volumes else release.nodes:
+                shutil.rmtree(node.data)
+            release.create(0, 1)
+            code = release.wait_for_consent_code()
+            self.assertNotIn(code, codes)
+            codes.append(code)
+
+            # An upgrade that consents replaces the pod, so the code must belong to the volume.
+            release.delete(0)
+            release.create(0)
+            self.assertEqual(release.wait_for_consent_code(), code)
+            release.consent(code)
+            release.written.clear()
+            release.check(2)
+
+    def test_a_volume_that_comes_back_needs_no_consent(self):
+        release = self.started_release(1)
+        cluster_id, first = release.check(1), release.nodes[0]
+        release.delete(0)
+        unmounted = first.data_dir.rename(release.directory / "unmounted")
+        release.create(0)
+        release.wait_for_consent_code()
+
+        release.delete(0, volumes=True)
+        unmounted.rename(first.data_dir)
+        release.create(0)
+        self.assertEqual(release.check(1), cluster_id)
+
+    def test_a_forgotten_restore_is_repeated_only_with_consent(self):
+        release, codes = self.started_release(1), []
+        backup = release.directory / "backup"
+        release.succeeds("backup", backup)
+
+        for _ in range(2):
+            release.delete(0, volumes=True)
+            refused = e2e.coracle(*release.restore_command(0, backup), prefix=release.network.prefix(0))
+            self.assertEqual(refused.returncode, 1, refused)
+            self.assertIn("nothing was restored: this release has had data", refused.stderr)
+            self.assertNotIn(consent_code(refused.stderr), codes)
+            codes.append(consent_code(refused.stderr))
+
+            # Without `restore`, the node asks for the same code. A restore that fails doesn't use the consent up.
+            release.create(0)
+            self.assertEqual(release.wait_for_consent_code(), codes[-1])
+            release.delete(0)
+            release.consent(codes[-1])
+            failed = e2e.coracle(*release.restore_command(0, "misspelled"), prefix=release.network.prefix(0))
+            self.assertRegex(failed.stderr, r"(?s)\A(?!.*has had data).*misspelled")
+            self.assertRegex(release.init_container(0, backup), "^restored")
+            release.create(0)
+            del release.written[1:]
+            release.check(1)
 
     def test_the_size_changes_in_both_directions(self):
         most = self.MOST

@@ -19,6 +19,13 @@ HOOK_ENVIRONMENT = {
 }
 
 
+def consent_code(text):
+    """Returns the last code with which this log or message asks for consent."""
+    codes = re.findall(r"coracle/replace-lost-data: (volume-[0-9a-f]{12})\b", text)
+    assert codes, text
+    return codes[-1]
+
+
 class Pods:
     """The pods of a StatefulSet, configured as in the manifest. `most` is the largest size that it may be scaled to."""
 
@@ -45,6 +52,7 @@ class Pods:
                 prefix=self.network.prefix(i),
                 flags=["--election-timeout=700", "--heartbeat=100", f"--cluster-config-path={work_dir}/podinfo", "--join-mode=k8s"],
             )
+            node.environment = {"CORACLE_TRUSTED_NETWORK": "true"}
             self.nodes.append(node)
             test.addCleanup(node.assert_clean)
             test.addCleanup(node.end)
@@ -132,6 +140,22 @@ class Release(Pods):
             new = self.nodes[i].directory / "podinfo/new"
             new.write_text(f"{size}\n")
             new.rename(new.with_name("size"))
+
+    def record_had_data(self):
+        """Does what `coracle k8s prepare` and the kubelet do once a pod is ready."""
+        for node in self.nodes:
+            (node.directory / "podinfo/had-data").write_text("true")
+
+    def consent(self, code):
+        """Sets the annotation coracle/replace-lost-data. It stays, as in forgotten values."""
+        for node in self.nodes:
+            (node.directory / "podinfo/consent").write_text(code)
+
+    def wait_for_consent_code(self):
+        """Waits until pod 0 asks for consent, and returns the code that it names."""
+        self.wait_for_log(0, "this release has had data")
+        self.assert_live_and_not_ready(0)
+        return consent_code(self.nodes[0].log())
 
     def create(self, *pods):
         """Starts new pods on the existing volumes."""

@@ -1,9 +1,12 @@
 /*
- * k8s_prepare.c - `coracle k8s prepare`, which does two things that neither a template nor a StatefulSet can do. It is
+ * k8s_prepare.c - `coracle k8s prepare`, which does three things that neither a template nor a StatefulSet can do. It is
  * the only code that uses Kubernetes' API.
  *
  * It generates passwords. A template that can't read the cluster, as under Argo CD, would invent new ones each time.
  * If a password that is in use has been deleted, the command fails before it writes anything, as Helm does.
+ *
+ * It records that the release has had data, as soon as a pod is ready. The pods mount that record, so they can tell the
+ * loss of all volumes from a first install (node/pod.h).
  *
  * It unblocks a rolling update. Kubernetes replaces one pod and waits until that is ready, which takes a quorum. So an
  * update never repairs a release in which no pod starts. The command deletes a pod if all this has held for a while:
@@ -33,10 +36,14 @@
 #define STUCK_POLLS 5u
 /* Lists the Secrets that have had a password, separated by spaces. */
 #define RECORD_ANNOTATION "coracle/passwords"
+/* Names the ConfigMap that gets the key HAD_DATA_KEY. A release without persistent volumes has none. */
+#define HAD_DATA_VARIABLE "CORACLE_HAD_DATA_CONFIGMAP"
+#define HAD_DATA_KEY "had-data"
 
 struct preparation {
     char *name_space;
-    const char *name; /* of the StatefulSet */
+    const char *name;     /* of the StatefulSet */
+    const char *unmarked; /* the ConfigMap that still lacks HAD_DATA_KEY, or NULL */
     unsigned stuck_polls[VOTERS_MAX];
 
     /* These are valid until the next poll. */
@@ -230,15 +237,55 @@ static bool delete_stuck_pods(struct preparation *preparation, const json_t *sta
     return is_updated;
 }
 
+/* ---- the record that the release has had data ---- */
+
+/* A pod that is being deleted may belong to an earlier release of this name, whose data was deleted on purpose. */
+static bool is_serving(const struct preparation *preparation)
+{
+    for (unsigned i = 0; i < VOTERS_MAX; i++) {
+        const json_t *pod = preparation->pods[i];
+        bool is_deleted = json_object_get(json_object_get(pod, "metadata"), "deletionTimestamp") != NULL;
+        if (!is_deleted && json_get_flag(node_container(pod), "ready")) return true;
+    }
+    return false;
+}
+
+/* Clears preparation->unmarked once the ConfigMap has the key. Returns false after printing an error. */
+static bool record_had_data(struct preparation *preparation)
+{
+    const char *name = preparation->unmarked;
+    const json_t *record;
+    if (name == NULL) return true;
+    if (!call_kubernetes(preparation, "GET", "configmaps", name, NULL, &record)) return false;
+    if (json_object_get(json_object_get(record, "data"), HAD_DATA_KEY) != NULL) preparation->unmarked = NULL;
+    if (preparation->unmarked == NULL || !is_serving(preparation)) return true;
+
+    /* The key has its own manager, so Helm and Argo CD leave it alone. */
+    struct buffer body = {0};
+    json_append_format(&body, "{'apiVersion':'v1','kind':'ConfigMap','metadata':{'name':%s},'data':{%s:'true'}}", name,
+                       HAD_DATA_KEY);
+    char *target = mem_format("%s?fieldManager=coracle-" HAD_DATA_KEY "&force=true", name);
+    bool good = call_kubernetes(preparation, "PATCH", "configmaps", target, buffer_string(&body), &record);
+    if (good) {
+        printf("recorded in the ConfigMap %s that the release has had data\n", name);
+        preparation->unmarked = NULL;
+    }
+    mem_free(target);
+    buffer_free(&body);
+    return good;
+}
+
+/* ---- following the update ---- */
+
 static int follow_update(struct preparation *preparation)
 {
     for (;; sleep(POLL_INTERVAL_S)) {
         const json_t *stateful_set;
         arena_reset(&preparation->arena);
         if (!call_kubernetes(preparation, "GET", "statefulsets", preparation->name, NULL, &stateful_set) ||
-            !fetch_pods(preparation))
+            !fetch_pods(preparation) || !record_had_data(preparation))
             return CLI_UNAVAILABLE;
-        if (delete_stuck_pods(preparation, stateful_set)) break;
+        if (delete_stuck_pods(preparation, stateful_set) && preparation->unmarked == NULL) break;
         fflush(stdout);
     }
     puts("no pod is outdated");
@@ -417,7 +464,9 @@ int k8s_prepare_command(int argument_count, char **arguments)
             "and fails if a password in use was deleted.\n\n"
             "Then it follows the update of the StatefulSet in CORACLE_STATEFULSET, until no pod is outdated.\n"
             "While no pod is ready, the command deletes outdated pods that can't start. It never deletes a pod\n"
-            "that is running with its data, or a pod whose data would be lost.\n",
+            "that is running with its data, or a pod whose data would be lost.\n\n"
+            "If " HAD_DATA_VARIABLE " names a ConfigMap, the command also waits until a pod is ready,\n"
+            "and records there that the release has had data.\n",
         .examples = "  coracle k8s prepare\n",
         OPTION_ROWS(rows),
     };
@@ -431,7 +480,8 @@ int k8s_prepare_command(int argument_count, char **arguments)
     if (libcurl_load(text) != ERR_OK) return cli_fail(CLI_FAILED, "%s", text);
 
     struct preparation preparation = {.name_space = mem_format("%.*s", (int)(slash - stateful_set), stateful_set),
-                                      .name = slash + 1};
+                                      .name = slash + 1,
+                                      .unmarked = getenv(HAD_DATA_VARIABLE)};
     int exit_code = generate_secrets(&preparation, secrets);
     if (exit_code == CLI_OK && !is_secrets_only) exit_code = follow_update(&preparation);
     arena_free(&preparation.arena);

@@ -46,6 +46,21 @@ TEST(test_pod_0_bootstraps_only_if_no_pod_can_have_data)
     }
 }
 
+TEST(test_after_a_loss_of_all_data_only_consent_lets_pod_0_bootstrap)
+{
+    struct pod_facts fresh = {.size = 3, .volume = POD_VOLUME_EMPTY};
+    do {
+        struct pod_facts lost = fresh;
+        lost.had_data = true;
+        enum pod_action action = pod_decide(&fresh).action;
+        assert_int_equal(pod_decide(&lost).action, action == POD_BOOTSTRAP ? POD_AWAIT_CONSENT : action);
+
+        /* Consent gives up only data that is gone. It doesn't overrule a pod that has data, or may have some. */
+        lost.has_consent = true;
+        assert_int_equal(pod_decide(&lost).action, action);
+    } while (next_results(&fresh));
+}
+
 static void check_volumes(struct pod_facts facts)
 {
     bool is_included = facts.ordinal < facts.size;
@@ -91,6 +106,9 @@ TEST(test_every_other_pod_resumes_joins_or_stands_by)
             for (uint32_t n = 0; n < RESULT_COUNT * RESULT_COUNT * VOTERS_MAX; n++) {
                 for (uint32_t i = 0; i < VOTERS_MAX; i++) facts.pods[i] = (enum peer_query_result)(n % RESULT_COUNT);
                 facts.pods[n / RESULT_COUNT / RESULT_COUNT] = (enum peer_query_result)(n / RESULT_COUNT % RESULT_COUNT);
+                facts.had_data = false;
+                check_volumes(facts);
+                facts.had_data = true;
                 check_volumes(facts);
             }
         }

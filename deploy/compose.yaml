@@ -1,5 +1,6 @@
 # Three nodes on one machine: docker compose -f deploy/compose.yaml up --build
 # The nodes listen on 127.0.0.1:7777, :7778 and :7779. Use this for tests only: if the machine fails, all nodes fail.
+# They serve without TLS and passwords (CORACLE_TRUSTED_NETWORK), so publish their ports to no other address.
 name: coracle
 
 x-node: &node
@@ -41,6 +42,7 @@ services:
       dockerfile: deploy/Dockerfile
     environment:
       NODE_ID: node-1
+      CORACLE_TRUSTED_NETWORK: "true"
     ports: ["127.0.0.1:7777:7777"]
     volumes:
       - ./cluster.json:/etc/coracle/cluster.json:ro
@@ -50,6 +52,7 @@ services:
     <<: *node
     environment:
       NODE_ID: node-2
+      CORACLE_TRUSTED_NETWORK: "true"
     ports: ["127.0.0.1:7778:7777"]
     volumes:
       - ./cluster.json:/etc/coracle/cluster.json:ro
@@ -59,6 +62,7 @@ services:
     <<: *node
     environment:
       NODE_ID: node-3
+      CORACLE_TRUSTED_NETWORK: "true"
     ports: ["127.0.0.1:7779:7777"]
     volumes:
       - ./cluster.json:/etc/coracle/cluster.json:ro

@@ -99,7 +99,7 @@ class ComposeTest(e2e.TestCase):
         self.assertEqual(len(services), 3)
         known, data, outside = flags_of_help(), set(), set()
         for name, service in services.items():
-            self.assertEqual(service["environment"], {"NODE_ID": name})
+            self.assertEqual(service["environment"], {"NODE_ID": name, "CORACLE_TRUSTED_NETWORK": "true"})
             self.assertEqual(service["command"][0], "serve")
             flags = flags_in(service["command"])
             self.assertLessEqual(set(flags), known)
@@ -133,10 +133,11 @@ class ComposeTest(e2e.TestCase):
         self.assertEqual(result.returncode, 0, result)
 
     def test_the_program_accepts_the_cluster_file(self):
+        (document,) = read_yaml(DEPLOY / "compose.yaml")
         with tempfile.TemporaryDirectory() as directory:
             for member in json.loads((DEPLOY / "cluster.json").read_text()):
-                arguments = [f"--id={member['node_id']}", f"--cluster-config-path={DEPLOY}/cluster.json", f"--data-dir={directory}/data"]
-                result = e2e.coracle("serve", *arguments, "--check", cwd=directory)
+                arguments = [f"--cluster-config-path={DEPLOY}/cluster.json", f"--data-dir={directory}/data"]
+                result = e2e.coracle("serve", *arguments, "--check", environment=document["services"][member["node_id"]]["environment"], cwd=directory)
                 self.assertEqual(result.returncode, 0, result)
 
 

@@ -10,6 +10,7 @@ import json
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import tempfile
 import unittest
@@ -61,6 +62,15 @@ class ImageTest(e2e.TestCase):
     def test_default_command(self):
         self.assertIn("Usage: coracle COMMAND", Container(self).output())
 
+    def test_a_node_isn_t_open_unasked(self):
+        """This is the page's `docker run`, without the word about the network."""
+        words = shlex.split(Page(self, "start/containers").block("docker run"))
+        command = [word for word in words[words.index("serve") :] if word != "--trusted-network"]
+        mounts = {"/var/lib/coracle": self.volume("/var/lib/coracle")}
+        node = Container(self, "coracle", *command, mounts=mounts, namespace=self.network(1).names[0])
+        self.assertEqual(node.process.wait(e2e.WAIT_S), 2, node.log())
+        self.assertRegex(node.log(), "--trusted-network|CORACLE_TRUSTED_NETWORK")
+
     def test_the_archives_are_also_in_dockers_format(self):
         """For docker-archive, skopeo reads manifest.json, as `docker load` does. A copy verifies the layer."""
         for archive in self.archive, self.etcd_archive:
@@ -100,6 +110,7 @@ class ImageTest(e2e.TestCase):
         api, rpc = e2e.free_ports(2)
         data, endpoints = self.volume("/var/lib/coracle"), f"--endpoints=127.0.0.1:{api}"
         flags = ["--id=node", "--data-dir=/var/lib/coracle/data", "--listen-host=127.0.0.1", f"--api-port={api}", f"--rpc-port={rpc}"]
+        Container(self, "coracle", "serve", "--init", *flags, mounts={"/var/lib/coracle": data}).output()
         node = Container(self, "coracle", "serve", *flags, mounts={"/var/lib/coracle": data})
         self.wait_for_output(node, "", "coracle", "put", "boat", "wicker", endpoints)
         self.assertEqual((data / "data").stat().st_uid, 10001)

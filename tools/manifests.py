@@ -16,12 +16,12 @@ NOTICE = "# Generated from deploy/helm/coracle by `./dev generate`. deploy/READM
 
 
 def manifests():
-    """Returns {path: text}. The manifests name no namespace, have no trace of Helm, and expect the Secret `coracle` to exist."""
-    values = "auth.existingSecret=coracle,clusterSecret.existingSecret=coracle"
+    """Returns {path: text}. The manifests name no namespace, have no trace of Helm, and expect the Secrets `coracle` and `coracle-tls` to exist."""
+    values = "auth.existingSecret=coracle,clusterSecret.existingSecret=coracle,tls.enabled=true,tls.existingSecret=coracle-tls"
     command = ["helm", "template", "coracle", CHART, "--namespace=placeholder", "--kube-version=1.30.0", "--no-hooks", f"--set={values}"]
     text = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
     text = re.sub(r'^ *(namespace: "placeholder"|helm\.sh/chart: .*|app\.kubernetes\.io/managed-by: Helm|)\n', "", text, flags=re.M)
-    text = text.replace(".placeholder.svc", "").replace("  annotations:\n    helm.sh/resource-policy: keep\n", "")
+    text = re.sub(r"^  annotations:\n(    argocd\..*\n)*    helm\.sh/resource-policy: keep\n", "", text.replace(".placeholder.svc", ""), flags=re.M)
     documents = {}
     for name, document in re.findall(r"^# Source: coracle/templates/(\S+)\n(.*?)(?=^---$|\Z)", text, re.M | re.S):
         if not name.startswith(("hook-", "job-")):

@@ -11,3 +11,14 @@ metadata:
     app.kubernetes.io/version: 0.11.0
 data:
   size: "3"
+---
+# Gets the key `had-data` once a pod has been ready. From then on, empty volumes start no new cluster unasked.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: coracle-had-data
+  labels:
+    app.kubernetes.io/component: member
+    app.kubernetes.io/instance: coracle
+    app.kubernetes.io/name: coracle
+    app.kubernetes.io/version: 0.11.0

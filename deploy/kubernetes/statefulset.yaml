@@ -91,6 +91,8 @@ spec:
             - --log-level=info
             - --log-format=json
             - --root-password-file=/etc/coracle/root-password
+            - --cert-file=/etc/coracle/tls.crt
+            - --key-file=/etc/coracle/tls.key
           env:
             - name: POD_NAME
               valueFrom:
@@ -104,11 +106,13 @@ spec:
               value: $(POD_NAMESPACE)/coracle
             # With these, `kubectl exec` runs commands as root.
             - name: CORACLE_ENDPOINTS
-              value: http://127.0.0.1:2379
+              value: https://$(POD_NAME).coracle-peers.$(POD_NAMESPACE).svc:2379
             - name: CORACLE_USER
               value: root
             - name: CORACLE_PASSWORD_FILE
               value: /etc/coracle/root-password
+            - name: CORACLE_CACERT
+              value: /etc/coracle/ca.crt
             # etcdctl has its own variables, and can't read a password from a file.
             - name: ROOT_PASSWORD
               valueFrom:
@@ -119,6 +123,8 @@ spec:
               value: root:$(ROOT_PASSWORD)
             - name: ETCDCTL_ENDPOINTS
               value: $(CORACLE_ENDPOINTS)
+            - name: ETCDCTL_CACERT
+              value: $(CORACLE_CACERT)
           ports:
             - name: client
               containerPort: 2379
@@ -184,8 +190,17 @@ spec:
                     - path: pod-uid
                       fieldRef:
                         fieldPath: metadata.uid
+                    - path: consent
+                      fieldRef:
+                        fieldPath: metadata.annotations['coracle/replace-lost-data']
               - configMap:
                   name: coracle
+              - configMap:
+                  name: coracle-had-data
+                  optional: true
+                  items:
+                    - key: had-data
+                      path: had-data
         # The files belong to root and to the group fsGroup.
         - name: secrets
           projected:
@@ -201,6 +216,21 @@ spec:
                   items:
                     - key: "root-password"
                       path: root-password
+              - secret:
+                  name: "coracle-tls"
+                  items:
+                    - key: "ca.crt"
+                      path: ca.crt
+              - secret:
+                  name: "coracle-tls"
+                  items:
+                    - key: "tls.crt"
+                      path: tls.crt
+              - secret:
+                  name: "coracle-tls"
+                  items:
+                    - key: "tls.key"
+                      path: tls.key
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

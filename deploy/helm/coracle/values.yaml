@@ -41,6 +41,9 @@ commonAnnotations: {}
 # -- The cluster's DNS domain, for the names in cert-manager's certificate and in the release's notes.
 clusterDomain: cluster.local
 
+# -- Lets the members serve clients without TLS, or without credentials. It switches nothing off. Without it, the chart needs `tls.enabled`, and `auth.enabled` or `tls.clientCertAuth`.
+trustedNetwork: false
+
 auth:
   # -- Clients must log in, and no data is served before authentication is on.
   enabled: true
@@ -129,7 +132,7 @@ extraVolumes: []
 extraVolumeMounts: []
 # -- Labels for the members' pods.
 podLabels: {}
-# -- Annotations for the members' pods.
+# -- Annotations for the members' pods. `coracle/replace-lost-data` lets a release that has lost all its volumes start again.
 podAnnotations: {}
 
 # -- `soft` prefers a machine for each member, `hard` requires it, and `none` adds no rule.
@@ -176,7 +179,7 @@ serviceAccount:
   annotations: {}
 
 rbac:
-  # -- Runs the Job that replaces outdated pods that can't start, and generates passwords under Argo CD. Its Role names only this release's objects.
+  # -- Runs the Job that records that the release has had data, replaces outdated pods that can't start, and generates passwords under Argo CD. Its Role names only this release's objects.
   create: true
 
 service:
@@ -271,7 +274,6 @@ archive:
       cpu: 20m
       memory: 128Mi
 
-# Remove this block once the cluster runs. Otherwise pod 0 restores again if all members ever lose their volumes.
 restore:
   # -- What a new cluster starts from: `s3://BUCKET/PREFIX`, or the path of an archive, a backup or etcd's snapshot within `existingClaim`.
   from: ""

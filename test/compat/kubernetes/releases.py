@@ -13,6 +13,7 @@ import time
 
 from real_cluster import WAIT_S, api, items
 from support import cluster as e2e
+from support.pods import consent_code
 
 CHART = e2e.REPOSITORY / "deploy/helm/coracle"
 CLIENT_PORT = 2379
@@ -149,10 +150,10 @@ class Terminal:
 
 
 class Release:
-    """The name must contain "coracle", so that the chart names its objects after the release alone."""
+    """The name must contain "coracle", so that the chart names its objects after the release alone. Without `tls`, it trusts the network."""
 
     def __init__(self, namespace, name, **values):
-        self.namespace, self.name, self.values = namespace, name, values
+        self.namespace, self.name, self.values = namespace, name, {"trustedNetwork": "tls" not in values, **values}
         self.chart = CHART
         self.tls = None  # for clients: an ssl.SSLContext, or None
         self.root = self.cluster_id = None  # these are learned once, and must never change
@@ -224,6 +225,21 @@ class Release:
     def lose_volume(self, ordinal):
         claim, pod = f"data-{self.name}-{ordinal}", f"{self.name}-{ordinal}"
         self.namespace.kubectl("delete", f"persistentvolumeclaim/{claim}", f"pod/{pod}")
+
+    def lose_all_volumes(self):
+        claims = [f"persistentvolumeclaim/data-{name}" for name in self.pods()]
+        self.namespace.kubectl("delete", *claims, "--wait=false")
+        self.delete_pods()
+        self.cluster_id = None
+
+    def wait_for_consent_code(self, container="coracle"):
+        """Waits until pod 0 says that the release has lost its data, and returns the code that it names."""
+        code = eventually(lambda: consent_code(self.namespace.kubectl("logs", f"{self.name}-0", f"--container={container}")))
+        assert not any(map(is_ready, self.pods().values()))
+        return code
+
+    def wait_for_record(self):
+        e2e.wait_until(lambda: self.namespace.get(f"configmaps/{self.name}-had-data").get("data"), "the record that the release has had data", interval=0.5)
 
     def settle(self, replicas=None):
         """Waits until exactly these pods are ready, and each of them sees exactly these voters. Returns their views of the cluster."""

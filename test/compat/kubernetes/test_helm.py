@@ -160,7 +160,7 @@ class LifeTest(HelmTest):
             self.assertFalse(succeeded, output)
             self.assertRegex(output, "authentication|password")
 
-        serve = "coracle", "serve", "--data-dir=/data/data", f"--join={self.release.host(0)}:2380"
+        serve = "coracle", "serve", "--trusted-network", "--data-dir=/data/data", f"--join={self.release.host(0)}:2380"
         self.namespace.start_pod("no-secret", image_name(), *serve, "--id=intruder")
         self.namespace.start_pod("wrong-secret", image_name(), *serve, "--id=coracle-2", "--cluster-secret-file=/files/secret", files={"secret": "x" * 32})
         for name, rejection in ("no-secret", "the cluster rejected this node"), ("wrong-secret", "its cluster secret is different"):
@@ -331,13 +331,18 @@ class OtherValuesTest(OwnReleasesTest):
         writer.verify("volume 0 lost while no other pod ran")
 
     def test_plain_manifests(self):
-        release = Release(self.namespace, "coracle")
-        release.root = "root:by hand"
-        self.namespace.create("secrets", "coracle", stringData={"cluster-secret": os.urandom(32).hex(), "root-password": "by hand"})
+        page, terminal = Page(None, "reference/chart"), Terminal(self.namespace, self.directory())
         manifests = "---\n".join(path.read_text() for path in sorted(e2e.REPOSITORY.glob("deploy/kubernetes/*.yaml")))
         manifests = re.sub(r"(?m)(^ +image:) .*", rf"\1 {image_name()}", manifests)
-        self.namespace.kubectl("apply", "--filename=-", stdin=manifests)
+        (terminal.directory / "manifests.yaml").write_text(manifests)
+        terminal.paste(page.block("kubectl apply").replace("deploy/kubernetes/", "manifests.yaml").replace("=default\n", f"={self.namespace.name}\n"))
+
+        release = Release(self.namespace, "coracle")
+        release.root, release.tls = f"root:{release.secret('root-password')}", self.context(terminal.directory / "tls.crt")
+        release.tls.check_hostname = False
         writer = self.start_writer(release, "plain manifests", user=release.root)
+        self.assert_etcdctl_reads(writer)
+        eventually(lambda: self.assertIn("All 3 members serve", release.coracle("doctor").stdout))
         release.lose_volume(0)
         writer.verify("volume 0 lost")
 
@@ -345,6 +350,12 @@ class OtherValuesTest(OwnReleasesTest):
         self.assertEqual(done.returncode, 0, done.stderr)
         self.namespace.kubectl("apply", "--filename=-", stdin=manifests.replace("replicas: 3", "replicas: 1").replace('size: "3"', 'size: "1"'))
         writer.verify("scaled to 1 by hand", replicas=1)
+        writer.stop()
+
+        release.values["replicaCount"] = 1
+        release.lose_all_volumes()
+        self.namespace.kubectl("annotate", "pod/coracle-0", f"coracle/replace-lost-data={release.wait_for_consent_code()}")
+        self.start_writer(release, "started empty by hand", user=release.root)
 
     def test_switching_authentication_and_tls(self):
         def anonymous_status():
@@ -359,7 +370,7 @@ class OtherValuesTest(OwnReleasesTest):
         writer.stop()
 
         directory = self.create_certificate()
-        release.upgrade(tls={"enabled": True, "existingSecret": "certificate", "clientCertAuth": True})
+        release.upgrade(tls={"enabled": True, "existingSecret": "certificate", "clientCertAuth": True}, trustedNetwork=False)
         release.tls = self.tls_context(directory)
         self.assertRaises(e2e.Unavailable, release.request, "GET", "/v1/data")
         release.tls.load_cert_chain(directory / "old.crt", directory / "old.key")
@@ -417,12 +428,18 @@ class OtherValuesTest(OwnReleasesTest):
         self.wait_until_archived(self.namespace.volume("old-coracle-archive") / "archive", max(revision for _, revision in writer.acknowledged.values()))
         old.helm("uninstall", "--wait")
 
-        restore = {"existingClaim": "old-coracle-archive", "from": "archive"}
-        release, writer = self.install(auth=auth, restore=restore, acknowledged=writer.acknowledged)
+        restore, archived = {"existingClaim": "old-coracle-archive", "from": "archive"}, writer.acknowledged
+        release, writer = self.install(auth=auth, restore=restore, acknowledged=archived)
         release.lose_volume(0)
         writer.verify("volume 0 lost after the restore")
         release.delete_pods()
         writer.verify("all pods deleted after the restore")
+        writer.stop()
+
+        # The value `restore` is still there when all volumes are lost. It acts again only when it is asked to.
+        release.lose_all_volumes()
+        release.upgrade(podAnnotations={"coracle/replace-lost-data": release.wait_for_consent_code("restore")})
+        self.start_writer(release, "a second restore of the same archive", archived)
 
     def follow_the_install_guide(self, terminal):
         page, release = Page(self, "guides/kubernetes"), Release(self.namespace, "coracle")
@@ -449,6 +466,8 @@ class OtherValuesTest(OwnReleasesTest):
 
     def test_install_and_restore_from_s3_by_the_guides(self):
         page, terminal = Page(self, "guides/kubernetes-restore"), Terminal(self.namespace, self.directory())
+        for containing in "grep replace-lost-data", "podAnnotations":  # test_all_volumes_lost runs these
+            page.block(containing)
         server = s3_servers.Server(self, flags=[f"--port={NODE_IP}:{S3_PORT}"])
         terminal.environment.update(AWS_ACCESS_KEY_ID=s3_servers.KEY_ID, AWS_SECRET_ACCESS_KEY=s3_servers.SECRET)
         paste = lambda containing: terminal.paste(page.block(containing).replace("https://s3.example.org", f"http://{NODE_IP}:{S3_PORT}"))
@@ -592,6 +611,17 @@ class GitOpsTest(OwnReleasesTest):
         release.delete_pods()
         writer.verify("a new password for the deleted Secret")
 
+    def test_a_sync_starts_empty_only_with_consent(self):
+        release = Release(self.namespace, "coracle", image=images[e2e.BINARY], replicaCount=1, users=[APP])
+        argo = ArgoCd(release)
+        argo.sync()
+        release.root = f"root:{release.secret('root-password')}"
+        argo.sync()
+        release.lose_all_volumes()
+        release.values["podAnnotations"] = {"coracle/replace-lost-data": release.wait_for_consent_code()}
+        argo.sync()
+        self.start_writer(release, "a sync that consents")
+
     def test_syncs_with_deleted_secrets_while_no_pod_runs(self):
         release = Release(self.namespace, "coracle", image=images[e2e.BINARY], replicaCount=1, users=[GENERATED_APP])
         argo = ArgoCd(release)
@@ -651,6 +681,7 @@ class GitOpsTest(OwnReleasesTest):
         (parent / "templates/shop.yaml").write_text(json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "shop"}, "spec": pod}, indent=1))
 
         values = {"etcd": {"image": {**images[e2e.BINARY], "repository": "absent.example.org/coracle"}, "replicaCount": 1, "users": [APP]}}
+        values["etcd"]["trustedNetwork"] = True
         flags = f"--namespace={self.namespace.name}", "--wait", "--wait-for-jobs", "--values=-"
         run("helm", "install", name, parent, *flags, stdin=json.dumps({**values, "global": {"imageRegistry": "localhost"}}))
         release.root = f"root:{release.secret('root-password')}"
@@ -670,6 +701,7 @@ class BaselineTest(OwnReleasesTest):
         run("tar", "-xf", directory / "chart.tar", "-C", directory)
         release = Release(self.namespace, "coracle", image=images[baseline.binary()], users=[GENERATED_APP], ignoreGlobal=["storageClass"], **values)
         release.values["global"], release.chart = {"storageClass": "ignored"}, directory / "deploy/helm/coracle"
+        del release.values["trustedNetwork"]
         return release
 
     def assert_upgrades(self, release, upgrade):
@@ -678,7 +710,16 @@ class BaselineTest(OwnReleasesTest):
         writer = self.start_writer(release, f"install of {baseline.release()}", user=f"app:{self.app_password()}")
         before = self.secrets()
         release.chart, release.values["image"] = CHART, images[e2e.BINARY]
+
+        # Without the changelog's step, nothing changes.
+        state = lambda: self.namespace.kubectl("get", "statefulsets,configmaps,secrets", "--output=jsonpath={..metadata.resourceVersion}")
+        unchanged = state()
+        self.assertRaisesRegex(AssertionError, "tls.enabled=true.*trustedNetwork=true", upgrade)
+        self.assertEqual(state(), unchanged)
+
+        release.values["trustedNetwork"] = True
         upgrade()
+        release.wait_for_record()
         self.assertLess(writer.longest_gap_s, 10)
         self.assertEqual({view["version"] for view in writer.verify(f"upgrade from {baseline.release()}").values()}, {version(e2e.BINARY)})
         self.assertEqual(self.secrets(), before)
@@ -692,7 +733,10 @@ class BaselineTest(OwnReleasesTest):
         release.helm("rollback", "--wait")
         self.assertEqual({view["version"] for view in writer.verify("rollback").values()}, {version(baseline.binary())})
 
-        release.upgrade()
+        # These values lack the defaults of the new chart.
+        reuse = "upgrade", CHART, "--reuse-values", "--wait", f"--set-string=image.tag={images[e2e.BINARY]['tag']}"
+        self.assertRaisesRegex(AssertionError, "trustedNetwork=true", release.helm, *reuse)
+        release.helm(*reuse, "--set=trustedNetwork=true")
         self.assertEqual({view["cluster_release"] for view in writer.verify("second upgrade").values()}, {baseline.release()})
         eventually(lambda: self.assertEqual(release.coracle("upgrade", "finish").returncode, 0))
         self.assertNotIn(baseline.release(), {view["cluster_release"] for view in writer.verify("finished upgrade").values()})
@@ -716,6 +760,7 @@ class RepairTest(OwnReleasesTest):
         release = self.install_broken(image={**images[e2e.BINARY], "tag": "misspelled"})
         release.upgrade(image=images[e2e.BINARY])
         self.start_writer(release, "the image is corrected", user=release.root)
+        release.wait_for_record()
 
     def test_too_little_memory(self):
         release, writer = self.install()
@@ -796,6 +841,34 @@ class DisasterTest(OwnReleasesTest):
         eventually(recover)
         self.start_writer(release, "two volumes lost", writer.acknowledged)
         self.assertNotIn("systemctl", self.namespace.logs("coracle"))
+
+    def test_all_volumes_lost(self):
+        page, terminal = Page(None, "guides/kubernetes-restore"), Terminal(self.namespace, self.directory())
+        release, writer = self.install()
+        (terminal.directory / "coracle.yaml").write_text("".join(f"{name}: {json.dumps(value)}\n" for name, value in release.values.items()))
+        release.wait_for_record()
+        writer.stop()
+
+        # No Helm command runs between the install and the loss.
+        release.lose_all_volumes()
+        terminal.environment["code"] = first_code = release.wait_for_consent_code()
+        self.assertIn(first_code, terminal.paste(page.block("grep replace-lost-data")))
+        terminal.paste(page.block("podAnnotations"))
+        self.start_writer(release, "started empty").stop()
+        self.assertNotIn(min(writer.acknowledged), release.read_all(release.service_ip()))
+
+        # The consent stays in the values. It doesn't hold for the next loss, here between an uninstall and an install.
+        release.values["podAnnotations"] = {"coracle/replace-lost-data": first_code}
+        release.helm("uninstall", "--wait")
+        self.namespace.kubectl("delete", "pvc", "--all")
+        release.helm("install", CHART, "--no-hooks", "--values=-", stdin=json.dumps(release.values))
+        self.assertNotEqual(release.wait_for_consent_code(), first_code)
+
+        terminal.paste(Page(None, "reference/chart").block("helm uninstall"))
+        release.root = release.cluster_id = None
+        release.install()
+        self.start_writer(release, "deleted for good, and installed again")
+        release.wait_for_record()
 
     def copy_volume(self, original, copy):
         """Copies the files of pod 0 while it runs. The copy's other pods start empty."""

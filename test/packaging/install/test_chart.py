@@ -44,6 +44,7 @@ RELEASES = {
     "gitops": {
         **OWN_SECRETS,
         "users": [{**APP, "name": "App_1", "existingSecret": "own-app", "existingSecretKey": "pw"}],
+        "trustedNetwork": False,
         "tls": {"enabled": True, "existingSecret": "own-tls", "clientCertAuth": True},
         "archive": {"enabled": True, "url": "s3://b/new", "s3": S3, "keySecret": "own-key", "serviceAccount": {"annotations": {"role": "r"}}},
         "restore": {"from": "s3://b/old", "s3": S3, "keySecret": "own-key", "time": "2026-12-24T14:02:00Z", "withoutUsers": True},
@@ -56,6 +57,7 @@ RELEASES = {
     "everything": {
         "users": [APP, {**APP, "name": "other", "password": "given"}],
         "quotas": [{"prefix": "/app/", "bytes": "2Gi", "keys": 10_000_000}],
+        "trustedNetwork": False,
         "tls": {"enabled": True, "certManager": {"enabled": True}},
         "archive": {"enabled": True, "extraArgs": ["--new-timeline=2"]},
         "restore": {"from": "last.db", "existingClaim": "own-snapshot", "keepRevisions": True},
@@ -80,7 +82,9 @@ def parse_yaml(text):
     return [document for document in json.loads(output) if document]
 
 
-def helm(*arguments, values):
+def helm(*arguments, values, is_complete=False):
+    """Unless the values are complete, they are added to the least that the chart accepts."""
+    values = values if is_complete else {"trustedNetwork": True, **values}
     return subprocess.run(["helm", *arguments, "--values=-"], input=json.dumps(values), capture_output=True, text=True)
 
 
@@ -154,7 +158,7 @@ def secrets(objects):
 
 
 def examples():
-    """Returns the chart's values that the manual shows as YAML. Those within commands are run on a cluster."""
+    """Returns the chart's values that the manual shows as YAML. Those within commands are run on a cluster. The last two are complete."""
     manual = "".join(page.read_text() for page in sorted(REPOSITORY.glob("docs/*/*.md")))
     blocks = re.findall(r"```yaml\n# Coracle's values\n(.*?)```", manual, re.S)
     gitops = "---\n".join(re.findall(r"```yaml\n(apiVersion: .*?)```", (REPOSITORY / "docs/guides/kubernetes-gitops.md").read_text(), re.S))
@@ -172,15 +176,15 @@ class FilesTest(e2e.TestCase):
         paths = {*expected, *REPOSITORY.glob("deploy/kubernetes/*")}
         self.assertEqual([path for path in paths if not path.exists() or path.read_text() != expected.get(path)], [], "run ./dev generate")
 
-    def test_the_plain_manifests_need_only_the_documented_secret(self):
+    def test_the_plain_manifests_need_only_the_documented_secrets(self):
         text = "---\n".join(path.read_text() for path in REPOSITORY.glob("deploy/kubernetes/*"))
         objects = {(found["kind"], found["metadata"]["name"]): found for found in parse_yaml(text)}
         self.assertEqual({kind for kind, _ in objects}, {"ConfigMap", "PodDisruptionBudget", "Service", "ServiceAccount", "StatefulSet"})
-        self.assertNotRegex(text, r"placeholder|Helm|helm\.sh")
+        self.assertNotRegex(text, r"placeholder|Helm|helm\.sh|argocd|TRUSTED_NETWORK")
         (pod,) = pods(objects).values()
         sources = [source["secret"] for source in mounted_files(objects, pod, *containers(pod)).values() if "secret" in source]
-        (command,) = re.findall(r"kubectl create secret generic coracle (?:.*\\\n)*.*", (REPOSITORY / "docs/reference/chart.md").read_text())
-        documented = {("coracle", key) for key in re.findall(r"--from-literal=([a-z-]+)=", command)}
+        commands = re.findall(r"kubectl create secret generic (\S+) ((?:.*\\\n)*.*)", Page(None, "reference/chart").block("kubectl apply"))
+        documented = {(name, key) for name, flags in commands for key in re.findall(r"--from-(?:literal|file)=([a-z.-]+)", flags)}
         self.assertEqual({(source["name"], source["items"][0]["key"]) for source in sources}, documented)
 
     def test_each_value_is_in_the_table(self):
@@ -198,8 +202,12 @@ class FilesTest(e2e.TestCase):
     def test_the_examples_of_the_docs_are_accepted(self):
         self.assertGreater(len(all_values := examples()), 4)
         for values in all_values:
-            result = helm("template", CHART, values=values)
+            result = helm("template", CHART, values=values, is_complete=values in all_values[-2:] or "tls" in values)
             self.assertEqual(result.returncode, 0, (values, result.stderr))
+
+    def test_the_command_of_the_chart_s_readme_is_accepted(self):
+        (command,) = re.findall(r"(?m)^helm install (.*) --wait$", (CHART / "README.md").read_text())
+        e2e.run("env", "-C", REPOSITORY, "helm", "template", *command.split())
 
     def test_the_version_is_the_project_s(self):
         (chart,) = parse_yaml((CHART / "Chart.yaml").read_text())
@@ -208,6 +216,28 @@ class FilesTest(e2e.TestCase):
 
 
 class ValuesTest(e2e.TestCase):
+    def test_it_needs_tls_and_credentials_or_a_trusted_network(self):
+        tls, no_auth = {"enabled": True, "existingSecret": "own-tls"}, {"auth": {"enabled": False}}
+        for values, missing in [
+            ({}, ["tls.enabled=true"]),
+            ({"trustedNetwork": None}, ["tls.enabled=true"]),  # as after --reuse-values from a chart without this value
+            (no_auth, ["tls.enabled=true", "auth.enabled=true"]),
+            ({**no_auth, "tls": tls}, ["auth.enabled=true"]),
+            ({"tls": tls}, []),
+            ({**no_auth, "tls": {**tls, "clientCertAuth": True}}, []),
+        ]:
+            result = helm("template", CHART, values=values, is_complete=True)
+            self.assertEqual(result.returncode != 0, bool(missing), result)
+            self.assertEqual(re.findall(r"(?:tls|auth)\.enabled=true", result.stderr), missing)
+            self.assertEqual("trustedNetwork=true" in result.stderr, bool(missing))
+            self.assertNotIn("TRUSTED_NETWORK", result.stdout)
+
+    def test_a_trusted_network_only_adds_a_variable(self):
+        """The previous release would reject a flag."""
+        closed, trusted = (pods(render({**RELEASES["gitops"], "trustedNetwork": value}))["coracle"] for value in (False, True))
+        trusted["spec"]["containers"][0]["env"].remove({"name": "CORACLE_TRUSTED_NETWORK", "value": "true"})
+        self.assertEqual(trusted, closed)
+
     def test_only_the_service_for_clients_prefers_a_zone(self):
         self.assertEqual(release("everything")["Service", "coracle"]["spec"]["trafficDistribution"], "PreferClose")
         self.assertNotIn("trafficDistribution", release("everything")["Service", "coracle-peers"]["spec"])
@@ -233,6 +263,7 @@ class ValuesTest(e2e.TestCase):
             ({"replicaCount": 8}, "replicaCount"),
             ({"auth": {"rbac": {"create": False}}}, "rbac"),  # Bitnami's
             ({"auth": {"enabled": "false"}}, "enabled"),
+            ({"trustedNetwork": "false"}, "trustedNetwork"),
             ({"auth": {"rootPassword": "x" * 73}}, "rootPassword"),
             ({"auth": {"rootPassword": "x", "existingSecret": "own"}}, "either auth.rootPassword or"),
             ({"fullnameOverride": "mine", "auth": {"existingSecret": "mine"}}, "is this release's own"),
@@ -395,12 +426,34 @@ class PodsTest(e2e.TestCase):
 
     def test_the_role_names_only_the_release_s_objects(self):
         def allowed(name):
-            return {rule["resources"][0]: rule["resourceNames"] for rule in release(name)["Role", "coracle-prepare"]["rules"]}
+            rules = release(name)["Role", "coracle-prepare"]["rules"]
+            return {f"{resource}/{name}" for rule in rules for resource in rule["resources"] for name in rule["resourceNames"]}
 
-        workloads = {"statefulsets": ["coracle"], "pods": [f"coracle-{i}" for i in range(7)]}
-        history = {"configmaps": ["coracle-provision"], "persistentvolumeclaims": ["data-coracle-0"]}
-        self.assertEqual(allowed("gitops"), workloads)
-        self.assertEqual(allowed("everything"), {**workloads, **history, "secrets": ["coracle", "coracle-user-app"]})
+        always = {"statefulsets/coracle", "configmaps/coracle-had-data", *(f"pods/coracle-{i}" for i in range(7))}
+        history = {"configmaps/coracle-provision", "persistentvolumeclaims/data-coracle-0"}
+        self.assertEqual(allowed("gitops"), always)
+        self.assertEqual(allowed("everything"), always | history | {"secrets/coracle", "secrets/coracle-user-app"})
+
+    def test_the_record_of_data_outlives_the_release_and_reaches_pod_0(self):
+        objects = release("gitops")
+        record = objects["ConfigMap", "coracle-had-data"]
+        self.assertNotIn("data", record)  # a key that is rendered would be reset by an upgrade
+        self.assertEqual(record["metadata"]["annotations"]["helm.sh/resource-policy"], "keep")
+        self.assertEqual(record["metadata"]["annotations"]["argocd.argoproj.io/sync-options"], "Prune=false,Delete=false")
+        (writer,) = containers(pods(objects)[job(objects, "prepare")])
+        self.assertIn({"name": "CORACLE_HAD_DATA_CONFIGMAP", "value": "coracle-had-data"}, writer["env"])
+
+        # The Job can write any key, so only this one is mounted.
+        pod = pods(objects)["coracle"]
+        self.assertEqual([container["name"] for container in containers(pod)], ["restore", "coracle"])
+        for container in containers(pod):
+            source = mounted_files(objects, pod, container)["/etc/podinfo/had-data"]["configMap"]
+            self.assertEqual(source, {"name": "coracle-had-data", "optional": True, "items": [{"key": "had-data", "path": "had-data"}]})
+
+    def test_without_persistence_a_release_may_start_empty(self):
+        objects = render({"persistence": {"enabled": False}})
+        self.assertNotIn(("ConfigMap", "coracle-had-data"), objects)
+        self.assertNotIn("had-data", json.dumps(pods(objects)))
 
     def test_the_role_can_neither_get_a_token_nor_change_what_root_provisions(self):
         for objects in release("default"), release("everything"), render({"auth": {"rootPassword": "given"}}):
@@ -408,7 +461,8 @@ class PodsTest(e2e.TestCase):
             self.assertEqual(rules["secrets"]["verbs"], ["get", "patch"])
             for secret in (objects["Secret", name] for name in rules["secrets"]["resourceNames"]):
                 self.assertEqual((secret["type"], secret["metadata"]["annotations"]["argocd.argoproj.io/sync-wave"]), ("Opaque", "-2"))
-            for name in rules["configmaps"]["resourceNames"]:
+            writable = [rule for rule in objects["Role", "coracle-prepare"]["rules"] if rule["resources"] == ["configmaps"]]
+            for name in {name for rule in writable for name in rule["resourceNames"]} - {"coracle-had-data"}:  # the case above has that one
                 self.assertEqual(objects["ConfigMap", name]["data"], {})
                 self.assertNotIn(f'"{name}"', json.dumps([pod["spec"].get("volumes") for pod in pods(objects).values()]))
 
@@ -433,8 +487,10 @@ class Container:
         (container,) = pod["spec"]["containers"]
         known = secrets(objects) | (own or {})
         labels = "\n".join(f'{key}="{value}"' for key, value in pod["metadata"]["labels"].items())
-        downward = {"labels": labels, "k8s-ns": "shop", "pod-uid": "0b0e7a52-5f0c-4c7e-9d55-3f6f1c2a9e10"}
+        downward = {"labels": labels, "k8s-ns": "shop", "pod-uid": "0b0e7a52-5f0c-4c7e-9d55-3f6f1c2a9e10", "consent": ""}
         for path, source in mounted_files(objects, pod, container).items():
+            if source.get("configMap", {}).get("optional"):  # the chart renders it without keys
+                continue
             file = self.root / path.lstrip("/")
             file.parent.mkdir(parents=True, exist_ok=True)
             if "secret" in source:
@@ -493,6 +549,11 @@ class BinaryTest(e2e.TestCase):
             member.run(*member.arguments, "--check")
             self.assertEqual(any(flag.startswith("--root-password-file=") for flag in member.arguments), name != "open")
             self.assertEqual("--trusted-proxies=10.1.0.0/16,fd00::7" in member.arguments, name == "everything")
+
+    def test_it_would_reject_what_the_chart_rejects(self):
+        member = Container(self, release("default"), "coracle")
+        del member.environment["CORACLE_TRUSTED_NETWORK"]
+        self.assertEqual(e2e.coracle(*member.arguments, "--check", environment=member.environment, cwd=member.root).returncode, 2)
 
     def test_commands_in_a_member_s_pod_run_as_root(self):
         own = self.own_secrets()
@@ -654,7 +715,7 @@ class UpgradeTest(e2e.TestCase):
         self.assertEqual(secrets(installed), before)
         self.assertEqual(len({*before.values(), *rendered_secrets(self.install("default")).values()}), 6)
         self.assertEqual(before["coracle-user-other", "password"], "given")
-        after = render({**RELEASES["everything"], "auth": {"enabled": False}}, "--is-upgrade", *self.cluster_with(installed))
+        after = render({**RELEASES["everything"], "auth": {"enabled": False}, "trustedNetwork": True}, "--is-upgrade", *self.cluster_with(installed))
         self.assertEqual(secrets(after), before)
         for (kind, _), found in after.items():
             if kind in ("Secret", "PersistentVolumeClaim"):

@@ -375,7 +375,7 @@ off, because switching it off needs the password.
 {{- if lookup "v1" "Service" .Release.Namespace "" }}true{{ end }}
 {{- end }}
 
-{{/* Neither an uninstall nor Argo CD may delete a password that the volumes need. */}}
+{{/* Neither an uninstall nor Argo CD may delete what belongs with the volumes, such as their passwords. */}}
 {{- define "coracle.keepAnnotations" -}}
 helm.sh/resource-policy: keep
 argocd.argoproj.io/sync-options: Prune=false,Delete=false

@@ -1,6 +1,6 @@
 {{- /*
-Generates the secrets that the templates can't, and replaces outdated pods that can't start (src/cli/cluster/k8s_prepare.c).
-This is the only pod that uses Kubernetes' API, and only for the objects that its Role names.
+Generates the secrets that the templates can't, records that the release has had data, and replaces outdated pods that can't
+start (src/cli/cluster/k8s_prepare.c). This is the only pod that uses Kubernetes' API, and only for the objects that its Role names.
 */}}
 {{- define "coracle.prepareSpec" -}}
 # Exit code 4 means that a request to Kubernetes has failed. Other errors are final.
@@ -30,6 +30,10 @@ template:
           - {{ include "coracle.secretsForJob" . | print "--secrets=" | quote }}
         env:
           {{- include "coracle.identityEnv" . | nindent 10 }}
+          {{- if include "coracle.isPersistent" . }}
+          - name: CORACLE_HAD_DATA_CONFIGMAP
+            value: {{ include "coracle.fullname" . }}-had-data
+          {{- end }}
         resources:
           {{- toYaml .Values.jobs.resources | nindent 10 }}
 {{- end }}
@@ -60,6 +64,10 @@ rules:
       {{- range until 7 }}
       - {{ $name }}-{{ . }}
       {{- end }}
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [get, patch]
+    resourceNames: [{{ $name }}-had-data]
   {{- with $secrets }}
   {{- $names := list }}
   {{- range . }}{{ $names = append $names .metadata.name }}{{ end }}

@@ -97,7 +97,7 @@ spec:
       {{- end }}
       {{- with .Values.restore }}
       {{- if .from }}
-        # Only pod 0 restores, and only if no pod has data.
+        # Only pod 0 restores, and only if no pod has data. If the release has had data before, it also needs consent.
         - name: restore
           {{- include "coracle.containerSettings" $ | nindent 10 }}
           args:
@@ -183,6 +183,11 @@ spec:
                 fieldRef:
                   fieldPath: metadata.name
             {{- include "coracle.identityEnv" . | nindent 12 }}
+            {{- if .Values.trustedNetwork }}
+            {{- /* Not the flag: with a variable, the pod also runs an image of 0.10. */}}
+            - name: CORACLE_TRUSTED_NETWORK
+              value: "true"
+            {{- end }}
             # With these, `kubectl exec` runs commands as root.
             - name: CORACLE_ENDPOINTS
               {{- if .Values.tls.enabled }}
@@ -275,8 +280,19 @@ spec:
                     - path: pod-uid
                       fieldRef:
                         fieldPath: metadata.uid
+                    - path: consent
+                      fieldRef:
+                        fieldPath: metadata.annotations['coracle/replace-lost-data']
               - configMap:
                   name: {{ $name }}
+              {{- if include "coracle.isPersistent" . }}
+              - configMap:
+                  name: {{ $name }}-had-data
+                  optional: true
+                  items:
+                    - key: had-data
+                      path: had-data
+              {{- end }}
         # The files belong to root and to the group fsGroup.
         - name: secrets
           projected:

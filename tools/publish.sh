@@ -52,7 +52,7 @@ package_chart() {
     local chart=coracle-$version/deploy/helm/coracle
     tar -C "$work" -xzf "$DIST/coracle-$version-source.tar.gz" "$chart"
     sed -i "s|localhost/coracle|$repository|" "$work/$chart"/{values.yaml,README.md}
-    sed -i "s|^helm install coracle .*|helm install coracle oci://$charts/coracle --version $version --wait|" "$work/$chart/README.md"
+    sed -i "s|^helm install coracle .*|helm install coracle oci://$charts/coracle --version $version --set trustedNetwork=true --wait|" "$work/$chart/README.md"
     sed -i "s|](\.\./\.\./\.\./|]($files/|g" "$work/$chart/README.md"
     { in_place_of_a_clone && echo; } >"$work/advice"
     sed -i "/^## Values/e cat $work/advice" "$work/$chart/README.md"
@@ -88,7 +88,7 @@ $(head -n 3 $DIST/NOTES.md)
 
 - The image, for amd64 and arm64: \`$image\`
 - In place of etcd's image: \`$etcd_image\`
-- The chart: \`helm install coracle oci://$charts/coracle --version $version\`
+- The chart, to which you add values for TLS or a trusted network: \`helm install coracle oci://$charts/coracle --version $version\`
 
 $(in_place_of_a_clone)
 

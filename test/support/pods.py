@@ -52,7 +52,7 @@ class Pods:
                 prefix=self.network.prefix(i),
                 flags=["--election-timeout=700", "--heartbeat=100", f"--cluster-config-path={work_dir}/podinfo", "--join-mode=k8s"],
             )
-            node.environment = {"CORACLE_TRUSTED_NETWORK": "true"}
+            node.environment = dict(e2e.TRUSTED_NETWORK)
             self.nodes.append(node)
             test.addCleanup(node.assert_clean)
             test.addCleanup(node.end)

@@ -72,6 +72,8 @@ static const char k8s_usage[] =
     "Pod 0 waits until it knows whether any pod has data. If none has, pod 0 restores SOURCE, and the\n"
     "other pods then join it. On the other pods, or if a pod has data, the command does nothing and\n"
     "succeeds. If a restore fails, no node starts on that volume until a later restore has completed.\n\n"
+    "If the StatefulSet has had data before, pod 0 restores only with the operator's consent. Without\n"
+    "it, the command fails, and says how to give it.\n\n"
     "Examples:\n"
     "  coracle k8s restore s3://backups/coracle --at=14:02:17 --config-file=/etc/coracle/coracle.json\n";
 

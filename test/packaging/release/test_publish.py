@@ -95,8 +95,8 @@ class PublishTest(e2e.TestCase):
                 self.assertEqual(start, "https://localhost/Some-Owner/Boat")
                 self.assertTrue((dist.REPOSITORY / path).is_file(), link)
 
-        # Without any values, the chart of the notes names the image of the notes.
-        manifests = e2e.run(*install.replace("helm install", "helm template").split())
+        # Without a value for the image, the chart of the notes names the image of the notes.
+        manifests = e2e.run(*install.replace("helm install", "helm template").split(), "--set=trustedNetwork=true")
         self.assertEqual(set(re.findall(r'image: "(.*)"', manifests)), {image})
         self.assertEqual(image, f"{self.repository}:{self.version}")
 

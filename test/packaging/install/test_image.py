@@ -64,7 +64,7 @@ class ImageTest(e2e.TestCase):
 
     def test_a_node_isn_t_open_unasked(self):
         """This is the page's `docker run`, without the word about the network."""
-        words = shlex.split(Page(self, "start/containers").block("docker run"))
+        words = shlex.split(Page(None, "start/containers").block("docker run"))
         command = [word for word in words[words.index("serve") :] if word != "--trusted-network"]
         mounts = {"/var/lib/coracle": self.volume("/var/lib/coracle")}
         node = Container(self, "coracle", *command, mounts=mounts, namespace=self.network(1).names[0])

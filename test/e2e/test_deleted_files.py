@@ -66,6 +66,7 @@ class DeletedFilesTest(e2e.TestCase):
     def assert_only_reads(self, node):
         wait_for_obstacle(node, "files_deleted")
         self.assert_json_error(node.request("PUT", "/v1/data/later", b"x"), 503, "files_deleted")
+        self.assert_json_error(node.request("POST", "/v1/snapshot"), 503, "files_deleted")
         self.assertIn("files were deleted", e2e.coracle("put", "later", "x", f"--endpoints={node.endpoint()}", "--timeout=1000").stderr)
         self.assertEqual(node.request("GET", f"/v1/data/key-{self.count - 1}").status, 200)
 
@@ -90,6 +91,20 @@ class DeletedFilesTest(e2e.TestCase):
             node.kill()
         cluster.start()
         self.assert_has_keys(cluster.nodes[0])
+
+    def test_a_busy_node_waits_for_a_directory_that_was_moved_away(self):
+        node = self.start().nodes[0]
+        node.data.rename(node.directory / "away")
+        while node.request("PUT", f"/v1/data/key-{self.count}", VALUE).status == 200:  # until the log needs a segment, or the node checks
+            self.count += 1
+        self.assert_only_reads(node)
+        done = e2e.coracle("backup", self.directory() / "last.snap", f"--endpoints={node.endpoint()}")
+        self.assertEqual(done.returncode, 0, done)
+
+        (node.directory / "away").rename(node.data)
+        self.put_keys(node)
+        node.kill()
+        self.assert_recovers(node)
 
     def test_the_others_go_on_without_their_leader(self):
         cluster = self.start(3)

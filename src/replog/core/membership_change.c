@@ -246,7 +246,7 @@ static bool may_be_promoted(const struct replog *log, member_id id)
         if (members->items[i].witness && peer.match < members->index) return false;
     }
     bool is_fragile = (fragile_members(log, members) & configuration_set_of(members, id)) != 0;
-    return peer.caught_up && !peer.recovering && !is_fragile;
+    return peer.caught_up && !is_fragile;
 }
 
 /*

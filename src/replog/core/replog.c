@@ -244,6 +244,12 @@ static void replog_on_files_checked(struct replog *replog, bool lacks_files)
 {
     replog->current.lacks_files = lacks_files;
     if (!lacks_files) return;
+
+    /* The other members may have lost their files, too. One that doesn't know yet would fail at saving the next term, and
+       exit with the data that only its memory has. So a leader stays until they have all checked, and said so. */
+    time_ns wait = DELETED_FILES_INTERVAL + replog->config.raft.election_timeout;
+    timer_set(&replog->transfer_backoff, replog->current.now + wait);
+
     proposals_abandon_all(replog, ERR_TIMEOUT);
     proposals_reject_waiting(replog, ERR_FILES_DELETED);
     snapshot_waiters_fail(replog, ERR_FILES_DELETED);

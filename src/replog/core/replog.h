@@ -329,6 +329,9 @@ struct replog_config {
     struct voucher (*vouch)(const struct key_pair *issuer, const struct voucher_claim *claim);
 };
 
+/* How often the host of each member checks that its files still exist (RAFT_FILES_CHECKED). */
+#define DELETED_FILES_INTERVAL (5 * TIME_NS_PER_S)
+
 /* An event's payload, if it has one, is a field of the union in struct replog_event. */
 enum replog_event_type {
     REPLOG_TICK, /* Time has passed. `wall_clock` is only used for the jump of a new leader (RAFT_JUMP). */

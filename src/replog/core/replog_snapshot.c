@@ -48,13 +48,17 @@ static void snapshot_waiter_respond(struct replog *replog, uint64_t request)
 
 void snapshot_waiter_add(struct replog *replog, uint64_t request)
 {
+    if (replog->current.lacks_files) { /* the snapshot may be among them, and this member creates no other */
+        replog_respond(replog, request, ERR_FILES_DELETED);
+        return;
+    }
     if (replog->current.applied <= replog->snapshot_index) {
         snapshot_waiter_respond(replog, request);
         return;
     }
     struct raft_status status = raft_status(replog->raft);
-    if (status.recovering || replog->current.lacks_files) { /* such a member creates no snapshots */
-        replog_respond(replog, request, status.recovering ? ERR_NOT_READY : ERR_FILES_DELETED);
+    if (status.recovering) { /* a recovering member creates no snapshots */
+        replog_respond(replog, request, ERR_NOT_READY);
         return;
     }
     MEM_GROW(replog->snapshot_waiters, replog->snapshot_waiter_count, replog->snapshot_waiter_capacity);

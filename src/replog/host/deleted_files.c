@@ -1,13 +1,15 @@
 /*
  * deleted_files.c - notices that files of a running member were deleted, while memory still has their content.
  *
- * A disk job opens each file that a start would need, every DELETED_FILES_INTERVAL and when the member stops. A segment
- * also counts as missing if it was truncated, or if a copy has taken its name while appends go to the open file.
+ * A disk job opens each file that a start would need, every DELETED_FILES_INTERVAL, when the WAL misses a file, and when
+ * the member stops. A segment also counts as missing if it was truncated, or if a copy has taken its name while appends
+ * go to the open file.
  *
  * While a file is missing, the member acknowledges nothing ('Missing files' in raft/raft.h), and leaves its log and its
  * snapshots alone. It doesn't write them again: whoever deletes files may still be at work, and the disk may be full. It
  * keeps serving reads, so that the operator can make a backup. It still saves its Raft state if that file exists, since
- * no peer that has restarted could connect otherwise. Before the check, a write to a missing file is a disk failure.
+ * no peer that has restarted could connect otherwise. Before the check, a missing file stalls the WAL and aborts a
+ * snapshot. For any other write, it is a disk failure.
  *
  * One mistake can hit all members at once, so the check must not stop them needlessly:
  *
@@ -160,9 +162,9 @@ static void report_missing_file(struct member *member, const char *path)
 
 static void set_lacks_files(struct member *member, bool lacks_files)
 {
+    wal_set_paused(member->wal, lacks_files);
     if (lacks_files == member->stats.lacks_files) return;
     member->stats.lacks_files = lacks_files;
-    wal_set_paused(member->wal, lacks_files);
     if (lacks_files) snapshot_store_abort_create(member->snapshots);
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_FILES_CHECKED, .lacks_files = lacks_files}});
 }

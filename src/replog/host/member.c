@@ -101,10 +101,17 @@ static void member_on_segment_corrupt(void *user)
     repair_segment_corrupt(&member->repair);
 }
 
+static void member_on_log_missing(void *user)
+{
+    struct member *member = user;
+    if (!member->closing) deleted_files_check(member);
+}
+
 static const struct wal_callbacks log_handler = {.written = member_on_log_written,
                                                  .full = member_on_log_full,
                                                  .failed = member_on_failed,
-                                                 .corrupt = member_on_segment_corrupt};
+                                                 .corrupt = member_on_segment_corrupt,
+                                                 .missing = member_on_log_missing};
 
 static void member_on_state_saved(void *user, uint64_t number)
 {

@@ -212,7 +212,6 @@ time_ns recover_request_deadline(const struct member *member);
 
 /* ---- deleted_files.c ---- */
 
-#define DELETED_FILES_INTERVAL (5 * TIME_NS_PER_S)
 #define DELETED_FILES_ADVICE                                                                                           \
     "Files of this node were deleted, so its memory may hold the only copy of its data. Keep it running, and first "   \
     "follow 'Files were deleted' in docs/guides/troubleshooting.md."

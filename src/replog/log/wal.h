@@ -112,6 +112,9 @@ struct wal_callbacks {
     void (*failed)(void *user, const char *text);
     /* A segment was found corrupt at run time. Fires once per segment; see wal_corrupt_segments. */
     void (*corrupt)(void *user);
+    /* Maintenance has found the directory or the metadata missing, and does nothing until the next wal_set_paused with
+       false. An append may wait for that. If this is NULL, the WAL fails instead. */
+    void (*missing)(void *user);
 };
 
 /* Callbacks through which wal_recover replays the WAL. `entry` receives each entry and takes ownership of it. `commit`
@@ -158,9 +161,9 @@ enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index 
 enum error wal_inspect(struct wal *wal, uint64_t log_id, struct log_position base, const struct wal_replay_sink *sink,
                        void *sink_user, struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES]);
 
-/* Declares that this member's files were copied from a running member, and that it is the only voter or is suspected
-   (raft/raft.h). Such a copy may lack some batches, so wal_recover may truncate the WAL at the first missing one (see
-   LIVE COPIES above). Call this function before wal_recover. */
+/* Declares that this member's files were copied from a running member, and that it is suspected (raft/raft.h). Such a copy
+   may lack some batches, so wal_recover may truncate the WAL at the first missing one (see LIVE COPIES above). Call this
+   function before wal_recover. */
 void wal_expect_gap(struct wal *wal);
 
 /* Tells the WAL that this member has finished recovering lost entries from its peers. If the WAL was marked uncertain

@@ -163,8 +163,9 @@ struct wal {
     /* Points to wal_submit_batch, so that wal_segments.c doesn't depend on wal_append.c. */
     void (*begin_batch)(struct wal *wal);
 
-    bool is_paused; /* see wal_set_paused */
-    bool resave;    /* the metadata must be rewritten, for example because a slot is corrupt */
+    bool is_stalled; /* see wal_callbacks.missing */
+    bool is_paused;  /* see wal_set_paused */
+    bool resave;     /* the metadata must be rewritten, for example because a slot is corrupt */
 
     bool resetting;
     void (*reset_done)(void *user);

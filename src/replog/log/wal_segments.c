@@ -445,12 +445,27 @@ static void preallocate_done(struct wal *wal)
     spare_done(wal);
 }
 
+/* Returns true if the job has failed only because somebody deleted files, and can be repeated if they come back. It has
+   then done no more than before a crash. An empty WAL has nothing to keep in memory, and a renamed file has left it. */
+static bool maintenance_may_wait_for_files(const struct wal *wal)
+{
+    return wal->task.outcome.error == ERR_NO_FILE && wal->task.kind != WAL_RECYCLE && wal->segment_count > 0 &&
+           wal->callbacks.missing != NULL;
+}
+
 static void maintenance_done(struct disk_job *job)
 {
     struct wal *wal = CONTAINER_OF(job, struct wal, task.job);
     struct wal_maintenance *task = &wal->task;
     task->active = false;
     if (wal->failed) return;
+    if (maintenance_may_wait_for_files(wal)) {
+        free_maintenance_buffers(task);
+        wal->resave |= task->saves; /* the generation was incremented, as below */
+        wal->is_stalled = true;
+        wal->callbacks.missing(wal->user);
+        return;
+    }
     if (task->outcome.error != ERR_OK && !task->out_of_space) {
         wal_fail(wal, task->outcome.text);
         return;
@@ -716,7 +731,7 @@ static bool has_outdated_files(const struct wal *wal)
 
 void wal_schedule_maintenance(struct wal *wal)
 {
-    if (wal->failed || wal->task.active) return;
+    if (wal->failed || wal->task.active || wal->is_stalled) return;
     if (wal->is_paused && !wal->write.waiting && !wal->resetting) return;
 
     /* Free space for the spare that a reset needs. The last segment stays until its replacement is listed. */
@@ -752,6 +767,7 @@ void wal_tick(struct wal *wal)
 void wal_set_paused(struct wal *wal, bool is_paused)
 {
     wal->is_paused = is_paused;
+    wal->is_stalled &= is_paused;
     wal_schedule_maintenance(wal);
 }
 

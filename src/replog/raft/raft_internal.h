@@ -341,7 +341,7 @@ static inline raft_index raft_acknowledged(const struct raft *raft)
     return min_u64(raft->verified, raft_kept_index(raft));
 }
 
-/* Returns the hint_index of the leader's appends to this peer. */
+/* Returns the clearing_index of the leader's appends to this peer. */
 static inline raft_index raft_clearing_index(const struct raft *raft, const struct progress *peer)
 {
     return peer->vote == BALLOT_SUSPECTED && peer->recovering ? raft->term_first_index : 0;

@@ -109,6 +109,12 @@ static void create_task_done(struct snapshot_store *store)
         abort_create(store, false, task->outcome.text);
         return;
     }
+    /* Somebody has deleted files, and the check for that will miss the current snapshot, too (host/deleted_files.c). An
+       exit would lose what only the memory has. */
+    if (error == ERR_NO_FILE && store->current.epoch != 0 && state != CREATE_DISCARDING) {
+        abort_create(store, false, task->outcome.text);
+        return;
+    }
     if (error != ERR_OK && state == CREATE_VERIFYING) {
         logger_error(store->config.logger, "cannot read the snapshot back for verification", "cause=\"%s\"",
                      task->outcome.text);

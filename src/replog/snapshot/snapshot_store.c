@@ -78,6 +78,7 @@ static void snapshot_removal_run(struct disk_job *job, struct disk *disk)
     }
     removal->size_bytes = 0;
     if (error == ERR_OK || error == ERR_NO_FILE) error = disk_sync_directory(disk, removal->directory);
+    if (error == ERR_NO_FILE) error = ERR_OK; /* the directory is gone, too */
     disk_outcome_set(&removal->outcome, error, disk);
 }
 

@@ -794,6 +794,26 @@ TEST(test_all_files_are_deleted)
     end();
 }
 
+/* The WAL needs a new segment before the regular check has run. */
+TEST(test_all_files_are_deleted_during_writes)
+{
+    for (unsigned round = 0; round < 40; round += (unsigned)quick_step(7)) {
+        begin(1 + round, 1, 0);
+        write_more(100);
+        sim_workload_run(&scene->workload);
+        run_for((20 + 3 * round) * TIME_NS_PER_MS);
+
+        sim_checker_corrupt(&scene->cluster.checker, 0, 1, true);
+        sim_disk_delete_directory(&node(0)->disk, "/data");
+        assert_true(run_until(has_failed_or_noticed, 2 * DELETED_FILES_INTERVAL));
+        run_for(2 * DELETED_FILES_INTERVAL);
+        assert_false(has_failed());
+        assert_accepts_no_write();
+        assert_nothing_is_lost();
+        end();
+    }
+}
+
 static void delete_log_metadata(unsigned number)
 {
     sim_checker_corrupt(&scene->cluster.checker, number, 1, true);
@@ -827,7 +847,7 @@ TEST(test_a_leader_without_files_hands_over)
     unsigned first = leader();
     sim_checker_corrupt(&scene->cluster.checker, first, 1, true);
     sim_disk_delete_directory(&node(first)->disk, "/data");
-    run_for(2 * DELETED_FILES_INTERVAL);
+    run_for(3 * DELETED_FILES_INTERVAL);
     assert_int_not_equal(leader(), first);
     assert_int_equal(sim_node_obstacle(node(first)).reason, OBSTACLE_FILES_DELETED);
 
@@ -837,6 +857,33 @@ TEST(test_a_leader_without_files_hands_over)
     assert_int_equal(replog_consensus(sim_node_replog(node(first))).durable_index, durable);
     assert_int_equal(count_files(first, "/data/", ""), 0);
     end();
+}
+
+/* One mistake hits all members, which check their files at different times. A handover to a member that hasn't noticed
+   yet would make that member exit, with the data in its memory. */
+TEST(test_the_leader_stays_if_all_members_lack_files)
+{
+    for (time_ns delay = 0; delay < DELETED_FILES_INTERVAL; delay += TIME_NS_PER_S) {
+        begin(1, 3, 0);
+        write_more(50);
+        unsigned first = leader();
+        for (unsigned i = 1; i < 3; i++) {
+            run_for(DELETED_FILES_INTERVAL / 3);
+            sim_cluster_crash(&scene->cluster, (first + i) % 3, false, 0);
+        }
+        run_for(DELETED_FILES_INTERVAL + delay);
+        assert_int_equal(leader(), first);
+
+        for (unsigned i = 0; i < 3; i++) {
+            sim_checker_corrupt(&scene->cluster.checker, i, 1, true);
+            sim_disk_delete_directory(&node(i)->disk, "/data");
+        }
+        run_for(4 * DELETED_FILES_INTERVAL);
+        assert_false(has_failed());
+        assert_int_equal(leader(), first);
+        for (unsigned i = 0; i < 3; i++) assert_int_equal(sim_node_obstacle(node(i)).reason, OBSTACLE_FILES_DELETED);
+        end();
+    }
 }
 
 /* A cleanup job has deleted the oldest segment on all members. No start needs it, so nothing stops. */

@@ -59,7 +59,14 @@ class LoneStoreTest(e2e.TestCase):
         e2e.wait_until((self.node.data / "state").exists, "the node's first file")
         self.node.kill()
         self.node.flags.pop()
-        self.assertIn("has no store", self.serve().stderr)
+        done = self.serve()
+        self.assertEqual((done.returncode, "before it finished joining" in done.stderr), (2, True), done)
+
+    def test_check_mentions_the_missing_store(self):
+        done = self.serve("--check")
+        self.assertEqual((done.returncode, "has no store" in done.stderr), (0, True), done)
+        self.node.init()
+        self.assertEqual(self.serve("--check").stderr, "")
 
     def test_init_opens_no_port(self):
         with socket.create_server(("127.0.0.1", self.node.api_port)), socket.create_server(("127.0.0.1", self.node.rpc_port)):

@@ -23,8 +23,8 @@ static bool has_failed_restore(const struct config *config)
 void lone_store_check(const struct config *config, struct buffer *problems)
 {
     bool is_lone = config->join == NULL && config->cluster_config_path == NULL && !config->single_node;
-    /* The start reports a failed restore in its own words. */
-    if (!is_lone || has_failed_restore(config) || data_dir_inspect(config) != DATA_DIR_NO_MEMBER) return;
+    /* The start has more exact messages for a failed restore, and for files that aren't a store. */
+    if (!is_lone || has_failed_restore(config) || data_dir_has_files(config)) return;
 
     /* The default path depends on the working directory, or on systemd, so the operator's shell may have another. */
     char *directory = os_absolute_path(config->data_dir);
@@ -69,7 +69,7 @@ int lone_store_create(const struct config *config, const struct configuration *c
                   "store, first move those files away",
                   directory);
     } else if (run_node_offline(config, cluster)) {
-        printf("created an empty store in %s; start the node without --init\n", directory);
+        printf("created an empty store in %s; start the node with the same settings, without --init\n", directory);
         exit_code = NODE_EXIT_OK;
     }
     mem_free(directory);

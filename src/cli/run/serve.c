@@ -122,8 +122,9 @@ int serve_command(int argument_count, char **arguments)
         config_check_paths(&config, &problems);
         struct join_listen listen = join_listen_on(&config, listen_host);
         if (problems.size == 0 && !config.print_config) exposure_check(&config, &cluster, &listen, &problems);
-        bool serves = !config.print_config && !config.check && !config.init;
-        if (problems.size == 0 && serves) lone_store_check(&config, &problems);
+        /* Settings are checked before --init, too, so a missing store doesn't fail --check. */
+        if (problems.size == 0 && !config.print_config && !config.init)
+            lone_store_check(&config, config.check ? &config.warnings : &problems);
         if (config.check) join_check_listen_host(&config, &problems);
         if (problems.size > 0) {
             cli_print_error(buffer_bytes(&problems));

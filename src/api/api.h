@@ -238,10 +238,9 @@ bool api_awaits_auth(const struct api *api);
 bool api_rejects_all_remote_clients(const struct api *api);
 #define API_CLOSED_SECTION "A node is closed to other hosts"
 #define API_CLOSED_REMEDY                                                                                              \
-    "run `coracle auth enable` on this node's host, or restart the node with root_password_file. Or, if you trust "    \
-    "every "                                                                                                           \
-    "host that can reach it, restart it with CORACLE_TRUSTED_NETWORK=true. See '" API_CLOSED_SECTION "' in "           \
-    "docs/guides/troubleshooting.md"
+    "run `coracle auth enable` on this node's host, or restart the node with root_password_file. "                     \
+    "Or, if you trust every host that can reach it, restart it with CORACLE_TRUSTED_NETWORK=true. "                    \
+    "See '" API_CLOSED_SECTION "' in docs/guides/troubleshooting.md"
 
 /*
  * Checks whether the node's state allows serving a request. Every request passes this check before it starts.

@@ -32,7 +32,8 @@ static bool reaches_network_without_tls(const struct member_urls *listen)
 /* The node that is found at a member's address then has a CA's certificate for that address, too. */
 static bool requires_peer_certificates(const struct config *config)
 {
-    return tls_config_requires_certificates(config, TLS_PEER_PORT) && !config->peer_tls.is_optional;
+    const struct tls_port_config *tls = &config->peer_tls;
+    return tls->cert_file != NULL && tls_config_requires_certificates(config, TLS_PEER_PORT) && !tls->is_optional;
 }
 
 static bool distrusts_addresses(const struct config *config, const struct member_urls *peer_listen)

@@ -125,6 +125,8 @@ struct net_operations {
     void (*abort)(struct net_stream *stream);
     /* Implements net_common_name. This pointer is NULL if peers never have a common name, as in the simulator. */
     const char *(*common_name)(const struct net_stream *stream);
+    /* See net_is_from_own_address. NULL if the implementation has no such addresses. */
+    bool (*is_from_own_address)(const struct net_stream *stream, const char *peer);
     /* Implements net_certificate_covers_host. If this pointer is NULL, a certificate counts as valid for every host. It
        is NULL in the simulator, and for connections from clients. */
     bool (*covers)(struct net *net, const struct net_stream *stream, const char *host);
@@ -209,6 +211,12 @@ static inline void net_abort(struct net *net, struct net_stream *stream)
 static inline const char *net_common_name(struct net *net, const struct net_stream *stream)
 {
     return net->operations->common_name != NULL ? net->operations->common_name(stream) : NULL;
+}
+/* Returns true if an accepted stream's `peer` has the very address that it has connected to, and so is on this host. That
+   includes all peers of a Unix socket. */
+static inline bool net_is_from_own_address(struct net *net, const struct net_stream *stream, const char *peer)
+{
+    return net->operations->is_from_own_address != NULL && net->operations->is_from_own_address(stream, peer);
 }
 /* Returns true if the peer's certificate is valid for `host` (a DNS name or an IP address). Also returns true if
    certificates or host checks are disabled. After a result of false, net->error_text lists the certificate's hosts. The

@@ -153,17 +153,24 @@ static bool should_repeat_without_leader(const struct call_failover *call)
     return !call->needs_leader && !is_read;
 }
 
+/* In a rolling upgrade, the first upgraded member may be the only closed one. A client repeats a read elsewhere by itself,
+   so that keeps the reason. So does any call if all members are closed. */
+static bool should_repeat_at_open_member(const struct call_failover *call)
+{
+    bool is_read = call->method->large == &etcd_large_range;
+    if (call->kind == FAILS_OVER_UNKNOWN || call->has_effect || is_read) return false;
+    return api_members_that_need_login(call->client->clients->api) != API_ALL_MEMBERS;
+}
+
 void call_failover_adapt_error(struct call_failover *call, enum grpc_status *status, struct bytes *text)
 {
-    if (call->kind != FAILS_OVER_IF_POSSIBLE) return;
-
-    if (*status == GRPC_UNAVAILABLE && is_text_of(*text, ETCD_ERROR_NO_LEADER)) {
+    if (is_text_of(*text, ETCD_ERROR_CLOSED)) {
+        if (!should_repeat_at_open_member(call)) return;
+    } else if (call->kind != FAILS_OVER_IF_POSSIBLE) {
+        return;
+    } else if (*status == GRPC_UNAVAILABLE && is_text_of(*text, ETCD_ERROR_NO_LEADER)) {
         if (!should_repeat_without_leader(call)) return;
         begin_failover_check(call);
-    } else if (is_text_of(*text, ETCD_ERROR_CLOSED)) {
-        /* In a rolling upgrade, the first upgraded member may be the only closed one. If all are, the client must learn
-           why. */
-        if (call->has_effect || api_members_that_need_login(call->client->clients->api) == API_ALL_MEMBERS) return;
     } else {
         /* The Go client logs in for each stream. If that fails, it ends the stream's watches, unless it can repeat the
            login. */

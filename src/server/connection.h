@@ -168,7 +168,7 @@ struct client_connection {
     struct net_stream *stream;
     const struct client_listener *listener;
     bool is_on_loopback;
-    bool is_on_this_host;               /* see remote_client_is_on_this_host */
+    bool is_on_this_host;               /* the client runs on the node's own host */
     bool is_trusted_proxy;              /* each request may name another client */
     char *address;                      /* the remote address */
     struct load_client *identity;       /* who sent the last request; before the first, only the host is known */
@@ -489,8 +489,6 @@ bool host_check_is_loopback_listener(const struct client_listener *listener, con
 bool host_check_allows(const struct client_connection *client, const struct http1_request *request);
 
 /* ---- remote_clients.c ---- */
-/* Returns true if the connection from `peer_address` comes from the node's own host. */
-bool remote_client_is_on_this_host(const struct client_listener *listener, const char *peer_address);
 /* Returns caller.needs_login for a request on this connection. */
 bool remote_client_needs_login(const struct client_connection *client, const struct forwarded_client *forwarded);
 /* Like connection_common_name, but returns NULL if the certificate isn't that of the request's sender. */

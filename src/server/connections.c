@@ -288,7 +288,8 @@ static void connections_on_accepted(void *user, struct net_stream *stream, const
     client->resume = (struct pending){.flow = &client->flow, .on_result = connections_on_resume};
     client->listener = listener;
     client->is_on_loopback = host_check_is_loopback_listener(listener, address);
-    client->is_on_this_host = remote_client_is_on_this_host(listener, address);
+    client->is_on_this_host =
+        address_is_loopback(address) || net_is_from_own_address(clients->ports->net, stream, address);
     client->is_trusted_proxy = trusted_proxies_contain(&clients->config->trusted_proxies, address);
     client->only_checks = listener->only_checks;
     TAILQ_INSERT_TAIL(&clients->guests, client, in_queue);

@@ -6,19 +6,10 @@
  * authentication is off (caller.needs_login).
  *
  * A client that a trusted proxy forwards gets nothing from the proxy's connection. Otherwise a proxy on this host, or one
- * with a certificate, would open the cluster to everybody who reaches that proxy.
+ * with a certificate, would open the cluster to everybody who reaches that proxy. A request counts as forwarded if it has
+ * either kind of forwarding header. Without one, it is that of a program on the proxy's host, such as the operator's.
  */
 #include "server/connection.h"
-
-bool remote_client_is_on_this_host(const struct client_listener *listener, const char *peer_address)
-{
-    const char *host = listener->url->host;
-    bool is_unix_socket = strchr(host, '/') != NULL;
-    if (is_unix_socket || address_is_loopback(peer_address)) return true;
-
-    /* A node that listens on one address can't be reached over loopback. Its local clients come from that address. */
-    return bytes_equal(address_host(peer_address), bytes_of_string(host));
-}
 
 /* Returns true if a closed node got the request from a proxy, on behalf of a client that may be on another host. */
 static bool is_forwarded_from_network(const struct client_connection *client, const struct forwarded_client *forwarded)

@@ -139,9 +139,9 @@ static bool parse_forwarded_element(struct bytes element, struct ip_address *out
     return count == 1 && ip_address_parse_with_port(node, out);
 }
 
-static bool is_forwarding_header(const struct trusted_proxies *proxies, const struct http1_header *header)
+static bool is_header_of_kind(const struct http1_header *header, enum proxy_header kind)
 {
-    return http1_equals(header->name, proxies->header == PROXY_HEADER_FORWARDED ? "forwarded" : "x-forwarded-for");
+    return http1_equals(header->name, kind == PROXY_HEADER_FORWARDED ? "forwarded" : "x-forwarded-for");
 }
 
 /* Returns a zeroed address if the headers name none. Several header lines form one list (RFC 9110 §5.3). */
@@ -152,7 +152,7 @@ static struct ip_address find_rightmost_untrusted(const struct trusted_proxies *
     struct ip_address last = {0};
     unsigned hop_count = 0;
     for (size_t i = header_count; i-- > 0;) {
-        if (!is_forwarding_header(proxies, &headers[i])) continue;
+        if (!is_header_of_kind(&headers[i], proxies->header)) continue;
         /* An empty line names nobody, so the lines before it might be the client's. */
         if (headers[i].value.size == 0) return last;
 
@@ -172,7 +172,10 @@ struct forwarded_client trusted_proxies_find_client(const struct trusted_proxies
                                                     const struct http1_header *headers, size_t header_count)
 {
     struct forwarded_client client = {0};
-    for (size_t i = 0; i < header_count; i++) client.has_header |= is_forwarding_header(proxies, &headers[i]);
+    for (size_t i = 0; i < header_count; i++) {
+        client.has_header |= is_header_of_kind(&headers[i], PROXY_HEADER_X_FORWARDED_FOR) ||
+                             is_header_of_kind(&headers[i], PROXY_HEADER_FORWARDED);
+    }
 
     struct ip_address address = find_rightmost_untrusted(proxies, headers, header_count);
     if (address.size_bytes == 0) return client;

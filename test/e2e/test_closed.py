@@ -54,7 +54,7 @@ class SettingsTest(e2e.TestCase):
     def test_peer_certificates_count_only_if_they_are_required(self):
         flags = self.listed(), "--auto-tls"
         self.assertEqual(self.missing(*flags, *self.peer_tls, self.peer_ca), [])
-        for weaker in self.peer_tls, ["--peer-auto-tls"], [*self.peer_tls, self.peer_ca, "--peer-tls-optional"]:
+        for weaker in self.peer_tls, ["--peer-auto-tls"], ["--peer-auto-tls", self.peer_ca], [*self.peer_tls, self.peer_ca, "--peer-tls-optional"]:
             self.assertEqual(self.missing(*flags, *weaker), ["cluster_secret_file"])
 
     def test_a_witness_needs_only_the_credential_of_a_member(self):
@@ -208,16 +208,16 @@ class NetworkTest(e2e.TestCase):
         self.must("put", "a", "1", *self.login())
         self.assertNotIn(SAYS_WHY, self.node.log())
 
-    def test_a_node_on_one_address_serves_its_own_host(self):
+    def test_a_client_on_the_host_of_a_node_may_use_its_network_address(self):
         self.begin(1)
-        self.wait_until_closed(self.node)
-        self.assertEqual(self.node.stop(), 0)
-        self.node.flags.append(f"--listen-host={self.node.api_host}")
-        self.node.start()
-        self.wait_until_closed(self.node)
         flags = f"--endpoints=https://{self.node.endpoint()}", f"--cacert={self.certs}/ca.crt"
-        self.assertEqual(e2e.coracle("put", "a", "1", *flags, prefix=self.node.prefix).returncode, 0)
-        self.assert_json_error(self.node.request("GET", "/v1/data/a"), 503, "closed")
+        for host in "::", self.node.api_host:
+            self.wait_until_closed(self.node)
+            self.node.flags.append(f"--listen-host={host}")
+            self.restart(self.node, {})
+            self.wait_until_closed(self.node)
+            self.assertEqual(e2e.coracle("put", "a", "1", *flags, prefix=self.node.prefix).returncode, 0)
+            self.assert_json_error(self.node.request("GET", "/v1/data/a"), 503, "closed")
 
     def test_the_certificate_of_a_proxy_is_no_credential_for_its_clients(self):
         self.begin(1, "--trusted-ca-file={certs}/ca.crt", "--client-cert-auth", "--trusted-proxies=198.19.0.0/16")
@@ -308,6 +308,7 @@ class LocalProxyTest(e2e.TestCase):
         e2e.wait_until_writable(node)
         remote = {"X-Forwarded-For": "127.0.0.1, 192.0.2.1"}
         self.assert_json_error(node.request("PUT", "/v1/data/a", b"1", remote), 503, "closed")
+        self.assert_json_error(node.request("PUT", "/v1/data/a", b"1", {"Forwarded": "for=192.0.2.1"}), 503, "closed")
         self.assertEqual(node.request("PUT", "/v1/data/a", b"1", {"X-Forwarded-For": "::1"}).status, 200)
         self.assertEqual(node.request("GET", "/readyz").status, 503)
 

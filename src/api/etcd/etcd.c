@@ -77,7 +77,7 @@ bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *met
 
 enum error etcd_check_caller(const struct api *api, const struct etcd_method *method, const struct caller *caller)
 {
-    if (method->callers == ETCD_FOR_ANYBODY && !(caller->needs_login && !etcd_is_check(method))) return ERR_OK;
+    if (method->callers == ETCD_FOR_ANYBODY && !caller->needs_login) return ERR_OK;
     struct users *users = kv_users(api->kv);
     if (method->callers == ETCD_FOR_ANYBODY) return users->enabled ? ERR_OK : ERR_CLOSED;
     if (method->callers == ETCD_FOR_USERS) return permissions_identify(users, caller);

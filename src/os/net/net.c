@@ -778,6 +778,11 @@ static const char *net_port_common_name(const struct net_stream *stream)
     return stream->connection.fd >= 0 ? stream->connection.operations->common_name(&stream->connection) : NULL;
 }
 
+static bool net_port_is_from_own_address(const struct net_stream *stream, const char *peer)
+{
+    return os_socket_has_host(stream->connection.fd, peer);
+}
+
 static bool net_port_covers(struct net *net, const struct net_stream *stream, const char *host)
 {
     CHECK(stream->connection.fd >= 0);
@@ -914,6 +919,7 @@ static const struct net_operations operations = {
     .close = net_port_close,
     .abort = net_port_abort,
     .common_name = net_port_common_name,
+    .is_from_own_address = net_port_is_from_own_address,
     .covers = net_port_covers,
     .handshake_cpu_time = net_port_handshake_cpu_time,
     .exporter = net_port_exporter,

@@ -292,6 +292,17 @@ void os_address_format(const struct sockaddr_storage *address, char out[NET_ADDR
     snprintf(out, NET_ADDRESS_TEXT_BYTES, "[%s%s]:%u", host, zone[0] == '%' ? zone : "", port);
 }
 
+bool os_socket_has_host(int fd, const char *address)
+{
+    struct sockaddr_storage own = {0};
+    socklen_t size = sizeof own;
+    if (getsockname(fd, (struct sockaddr *)&own, &size) != 0) return false;
+
+    char text[NET_ADDRESS_TEXT_BYTES];
+    os_address_format(&own, text);
+    return bytes_equal(address_host(text), address_host(address));
+}
+
 /* ---- listeners ---- */
 
 struct listener {

@@ -130,6 +130,8 @@ uint16_t os_address_port(const struct sockaddr_storage *address);
 /* Formats an address as "127.0.0.1:80" or "[::1]:80". An IPv4-mapped address is written as IPv4, and a Unix socket as
    "unix". */
 void os_address_format(const struct sockaddr_storage *address, char out[NET_ADDRESS_TEXT_BYTES]);
+/* Returns true if the socket's own address has the same host as `address`, which is from os_address_format. */
+bool os_socket_has_host(int fd, const char *address);
 
 /*
  * ---- listening sockets ----

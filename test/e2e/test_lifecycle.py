@@ -350,7 +350,7 @@ class RestartTest(e2e.TestCase):
         cluster.config_file.unlink()  # there is no cluster configuration any more
         node = cluster.nodes[0]
         node.flags = [f"--api-port={node.api_port}", f"--rpc-port={node.rpc_port}"]
-        node.start()
+        node.init().start()
         cluster.wait_until_writable()
         expected = self.fill(cluster)
         status = node.cluster()
@@ -898,7 +898,7 @@ class CommandsTest(e2e.TestCase):
         text = self.run_ok("version")
         fields = json.loads(self.run_ok("version", "--json"))
         self.assertEqual(self.run_ok("--version"), f"coracle {fields['coracle']}\n")
-        lines = "coracle {coracle}\nrolling upgrade from: {oldest_rolling_upgrade} or later\n"
+        lines = "coracle {coracle}\nrolling upgrade from: {oldest_rolling_upgrade} or later\nupgrade with all nodes stopped from: {oldest_upgrade} or later\n"
         self.assertEqual(text, lines.format(**fields))
         for asked in (("version", "--help"), ("help", "version")):
             self.assertIn("Usage: coracle version", self.run_ok(*asked))

@@ -37,7 +37,7 @@ class GrowTest(e2e.TestCase):
         # A removal must not time out if it meets an election.
         machines = Machines(self, 5, {**STRESS_SETTINGS, "api-timeout": 7000, "api-fwd-timeout": 7000}, secret=True)
         one, *others = machines.nodes
-        machines.start(one, "node-1")
+        machines.start(one, "node-1", "--single-node")
         e2e.wait_until_writable(one)
         with Clients(machines, 1) as clients:
             clients.wait_for_more(200)
@@ -144,7 +144,7 @@ class LearnerTest(e2e.TestCase):
     def test_a_learner_votes_once_it_is_promoted(self):
         machines = Machines(self, 3, secret=True)
         one, learner, another = machines.nodes
-        machines.start(one, "node-1")
+        machines.start(one, "node-1", "--single-node")
         e2e.wait_until_writable(one)
         machines.join(learner, "node-2", [one], "--learner")
         e2e.wait_until(lambda: [row["learner"] for row in members(one)] == [False, True], "it learns")
@@ -240,7 +240,7 @@ class AddressTest(e2e.TestCase):
     def test_members_that_joined_move(self):
         machines = Machines(self, 3, secret=True)
         one, *others = machines.nodes
-        machines.start(one, "node-1")
+        machines.start(one, "node-1", "--single-node")
         for i, node in enumerate(others):
             machines.join(node, f"node-{i + 2}", [one])
         wait_for_members(machines.nodes)
@@ -293,7 +293,7 @@ class OperatorTest(e2e.TestCase):
     def test_a_token_lets_one_node_in(self):
         machines = Machines(self, 4, {**FAST, "strict-reconfig-check": "false"})
         one, two, three, four = machines.nodes
-        machines.start(one, "node-1")
+        machines.start(one, "node-1", "--single-node")
         e2e.wait_until_writable(one)
         self.enable_authentication(one)
         one.user = "root:secret"
@@ -356,7 +356,7 @@ class OperatorTest(e2e.TestCase):
         machines = Machines(self, 2)
         one, two = machines.nodes
         # Without a secret in the cluster, the added address would be enough.
-        machines.start(one, "node-1", f"--cluster-secret-file={e2e.write_secret(machines.directory / 'secret')}")
+        machines.start(one, "node-1", "--single-node", f"--cluster-secret-file={e2e.write_secret(machines.directory / 'secret')}")
         e2e.wait_until_writable(one)
         key = os.urandom(32)
         token_key = base64.b64encode(peer.Key(key).public).decode()
@@ -399,7 +399,7 @@ class OperatorTest(e2e.TestCase):
         machines = Machines(self, 2)
         one, two = machines.nodes
         root = {"Authorization": "Basic " + base64.b64encode(b"root:secret").decode()}
-        machines.start(one, "node-1")
+        machines.start(one, "node-1", "--single-node")
         e2e.wait_until_writable(one)
         self.enable_authentication(one)
         machines.join(two, "node-2", [one])
@@ -442,7 +442,7 @@ class OperatorTest(e2e.TestCase):
     def test_an_interrupted_join_continues(self):
         machines = Machines(self, 3, secret=True)
         one, away, new = machines.nodes
-        machines.start(one, "node-1")
+        machines.start(one, "node-1", "--single-node")
         e2e.wait_until_writable(one)
         machines.join(new, "node-2", [away])
         e2e.wait_until(lambda: "waiting to connect to a member" in new.log(), "node-2 tries to join")
@@ -459,7 +459,7 @@ class OperatorTest(e2e.TestCase):
         """The node logs what to do. It must back off between connection attempts, and not flood its log."""
         machines = Machines(self, 2)
         one, new = machines.nodes
-        machines.start(one, "node-1")
+        machines.start(one, "node-1", "--single-node")
         e2e.wait_until_writable(one)
         path = machines.write_configuration({"node-1": one, "node-2": new})
         machines.start(new, "node-2", f"--cluster-config-path={path}")

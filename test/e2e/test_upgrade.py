@@ -36,7 +36,7 @@ class UpgradeTest(TestCase):
 
     def test_a_new_node_has_the_newest_format(self):
         machines = Machines(self, 1)
-        node = machines.start(machines.nodes[0], "node-1")
+        node = machines.start(machines.nodes[0], "node-1", "--single-node")
         e2e.wait_until_writable(node)
         self.assertEqual(node.cluster()["cluster_release"], THIS_RELEASE)
 

@@ -283,7 +283,7 @@ class MembersTest(e2e.TestCase):
     def grow(self, machines, count):
         """Returns data members that have joined one by one, and a witness that has joined last."""
         nodes = machines.nodes[: count + 1]
-        machines.start(nodes[0], "node-1")
+        machines.start(nodes[0], "node-1", "--single-node")
         e2e.wait_until_writable(nodes[0])
         self.assertEqual(nodes[0].request("PUT", "/v1/data/first", b"kept").status, 200)
         for i in range(1, count + 1):

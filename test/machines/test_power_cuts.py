@@ -33,7 +33,8 @@ API_PORT = 7777
 MOUNT_OPTIONS = {"ext4": "commit=600,noauto_da_alloc", "xfs": "defaults", "btrfs": "defaults"}
 
 # With these, a few megabytes of writes bring snapshots and reused segments.
-NODE_FLAGS = "--id=one --data-dir=/mnt/coracle/data --listen-host=0.0.0.0 --trusted-network --log-segment-bytes=4MiB --snapshot-log-bytes=1MiB --log-tail-bytes=0"
+NODE_FLAGS = ("--id=one --data-dir=/mnt/coracle/data --listen-host=0.0.0.0 --trusted-network "
+              "--log-segment-bytes=4MiB --snapshot-log-bytes=1MiB --log-tail-bytes=0")
 VALUE_BYTES_MAX = 2000
 
 # What the disk sees of a node's files (docs/reference/formats.md). Their names pass through the file system's journal.

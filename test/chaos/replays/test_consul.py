@@ -20,7 +20,7 @@ class Consul(Replay):
     def test_all_join_at_once(self):
         machines = Machines(self, 5, secret=True)
         first, *others = machines.nodes
-        machines.start(first, "node-1")
+        machines.start(first, "node-1", "--single-node")
         written = fill(first, "before")
         first.pause()  # so that all requests to join arrive together
         for i, node in enumerate(others):

@@ -12,6 +12,7 @@
 void sim_changes_free(struct sim_changes *changes)
 {
     mem_free(changes->list);
+    mem_free(changes->gaps);
     *changes = (struct sim_changes){0};
 }
 
@@ -67,7 +68,11 @@ void sim_changes_collect(struct sim_changes *changes, const struct store *store)
     store_revision compacted = store_compacted_revision(store);
     if (compacted > changes->compacted) changes->compacted = compacted;
     if (store_current_revision(store) <= changes->revision) return;
-    if (compacted > changes->revision) changes->complete_from = compacted + 1;
+    if (compacted > changes->revision) {
+        MEM_GROW(changes->gaps, changes->gap_count, changes->gap_capacity);
+        changes->gaps[changes->gap_count++] = (struct sim_changes_gap){changes->revision + 1, compacted};
+        changes->complete_from = compacted + 1;
+    }
     const struct store_record *records[BATCH_RECORDS];
     uint64_t position = 0;
     size_t count;
@@ -79,7 +84,7 @@ void sim_changes_collect(struct sim_changes *changes, const struct store *store)
 
 void sim_changes_follow_fork(struct sim_changes *changes, const struct store *store)
 {
-    changes->count = 0;
+    changes->count = changes->gap_count = 0;
     changes->complete_from = 0;
     changes->fork_revision = changes->revision = changes->compacted = store_compacted_revision(store);
     changes->state_from = store_current_revision(store);
@@ -90,6 +95,14 @@ void sim_changes_follow_fork(struct sim_changes *changes, const struct store *st
         append_change(changes, records[i]);
     mem_free(records);
     sim_changes_collect(changes, store);
+}
+
+bool sim_changes_is_in_gap(const struct sim_changes *changes, store_revision revision)
+{
+    for (uint32_t i = 0; i < changes->gap_count; i++) {
+        if (changes->gaps[i].first <= revision && revision <= changes->gaps[i].last) return true;
+    }
+    return false;
 }
 
 uint32_t sim_changes_from(const struct sim_changes *changes, store_revision revision)

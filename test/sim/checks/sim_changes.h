@@ -3,8 +3,8 @@
  *
  * After each loop iteration of a node, the changes that it is the first to apply are appended. Applied changes are
  * committed (sim_checker.h), so the list only grows, and it keeps changes that the stores have compacted. If a node
- * applies and compacts changes within one iteration, they are missed: the list is then complete only from
- * `complete_from`.
+ * applies and compacts changes within one iteration, they are missed: the list then has a gap, and is complete only
+ * from `complete_from`. A jump of the revision leaves a gap, too.
  */
 #ifndef CORACLE_SIM_CHECKS_SIM_CHANGES_H
 #define CORACLE_SIM_CHECKS_SIM_CHANGES_H
@@ -30,11 +30,17 @@ struct sim_change {
     uint8_t key[SIM_CHANGE_KEY_BYTES_MAX];
 };
 
+struct sim_changes_gap {
+    store_revision first, last;
+};
+
 struct sim_changes {
     struct sim_change *list;
     uint32_t count, capacity;
     store_revision revision; /* all changes up to this revision were seen */
     store_revision complete_from;
+    struct sim_changes_gap *gaps;
+    uint32_t gap_count, gap_capacity;
     store_revision state_from;    /* the list shows which keys existed at this revision and later ones */
     store_revision compacted;     /* the highest compacted revision that a node knows */
     store_revision fork_revision; /* the revision to which a fork has jumped; 0 before a fork */
@@ -51,6 +57,8 @@ void sim_changes_collect(struct sim_changes *changes, const struct store *store)
    the right state from the store's current revision on. */
 void sim_changes_follow_fork(struct sim_changes *changes, const struct store *store);
 
+/* Returns true if the list may lack changes of this revision. */
+bool sim_changes_is_in_gap(const struct sim_changes *changes, store_revision revision);
 /* Returns the first change of this revision or a later one, or `count` if there is none. */
 uint32_t sim_changes_from(const struct sim_changes *changes, store_revision revision);
 static inline struct bytes sim_change_key(const struct sim_change *change)

@@ -72,7 +72,10 @@ static void check_event(struct sim_watcher *watcher, const Mvccpb__Event *event)
     store_revision revision = event->kv->mod_revision;
     sim_world_fold(watcher->all->world, (uint64_t)revision);
     watcher->all->events++;
-    if (revision < watcher->all->changes->complete_from) return;
+    if (sim_changes_is_in_gap(watcher->all->changes, revision)) {
+        resume_from(watcher, revision + 1);
+        return;
+    }
     if (revision == watcher->all->changes->fork_revision) return; /* the jump deletes a key that nobody uses */
     const struct sim_change *change = next_wanted(watcher);
     int key_bytes = (int)(event->kv->key.len < 40 ? event->kv->key.len : 40);

@@ -70,6 +70,8 @@ TEST(what_was_compacted_unseen_is_missing)
     assert_int_equal(store_compact(store, 10), ERR_OK);
     sim_changes_collect(&changes, store);
     assert_int_equal(changes.complete_from, 11);
+    for (store_revision revision = 1; revision <= 12; revision++)
+        assert_int_equal(sim_changes_is_in_gap(&changes, revision), revision >= 8 && revision <= 10);
     assert_int_equal(changes.list[sim_changes_from(&changes, 8)].now.revision, 11);
     sim_changes_free(&changes);
     store_free(store);

@@ -718,6 +718,13 @@ static void check_promoted(struct sim_checker *checker, member_id id, raft_term 
     }
 }
 
+static bool is_second_of_term(const struct sim_checker *checker, unsigned node, raft_index index, raft_term term)
+{
+    raft_term earlier;
+    uint32_t chain;
+    return index >= 2 && (!checker->view.entry(checker->user, node, index - 2, &earlier, &chain) || earlier < term);
+}
+
 /* Checks that a leader changes the members only after the previous change and an entry of its own term are
    committed. */
 static void check_change(struct sim_checker *checker, unsigned node, const struct replog_status *status)
@@ -728,8 +735,7 @@ static void check_change(struct sim_checker *checker, unsigned node, const struc
     raft_index before = checked->members_index, newest = members->index;
     if (newest == before && sum_of_members(members) == checked->members_sum) return;
 
-    /* A jump repeats the configuration, at the very beginning of a term (raft.h, 'Suspected'). */
-    bool is_jump = checked->last.role != RAFT_LEADER && sum_of_members(members) == checked->members_sum;
+    bool has_same_members = sum_of_members(members) == checked->members_sum;
     member_id nonvoters[MEMBERS_MAX];
     memcpy(nonvoters, checked->nonvoters, sizeof nonvoters);
     checked->members_index = newest;
@@ -746,6 +752,9 @@ static void check_change(struct sim_checker *checker, unsigned node, const struc
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         if (configuration_is_voter(members, nonvoters[i])) check_promoted(checker, nonvoters[i], term);
     }
+    /* A jump repeats the configuration, right after the empty entry of a new leader (raft.h, 'Suspected'). */
+    bool is_jump =
+        has_same_members && checked->last.role != RAFT_LEADER && is_second_of_term(checker, node, newest, term);
     if (!is_jump && (raft->commit < before || !raft->may_serve)) {
         sim_checker_violated(
             checker,

@@ -25,8 +25,9 @@
  * lost durable entries, it must be recovering.
  *
  * Quorums are computed from the configuration in the leader's log. A leader changes the membership only after an entry
- * of its own term and the previous change are committed. It promotes no member whose WAL still records a recovery. Nodes
- * that have committed the same entries have the same configuration. A removed member never returns.
+ * of its own term and the previous change are committed; only a jump, which changes no member, needn't wait. It promotes
+ * no member whose WAL still records a recovery. Nodes that have committed the same entries have the same configuration.
+ * A removed member never returns.
  *
  * A witness has no state, so its apply hash isn't compared. These rules apply instead:
  * - its base is a committed entry that each data member has had on its disk, unless the member was added later;

@@ -1,5 +1,7 @@
 #include "test/sim/checks/sim_jumps.h"
 
+#include "test/sim/faults/sim_files.h"
+
 void sim_jumps_expect(struct sim_cluster *cluster)
 {
     cluster->jumps.is_allowed = cluster->jumps.is_due = true;
@@ -9,6 +11,23 @@ void sim_jumps_expect(struct sim_cluster *cluster)
         const struct sim_node *node = &cluster->nodes[i];
         if (!node->absent && (node->state != SIM_NODE_UP || node->stopping)) cluster->jumps.is_due = false;
     }
+}
+
+/* Until then, a crash may cause a further jump, or one may still be on its way in some log. */
+static bool have_all_got_over_copy(struct sim_cluster *cluster)
+{
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        struct sim_node *node = &cluster->nodes[i];
+        if (node->absent) continue;
+        const struct replog *replog = sim_node_replog(node);
+        if (replog == NULL) return false;
+
+        struct raft_status status = replog_consensus(replog);
+        if (status.recovering || status.last_index != cluster->jumps.applied) return false;
+        struct raft_state saved;
+        if (!sim_files_read_state(&node->disk, &saved) || saved.recovering) return false;
+    }
+    return true;
 }
 
 void sim_jumps_check(struct sim_node *node)
@@ -31,6 +50,7 @@ void sim_jumps_check(struct sim_node *node)
         jumps->applied = status.applied;
         jumps->revision = revision;
     }
+    if (jumps->is_allowed && !jumps->is_due && have_all_got_over_copy(cluster)) jumps->is_allowed = false;
 
     /* A removed node wasn't copied, and may not know yet that it no longer leads. */
     if (jumps->is_due && !node->absent && status.may_serve && status.applied == status.commit) {

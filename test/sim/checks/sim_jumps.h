@@ -1,8 +1,9 @@
 /*
  * sim_jumps.h - checks when the revision jumps (raft.h, 'Suspected').
  *
- * If all nodes were copied while they ran, it must jump before a leader serves again, whatever crashes in between. A
- * cluster that was neither copied nor forked must never jump, since that costs all its history.
+ * If all nodes were copied while they ran, it must jump before a leader serves again, whatever crashes in between. Once
+ * all have recovered from that, it must not jump again, and neither must a cluster that was never copied or forked: a
+ * jump costs all history.
  */
 #ifndef CORACLE_SIM_CHECKS_SIM_JUMPS_H
 #define CORACLE_SIM_CHECKS_SIM_JUMPS_H

@@ -129,15 +129,9 @@ static enum pod_volume inspect_volume(const struct config *config, struct disk *
     if (is_partial) return POD_VOLUME_PARTIAL;
 
     struct raft_state *state = mem_alloc_zero(sizeof *state);
-    uint8_t *file = mem_alloc(SLOT_COUNT * SLOT_BYTES);
-    size_t size = 0;
-    uint64_t generation;
-    char corruption[SLOT_CORRUPTION_BYTES];
-    enum error error = disk_read_file(disk, config->raft_state_file, 0, file, SLOT_COUNT * SLOT_BYTES, &size);
-    if (error == ERR_OK) error = raft_state_decode(bytes_of(file, size), state, &generation, corruption);
+    enum error error = data_dir_read_state(disk, config->raft_state_file, state);
     bool is_removed = error == ERR_OK && state->removed;
     bool is_new = error == ERR_OK ? state->cluster_id == 0 : error == ERR_NO_FILE || error == ERR_CORRUPT_FILE;
-    mem_free(file);
     mem_free(state);
 
     if (is_removed) return POD_VOLUME_REMOVED;

@@ -18,6 +18,7 @@
 #include "cli/cli.h"
 #include "codec/json.h"
 #include "node/config.h"
+#include "node/data_dir.h"
 #include "os/disk.h"
 #include "os/loop.h"
 #include "replog/files/disk_tools.h"
@@ -92,14 +93,8 @@ static bool find_node(const char *state_file, const char *data_dir, const char *
 /* Returns false if the file is unusable. A running node doesn't need it. */
 static bool read_state(struct surviving_node *node, struct raft_state *out)
 {
-    uint8_t *file = mem_alloc(SLOT_COUNT * SLOT_BYTES);
-    size_t size = 0;
-    uint64_t generation;
-    char corruption[SLOT_CORRUPTION_BYTES];
-    enum error error = disk_read_file(&node->disk.port, node->state_file, 0, file, SLOT_COUNT * SLOT_BYTES, &size);
-    if (error == ERR_OK) error = raft_state_decode(bytes_of(file, size), out, &generation, corruption);
+    enum error error = data_dir_read_state(&node->disk.port, node->state_file, out);
     if (error != ERR_OK) *out = (struct raft_state){.node_id = "the node"};
-    mem_free(file);
     return error == ERR_OK;
 }
 

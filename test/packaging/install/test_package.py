@@ -71,7 +71,7 @@ class PackageTest(e2e.TestCase):
         version = e2e.coracle("version").stdout.strip()
         self.assertRegex(version, r"^coracle \d")
         self.assertEqual(paste("apt-get install")[-len(version) :], version)
-        self.assertEqual(paste("node_id"), "ok")
+        self.assertRegex(paste("node_id"), r"^created an empty store in /var/lib/coracle;.*\nok$")
         paste("ReadWritePaths")
         machine.run(f"echo '{page.block('data_dir', 'json')}' >/etc/coracle/coracle.json")
         self.assertEqual(paste("mv /var/lib"), "hello")
@@ -84,7 +84,7 @@ class PackageTest(e2e.TestCase):
 
         paste_in_clone("meson install")
         paste("systemd-sysusers")
-        self.assertEqual(paste("node_id"), "ok")
+        self.assertRegex(paste("node_id"), r"^created an empty store in /var/lib/coracle;.*\nok$")
         self.assertFalse((machine.root / "usr/local/bin/etcd").is_symlink())
         self.assertIn("build/image/coracle.tar", paste_in_clone("./dev image"))
 

@@ -7,7 +7,7 @@ import shutil
 import unittest
 
 from support import cluster as e2e
-from support.members import wait_for_obstacle
+from support.members import wait_for_members, wait_for_obstacle
 
 CLONE_NEWNET = 0x40000000
 HOSTS = {"cp-1": "192.0.2.1", "cp-2": "192.0.2.2", "cp-3": "192.0.2.3"}
@@ -32,6 +32,9 @@ class Member(e2e.Node):
         self.certificates = certificates
         self.peer_url = f"{'https' if certificates else 'http'}://{host}:{rpc_port}"
         self.initial_cluster = None
+
+    def tails(self):
+        return self.tail()
 
     def command(self):
         flags = {
@@ -64,6 +67,7 @@ class WipedFirstMemberTest(e2e.TestCase):
     def member(self, name, host, certificates=None):
         member = Member(name, self.directory(), host, certificates)
         self.addCleanup(member.end)
+        self.addCleanup(self._show_logs, member)
         return member
 
     def ctl(self, member, *arguments, stdin=None):
@@ -93,6 +97,7 @@ class WipedFirstMemberTest(e2e.TestCase):
         self.ctl(first, "put", "registry/shop", "running")
         self.add(second, first)
         self.add(third, first)
+        wait_for_members(members)
         if has_users:
             self.ctl(first, "user", "add", "root", "--new-user-password-file=-", stdin="password")
             self.ctl(first, "auth", "enable")

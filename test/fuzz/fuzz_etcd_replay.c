@@ -3,7 +3,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "backup/restore/etcd_replay.h"
+#include "backup/etcd_import/etcd_replay.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "etcd_files/bolt.h"

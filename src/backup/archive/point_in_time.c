@@ -5,7 +5,7 @@
 #include <sys/param.h>
 
 #include "backup/archive/base_backup.h"
-#include "backup/restore/etcd_data.h"
+#include "backup/etcd_import/etcd_data.h"
 #include "backup/timestamp.h"
 #include "base/mem.h"
 #include "base/random.h"

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "backup/restore/etcd_data.h"
+#include "backup/etcd_import/etcd_data.h"
 #include "backup/restore/slots_file.h"
 #include "base/digest.h"
 #include "base/mem.h"

@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 #include "api/status/backup_status.h"
-#include "backup/restore/etcd_data.h"
-#include "backup/restore/node_data.h"
+#include "backup/etcd_import/etcd_data.h"
 #include "backup/restore/snapshot_file.h"
+#include "backup/salvage/node_data.h"
 #include "backup/storage/free_space.h"
 #include "backup/timestamp.h"
 #include "base/digest.h"

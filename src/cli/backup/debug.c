@@ -11,9 +11,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "backup/restore/etcd_data.h"
-#include "backup/restore/node_data.h"
+#include "backup/etcd_import/etcd_data.h"
 #include "backup/restore/snapshot_file.h"
+#include "backup/salvage/node_data.h"
 #include "base/arena.h"
 #include "base/calendar.h"
 #include "base/mem.h"

@@ -16,7 +16,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "backup/restore/etcd_data.h"
+#include "backup/etcd_import/etcd_data.h"
 #include "backup/restore/restore.h"
 #include "base/bytes.h"
 #include "base/mem.h"

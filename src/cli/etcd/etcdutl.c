@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "backup/restore/etcd_data.h"
+#include "backup/etcd_import/etcd_data.h"
 #include "backup/restore/snapshot_file.h"
 #include "base/mem.h"
 #include "cli/call.h"

@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #include "../unit.h"
-#include "backup/restore/etcd_data.h"
+#include "backup/etcd_import/etcd_data.h"
 #include "backup/restore/snapshot_file.h"
 #include "base/crc32c.h"
 #include "base/mem.h"

@@ -1,4 +1,4 @@
-#include "backup/restore/found_snapshot.h"
+#include "backup/salvage/found_snapshot.h"
 
 #include "backup/restore/slots_file.h"
 #include "backup/restore/snapshot_file.h"

@@ -1,4 +1,4 @@
-#include "backup/restore/offline_log.h"
+#include "backup/offline_log.h"
 
 #include "base/mem.h"
 #include "base/random.h"

@@ -2,10 +2,10 @@
  * etcd_data.h - reads etcd's data as snapshot chunks, from a backup or from the data directory of a stopped member.
  * A data directory consists of a database and a WAL, which may have newer entries (etcd_replay.h).
  */
-#ifndef CORACLE_BACKUP_RESTORE_ETCD_DATA_H
-#define CORACLE_BACKUP_RESTORE_ETCD_DATA_H
+#ifndef CORACLE_BACKUP_ETCD_IMPORT_ETCD_DATA_H
+#define CORACLE_BACKUP_ETCD_IMPORT_ETCD_DATA_H
 
-#include "backup/restore/offline_log.h"
+#include "backup/offline_log.h"
 #include "etcd_files/etcd_db.h"
 
 /* Returns the path of the database: `path` itself, or a file below that directory. The caller frees it with mem_free.

@@ -1,12 +1,12 @@
-#include "backup/restore/etcd_replay.h"
+#include "backup/etcd_import/etcd_replay.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/param.h>
 
 #include "api/etcd/kv_codec.h"
-#include "backup/restore/etcd_rules.h"
-#include "backup/restore/offline_log.h"
+#include "backup/etcd_import/etcd_rules.h"
+#include "backup/offline_log.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/random.h"

@@ -1,4 +1,4 @@
-#include "backup/restore/etcd_data.h"
+#include "backup/etcd_import/etcd_data.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "backup/restore/etcd_replay.h"
+#include "backup/etcd_import/etcd_replay.h"
 #include "base/mem.h"
 #include "etcd_files/bolt.h"
 #include "replog/files/disk_tools.h"

@@ -19,8 +19,8 @@
  * The one difference is a lease with a TTL below etcd's minimum. That minimum depends on etcd's flags, so the lease gets the
  * default minimum.
  */
-#ifndef CORACLE_BACKUP_RESTORE_ETCD_REPLAY_H
-#define CORACLE_BACKUP_RESTORE_ETCD_REPLAY_H
+#ifndef CORACLE_BACKUP_ETCD_IMPORT_ETCD_REPLAY_H
+#define CORACLE_BACKUP_ETCD_IMPORT_ETCD_REPLAY_H
 
 #include "etcd_files/etcd_wal.h"
 #include "replog/files/snapshot_format.h"

@@ -1,4 +1,4 @@
-#include "backup/restore/etcd_rules.h"
+#include "backup/etcd_import/etcd_rules.h"
 
 #include <sys/param.h>
 

@@ -1,11 +1,11 @@
-#include "backup/restore/node_data.h"
+#include "backup/salvage/node_data.h"
 
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "backup/restore/found_snapshot.h"
 #include "backup/restore/slots_file.h"
 #include "backup/restore/snapshot_file.h"
+#include "backup/salvage/found_snapshot.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/random.h"

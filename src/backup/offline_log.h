@@ -9,8 +9,8 @@
  *     offline_log_write(&log, …);
  *     offline_log_close(&log);
  */
-#ifndef CORACLE_BACKUP_RESTORE_OFFLINE_LOG_H
-#define CORACLE_BACKUP_RESTORE_OFFLINE_LOG_H
+#ifndef CORACLE_BACKUP_OFFLINE_LOG_H
+#define CORACLE_BACKUP_OFFLINE_LOG_H
 
 #include "kv/kv.h"
 

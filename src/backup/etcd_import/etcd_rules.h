@@ -18,8 +18,8 @@
  *
  * test/support/etcd_replay_cases.py lets each release of etcd judge these rules.
  */
-#ifndef CORACLE_BACKUP_RESTORE_ETCD_RULES_H
-#define CORACLE_BACKUP_RESTORE_ETCD_RULES_H
+#ifndef CORACLE_BACKUP_ETCD_IMPORT_ETCD_RULES_H
+#define CORACLE_BACKUP_ETCD_IMPORT_ETCD_RULES_H
 
 #include "kv/command.h"
 #include "kv/kv.h"

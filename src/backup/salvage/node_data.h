@@ -11,11 +11,11 @@
  * Each lost entry that may have changed a key is counted as one revision. This keeps later revision numbers correct
  * where possible, so that other comparisons give their original result.
  */
-#ifndef CORACLE_BACKUP_RESTORE_NODE_DATA_H
-#define CORACLE_BACKUP_RESTORE_NODE_DATA_H
+#ifndef CORACLE_BACKUP_SALVAGE_NODE_DATA_H
+#define CORACLE_BACKUP_SALVAGE_NODE_DATA_H
 
 #include "backup/observer.h"
-#include "backup/restore/offline_log.h"
+#include "backup/offline_log.h"
 #include "node/config.h"
 #include "replog/files/raft_state.h"
 #include "replog/files/snapshot_format.h"

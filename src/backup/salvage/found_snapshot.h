@@ -2,8 +2,8 @@
  * found_snapshot.h - finds the snapshots in the directory of a stopped node, and loads one, or the readable parts of a
  * corrupt one. No file is changed.
  */
-#ifndef CORACLE_BACKUP_RESTORE_FOUND_SNAPSHOT_H
-#define CORACLE_BACKUP_RESTORE_FOUND_SNAPSHOT_H
+#ifndef CORACLE_BACKUP_SALVAGE_FOUND_SNAPSHOT_H
+#define CORACLE_BACKUP_SALVAGE_FOUND_SNAPSHOT_H
 
 #include "backup/restore/snapshot_file.h"
 #include "port/disk.h"

@@ -6,15 +6,17 @@
 /* The number of entries that are applied at once. */
 #define APPLY_COUNT 1000u
 
-void offline_log_open(struct offline_log *log, const struct snapshot_header *header)
+void offline_log_open_member(struct offline_log *log, uint64_t cluster_id, const struct configuration *members,
+                             bool is_witness)
 {
     struct replog_config *config = mem_alloc_zero(sizeof *config);
-    config->raft = (struct raft_config){.self = header->members.items[0].id,
-                                        .members = &header->members,
+    config->raft = (struct raft_config){.self = members->items[0].id,
+                                        .members = members,
+                                        .witness = is_witness,
                                         .election_timeout = TIME_NS_PER_S,
                                         .heartbeat_interval = TIME_NS_PER_S / 10,
                                         .seed = 1};
-    config->cluster_id = header->cluster_id;
+    config->cluster_id = cluster_id;
     config->memory_budget = KV_HISTORY_BYTES_BUDGET;
     config->apply_work_max = KV_APPLY_VISITS_MAX;
     config->requests_max = REPLOG_REQUESTS_LIMIT;
@@ -22,6 +24,11 @@ void offline_log_open(struct offline_log *log, const struct snapshot_header *hea
     log->kv = kv_new(&kv, &logger_none);
     log->replog = replog_new(config, &kv_machine, log->kv, &logger_none);
     mem_free(config);
+}
+
+void offline_log_open(struct offline_log *log, const struct snapshot_header *header)
+{
+    offline_log_open_member(log, header->cluster_id, &header->members, false);
 }
 
 void offline_log_begin(struct offline_log *log, const struct snapshot_header *header)
@@ -35,6 +42,15 @@ void offline_log_begin(struct offline_log *log, const struct snapshot_header *he
 static void apply_pending_entries(struct offline_log *log)
 {
     replog_recover_commit(log->replog, log->next_index - 1, 0);
+}
+
+void offline_log_continue(struct offline_log *log)
+{
+    struct raft_status status = replog_consensus(log->replog);
+    log->next_index = status.last_index + 1;
+    log->term = status.last_term;
+    apply_pending_entries(log);
+    log->chain = replog_applied_chain(log->replog);
 }
 
 void offline_log_apply(struct offline_log *log, struct entry *entry, raft_term term)

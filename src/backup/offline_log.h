@@ -36,6 +36,13 @@ struct offline_log {
 void offline_log_open(struct offline_log *log, const struct snapshot_header *header);
 /* Finishes loading. The first new entry gets index header->index + 1. */
 void offline_log_begin(struct offline_log *log, const struct snapshot_header *header);
+
+/* These take the place of the two functions above if a member's files are loaded in between (inspect_log). `members` must
+   not be empty, and is borrowed until then. offline_log_continue applies the uncommitted entries, too. */
+void offline_log_open_member(struct offline_log *log, uint64_t cluster_id, const struct configuration *members,
+                             bool is_witness);
+void offline_log_continue(struct offline_log *log);
+
 /* Appends `entry` to the log, and takes ownership of it. The entry is renumbered to the next index, and its checksum is
    recomputed. Applying it may be deferred; offline_log_revision applies all pending entries. */
 void offline_log_apply(struct offline_log *log, struct entry *entry, raft_term term);

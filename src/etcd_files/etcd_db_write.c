@@ -227,9 +227,10 @@ static enum error export_read_chunk(struct etcd_db_writer *writer, const struct 
         good = export_index_keys(writer, chunk);
     } else if (chunk->type == KV_CHUNK_JUMP) {
         /* etcd's format can't say that, so etcd would use revisions again that the old cluster has used. */
-        return error_format(text, ERR_UNSUPPORTED,
-                            "this cluster was restored, and its revisions haven't jumped ahead yet; start it until it "
-                            "has a leader, and try again");
+        return error_format(
+            text, ERR_UNSUPPORTED,
+            "this cluster was restored or forked, and its revisions haven't jumped ahead yet; start it until it "
+            "has a leader, and try again");
     }
     return good ? ERR_OK : export_set_corrupt(writer, chunk->offset, "invalid chunk", text);
 }

@@ -78,6 +78,7 @@ replog_sources = files(
     'recovery/corruption_repair.c',
     'recovery/file_scrub.c',
     'recovery/fork.c',
+    'recovery/inspection.c',
     'recovery/last_seen.c',
     'recovery/own_files.c',
     'recovery/recover_mailbox.c',

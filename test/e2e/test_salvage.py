@@ -72,9 +72,11 @@ class SalvageTest(e2e.TestCase):
 
     def salvage(self, *restore_flags):
         """Salvages the stopped node's data and restarts the node from it. Returns the report of what is missing."""
+        corrupt = [contents(self.node.data / name) for name in ("log", "snapshot")]
         self.node.start()
         self.node.wait()
         self.assertRegex(self.node.log(), "could not start node.*coracle backup FILE --allow-corrupt --data-dir=DIR")
+        self.assertEqual([contents(self.node.data / name) for name in ("log", "snapshot")], corrupt)
         before = contents(self.node.data)
         saved = self.node.data.parent / "saved.snap"
         rejected = e2e.coracle("backup", saved, f"--data-dir={self.node.data_dir}")
@@ -285,6 +287,10 @@ class MemberTest(e2e.TestCase):
     def backup(self, node, *flags):
         return e2e.coracle("backup", self.saved, f"--data-dir={node.data_dir}", *flags)
 
+    def saved_keys(self):
+        keys = e2e.coracle("get", "", "--prefix", "--keys-only", f"--archive={self.saved}").stdout.split()
+        return [key for key in keys if key.startswith(("key", "own", "foreign"))]
+
     def assert_intact(self, node):
         for done in e2e.coracle("debug", "log", node.data_dir), self.backup(node):
             self.assertEqual(done.returncode, 0, done)
@@ -429,9 +435,90 @@ class MemberTest(e2e.TestCase):
         member.kill()
         for name in "snapshot-0000000000000001.snap.damaged-1", "snapshot-0000000000000002.snap":
             shutil.copy(*other.data.glob("snapshot/*.snap"), member.data / "snapshot" / name)
-        (member.data / "snapshot/metadata").unlink()
         self.assert_intact(member)
-        self.assertIn("own2", e2e.coracle("get", "", "--prefix", "--keys-only", f"--archive={self.saved}").stdout)
+        self.assertEqual(self.saved_keys(), ["own0", "own1", "own2"])
+
+        # Without the metadata, the node tries the newest file, and doesn't start.
+        (member.data / "snapshot/metadata").unlink()
+        self.assertIn("0002.snap", e2e.coracle("debug", "log", member.data_dir).stderr)
+        self.assert_reports_loss(member, "log: entries after .*0002.snap")
+        self.assertEqual(self.saved_keys(), ["own0", "own1", "own2"])
+        member.start()
+        self.assertEqual(member.wait(), 1)
+
+    def stopped_member(self):
+        leader, member, _ = self.start()
+        self.put(leader, "key", 2)
+        self.wait_until_logged(member, b"key1")
+        for node in self.nodes.nodes:
+            node.kill()
+        return member
+
+    def test_a_member_without_its_raft_state_cannot_remember_a_loss(self):
+        member = self.stopped_member()
+        (member.data / "state").write_bytes(b"x" * 16384)
+        self.assertIn("its end is unknown", e2e.coracle("debug", "log", member.data_dir).stderr)
+        self.assert_reports_loss(member, "log: entries that this member had lost, if any")
+        self.assertEqual(self.saved_keys(), ["key0", "key1"])
+
+    def test_files_without_an_identity_are_not_taken_for_a_single_member(self):
+        member = self.stopped_member()
+        for name in "state", "log/metadata":
+            (member.data / name).unlink()
+        self.assertIn("possibly uncommitted", self.backup(member, "--allow-corrupt").stdout)
+
+    def test_a_live_copy_is_noticed_before_its_first_start(self):
+        member = self.stopped_member()
+        self.assert_intact(member)
+        shutil.copytree(member.data.rename(member.directory / "old"), member.data)
+        self.assertIn("its end is unknown", e2e.coracle("debug", "log", member.data_dir).stderr)
+        self.assertEqual(self.backup(member).returncode, 0)
+        self.assertEqual(self.saved_keys(), ["key0", "key1"])
+
+    def test_a_snapshot_that_the_node_has_quarantined_is_read(self):
+        leader, *_ = self.start({"log-tail-bytes": 0})
+        self.put(leader, "key", 30, 120_000)
+        self.nodes.wait_until_equal()
+        self.assertEqual(leader.request("POST", "/v1/snapshot").status, 200)
+        leader.stop()
+        leader.start()  # this removes the segments that the snapshot covers
+        e2e.wait_until_writable(leader)
+        for node in self.nodes.nodes:
+            node.kill()
+        (snapshot,) = leader.data.glob("snapshot/*.snap")
+        with open(snapshot, "r+b") as file:
+            file.seek(2_000_000)
+            file.write(b"x" * 4)
+        leader.start()
+        e2e.wait_until(lambda: "the snapshot is corrupt; recovering" in leader.log(), "the member has started")
+        leader.kill()
+        self.assertFalse(snapshot.exists())
+        self.assert_reports_loss(leader, "snapshot: keys after")
+        self.assertIn("key0", self.saved_keys())
+
+    def test_an_interrupted_fork_is_not_moved_and_its_backup_jumps(self):
+        member = self.stopped_member()
+        old_log = shutil.copytree(member.data / "log", member.directory / "old-log")
+        member.flags.append("--force-new-cluster")
+        member.start()
+        e2e.wait_until_writable(member)
+        member.kill()
+        shutil.rmtree(member.data / "log")
+        old_log.rename(member.data / "log")  # as if the fork's entry hadn't been written
+
+        self.assertIn("in the middle of a fork", e2e.coracle("debug", "log", member.data_dir).stderr)
+        self.assertIn("revisions haven't jumped ahead yet", self.backup(member, "--format=etcd").stderr)
+        self.assertEqual(self.backup(member).returncode, 0)
+        restored = self.cluster(1).nodes[0]
+        self.assertEqual(e2e.coracle("restore", self.saved, "--keep-revisions", *restored.command()[2:]).returncode, 0)
+        e2e.wait_until_writable(restored.start())
+        self.assertGreater(int(restored.request("POST", "/v3/kv/range", {"key": text("key1")}).json()["header"]["revision"]), 10**9)
+
+        member.start()
+        e2e.wait_until_writable(member)
+        member.stop()
+        self.assert_intact(member)
+        self.assertGreater(json.loads(self.backup(member, "--format=etcd", "--json").stdout)["revision"], 10**9)
 
     def test_later_writes_that_fail_without_a_lost_entry_are_reported(self):
         member, *_ = self.start()

@@ -583,7 +583,7 @@ static bool worker_load_and_compare(struct worker *worker)
     store_free(worker->comparison.queried_leases);
 
     bool is_intact = report.missing.size == 0 && report.revision == worker->restored.revision &&
-                     report.identity.cluster_id == worker->restored.cluster_id;
+                     report.cluster_id == worker->restored.cluster_id;
     buffer_free(&report.missing);
     if (!is_intact || (error != ERR_OK && text[0] != '\0')) {
         return drill_stop(result, DRILL_FAILED, ERR_CORRUPT_FILE, "a node can't load the restored data%s%s",

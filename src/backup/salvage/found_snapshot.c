@@ -1,12 +1,12 @@
 #include "backup/salvage/found_snapshot.h"
 
 #include "backup/restore/slots_file.h"
-#include "backup/restore/snapshot_file.h"
 #include "base/mem.h"
 #include "kv/kv.h"
 #include "kv/kv_snapshot.h"
 #include "replog/core/dedup.h"
 #include "replog/files/disk_tools.h"
+#include "replog/recovery/own_files.h"
 #include "store/store_snapshot.h"
 
 #define READ_BLOCK_BYTES (1024u * 1024)
@@ -115,20 +115,17 @@ struct snapshot_search {
     struct found_snapshot *intact, *corrupt;
 };
 
-enum error found_snapshot_read_metadata(struct disk *disk, const char *directory, struct snapshot_metadata *out)
+static void read_metadata(struct snapshot_search *search)
 {
-    char *path = path_join(directory, "metadata");
+    char *path = path_join(search->directory, "metadata");
     struct buffer file = {0};
     uint64_t generation;
     char corruption[SLOT_CORRUPTION_BYTES];
-    bool exists = slots_file_read(disk, path, &file) != ERR_NO_FILE;
-    bool is_decoded = snapshot_metadata_decode(buffer_bytes(&file), out, &generation, corruption) == ERR_OK;
+    slots_file_read(search->disk, path, &file);
+    if (snapshot_metadata_decode(buffer_bytes(&file), &search->metadata, &generation, corruption) != ERR_OK)
+        search->metadata = (struct snapshot_metadata){.epoch = 0};
     buffer_free(&file);
     mem_free(path);
-    if (is_decoded) return ERR_OK;
-
-    *out = (struct snapshot_metadata){.epoch = 0};
-    return exists ? ERR_CORRUPT_FILE : ERR_NO_FILE;
 }
 
 static void infer_revision_from_keys(struct bytes payload, struct snapshot_header *header)
@@ -185,19 +182,16 @@ static void keep_if_newer(struct found_snapshot *slot, struct found_snapshot *fo
 static void visit_snapshot(void *user, const char *name)
 {
     struct snapshot_search *search = user;
-    static const char aside[] = ".damaged-";
-    char own_name[SNAPSHOT_NAME_BYTES];
-    size_t size = strlen(name);
+    char *original = own_files_original_name(name);
     uint64_t epoch;
-    if (size >= sizeof own_name && strncmp(name + sizeof own_name - 1, aside, sizeof aside - 1) != 0) return;
-    if (size >= sizeof own_name) size = sizeof own_name - 1;
-    memcpy(own_name, name, size);
-    own_name[size] = '\0';
-    if (!snapshot_name_parse(own_name, &epoch)) return;
+    bool is_snapshot = snapshot_name_parse(original, &epoch), is_quarantined = strcmp(original, name) != 0;
+    mem_free(original);
+    if (!is_snapshot) return;
+
     struct found_snapshot found = {.path = path_join(search->directory, name)};
     bool known = examine_snapshot(search, epoch, &found);
     /* The node would never load a quarantined file, which may even be from before a restore. */
-    if (strlen(name) > size) found.intact = false;
+    if (is_quarantined) found.intact = false;
     bool is_foreign =
         search->cluster_id != 0 && found.header.cluster_id != 0 && found.header.cluster_id != search->cluster_id;
     /* If a snapshot is incomplete and is newer than the one that the metadata file names, the node stopped while
@@ -218,7 +212,7 @@ void found_snapshot_search(struct disk *disk, const char *directory, uint64_t cl
                                      .intact = intact,
                                      .corrupt = corrupt};
     *intact = *corrupt = (struct found_snapshot){.path = NULL};
-    found_snapshot_read_metadata(disk, directory, &search.metadata);
+    read_metadata(&search);
     disk_list(disk, directory, visit_snapshot, &search);
     bool outdated = intact->path != NULL && intact->header.index >= corrupt->header.index;
     if (outdated) found_snapshot_free(corrupt);

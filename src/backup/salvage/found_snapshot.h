@@ -1,11 +1,11 @@
 /*
  * found_snapshot.h - finds the snapshots in the directory of a stopped node, and loads one, or the readable parts of a
- * corrupt one. No file is changed.
+ * corrupt one. No file is changed. It is only for files that the node itself would find incomplete (log_remains.h).
  */
 #ifndef CORACLE_BACKUP_SALVAGE_FOUND_SNAPSHOT_H
 #define CORACLE_BACKUP_SALVAGE_FOUND_SNAPSHOT_H
 
-#include "backup/restore/snapshot_file.h"
+#include "backup/observer.h"
 #include "port/disk.h"
 #include "replog/core/replog.h"
 
@@ -14,10 +14,6 @@ struct found_snapshot {
     struct snapshot_header header;
     bool intact;
 };
-
-/* Reads the file that names the node's current snapshot. Fails with ERR_NO_FILE or ERR_CORRUPT_FILE, and then sets
-   `out` to all zeros. */
-enum error found_snapshot_read_metadata(struct disk *disk, const char *directory, struct snapshot_metadata *out);
 
 /* Finds the newest intact snapshot, and the newest corrupt one if that is even newer. Either may be absent. Skips the
    snapshots of other clusters, unless `cluster_id` is 0. The caller frees both with found_snapshot_free. */

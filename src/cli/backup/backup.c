@@ -343,10 +343,6 @@ static int save_files(struct backup *backup, bool as_etcd)
                                   "a node is running on this data directory (%s is locked), and its memory may hold "
                                   "more than its files; see 'Rescue corrupt data' in docs/guides/troubleshooting.md",
                                   backup->config.lock_file);
-    } else if (backup->has_only_snapshot && node_data_is_witness(&backup->config)) {
-        exit_code =
-            reject_witness(json, "these files belong to a witness, whose snapshot may be very old; stop it and use "
-                                 "--data-dir, so that its log is saved too");
     } else {
         exit_code = save_in_format(backup, write_files, as_etcd);
     }

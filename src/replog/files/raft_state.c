@@ -113,6 +113,11 @@ void raft_state_append_payload(const struct raft_state *state, struct buffer *ou
     buffer_append_u32(out, state->base.chain);
 }
 
+bool raft_state_has_key(const struct raft_state *state)
+{
+    return memcmp(&state->key, &(struct private_key){{0}}, sizeof state->key) != 0;
+}
+
 void raft_state_encode(const struct raft_state *state, uint64_t generation, uint8_t *slot)
 {
     struct buffer all = {0};

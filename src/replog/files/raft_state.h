@@ -112,6 +112,9 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out);
    Ignores the term, the vote, and other fields that change in normal operation. */
 bool raft_state_same_identity(const struct raft_state *a, const struct raft_state *b);
 
+/* Returns false for the state that a restore has written, until the first start. */
+bool raft_state_has_key(const struct raft_state *state);
+
 /* Encodes the state into the SLOT_BYTES at `slot`. */
 void raft_state_encode(const struct raft_state *state, uint64_t generation, uint8_t *slot);
 /* Decodes the newest good slot of the file. Errors: those of slot_choose, and ERR_CORRUPT_FILE if the payload is

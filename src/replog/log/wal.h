@@ -90,16 +90,14 @@ struct wal;
 struct wal_config {
     const char *directory; /* borrowed for the lifetime of the WAL, like every pointer in this struct */
     const char *metadata_file;
-    /* The member's current raft state, or NULL. The WAL metadata stores a copy of it. wal_recover also uses it to check
-       whether the member is the only voter. If it is, and the WAL might have lost entries, wal_recover leaves all files
-       unchanged, so that an operator can repair them. */
+    /* The member's current raft state, or NULL. The WAL metadata stores a copy of it. */
     const struct raft_state *identity;
     uint64_t segment_bytes;
     size_t fill_bytes; /* bytes of a segment to preallocate per disk job; an append may have to wait for one such job */
     /* The memory for a step of maintenance that an append waits for. A multiple of DISK_ALIGNMENT. */
     size_t buffer_bytes;
     bool compresses;   /* compress new batches where that pays; compressed batches are read in either case */
-    struct disk *disk; /* used by wal_recover, and by wal_free to close files */
+    struct disk *disk; /* used at startup, and by wal_free to close files */
     struct disk_queue *queue;
     struct logger *logger;
 };
@@ -117,7 +115,7 @@ struct wal_callbacks {
     void (*missing)(void *user);
 };
 
-/* Callbacks through which wal_recover replays the WAL. `entry` receives each entry and takes ownership of it. `commit`
+/* Callbacks through which wal_inspect replays the WAL. `entry` receives each entry and takes ownership of it. `commit`
    is called after each batch, with the highest commit index so far and the batch's on-disk size without compression.
    Once a commit index has been reported, no entry at or below it is replayed again. */
 struct wal_replay_sink {
@@ -125,52 +123,55 @@ struct wal_replay_sink {
     void (*commit)(void *user, raft_index commit, uint64_t uncompressed_bytes);
 };
 
-/* Creates a WAL object without touching the disk. Copies `config` and `callbacks`. Call wal_recover before
-   appending. */
+/* Creates a WAL object without touching the disk. Copies `config` and `callbacks`. Call wal_inspect and
+   wal_recover before appending. */
 struct wal *wal_new(const struct wal_config *config, const struct wal_callbacks *callbacks, void *user);
 /* Closes the files through config.disk. No job may be in flight (wal_idle), unless the writer thread has exited. */
 void wal_free(struct wal *wal);
 
 /*
  * Reads the copy of the raft state from the WAL metadata. The member's identity in that copy is valid, but the term and
- * vote are stale. If the raft state file is lost, call this function before wal_recover. Changes no file. Errors:
+ * vote are stale. If the raft state file is lost, call this function before wal_inspect. Changes no file. Errors:
  * ERR_NO_FILE if there is no metadata file; ERR_CORRUPT_FILE, ERR_BAD_VERSION or ERR_IO, described in `text`.
  */
 enum error wal_load_identity(struct wal *wal, struct raft_state *out, char text[static ERROR_TEXT_BYTES]);
 
+/* What wal_inspect has found out about the files. */
+struct wal_recovery;
+
 /*
- * Replays the entries after (base_index, base_term, base_chain) into the sink, and prepares the WAL for appends. Runs
- * synchronously on the core thread, at startup only. It bypasses the page cache, syncs every segment that it reads, and
- * switches to a new segment unless the WAL ended cleanly.
+ * Replays the entries after `base` into the sink, and judges whether the WAL is complete. Runs synchronously, bypasses
+ * the page cache, and changes no file. Call it once. The caller frees *recovery, also after an error.
  *
  * `log_id` comes from the raft state. `fresh` means that the raft state's term is 0: no entry was ever acknowledged,
- * and the WAL may not exist yet. Errors, described in `text`: ERR_IO, ERR_NO_SPACE, ERR_NO_PERMISSION, ERR_BAD_VERSION
- * (no file is changed). The sink may have received
- * entries before an error.
+ * and the WAL may not exist yet. Errors, described in `text`: ERR_IO, ERR_NO_PERMISSION, ERR_BAD_VERSION. The sink may
+ * have received entries before an error.
  *
  * Corruption isn't an error: *result reports whether it made the WAL uncertain. That state persists across crashes
  * until wal_clear_uncertainty has ended it. If the metadata is lost, the last segment could be missing unnoticed. The
  * WAL is then uncertain with an unknown extent, unless it is fresh.
  */
-enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index base_index, raft_term base_term,
-                       uint32_t base_chain, const struct wal_replay_sink *sink, void *sink_user,
-                       struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES]);
+enum error wal_inspect(struct wal *wal, uint64_t log_id, bool fresh, struct log_position base,
+                       const struct wal_replay_sink *sink, void *sink_user, struct wal_scan_result *result,
+                       struct wal_recovery **recovery, char text[static ERROR_TEXT_BYTES]);
 
-/* Replays and judges the WAL of a stopped node as wal_recover would without `fresh`, but changes no file. The WAL can
-   only be freed afterward. The errors are those of wal_recover, and ERR_NO_FILE if the directory is missing. */
-enum error wal_inspect(struct wal *wal, uint64_t log_id, struct log_position base, const struct wal_replay_sink *sink,
-                       void *sink_user, struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES]);
+/* Prepares an inspected WAL for appends, synchronously. It syncs every segment that was read, and switches to a new
+   segment unless the WAL ended cleanly. Errors, described in `text`: ERR_IO, ERR_NO_SPACE, ERR_NO_PERMISSION. */
+enum error wal_recover(struct wal_recovery *recovery, const struct wal_scan_result *result,
+                       char text[static ERROR_TEXT_BYTES]);
+/* Accepts NULL. */
+void wal_recovery_free(struct wal_recovery *recovery);
 
 /* Declares that this member's files were copied from a running member, and that it is suspected (raft/raft.h). Such a copy
    may lack some batches, so wal_recover may truncate the WAL at the first missing one (see LIVE COPIES above). Call this
-   function before wal_recover. */
+   function before wal_inspect. */
 void wal_expect_gap(struct wal *wal);
 
 /* Tells the WAL that this member has finished recovering lost entries from its peers. If the WAL was marked uncertain
    (possibly missing entries), it starts a new segment whose header doesn't have that mark. That happens in the
    background, even if nothing is appended. On a full disk, it waits for space. */
 void wal_clear_uncertainty(struct wal *wal);
-/* Returns true if wal_recover has found the WAL uncertain, until that new segment is durable. */
+/* Returns true if wal_inspect has found the WAL uncertain, until that new segment is durable. */
 bool wal_is_uncertain(const struct wal *wal);
 
 /* Starts an append and takes ownership of its entries, unless the WAL has failed. Only one append may be in flight. An

@@ -706,7 +706,7 @@ static enum error scan_segments(struct wal_recovery *recovery, struct wal_scan_r
 {
     struct wal *wal = recovery->wal;
     enum error error = disk_list(recovery->disk, wal->config.directory, collect_segment_file, recovery);
-    if (error != ERR_OK) return record_disk_error(recovery, error);
+    if (error != ERR_OK && error != ERR_NO_FILE) return record_disk_error(recovery, error);
     error = load_wal_metadata(recovery, wal->log_id);
     if (error == ERR_OK) error = find_segments_in_use(recovery);
     if (error == ERR_OK) error = reject_duplicate_segments(recovery);
@@ -729,43 +729,20 @@ static enum error scan_segments(struct wal_recovery *recovery, struct wal_scan_r
     return ERR_OK;
 }
 
-static enum error recover_segments(struct wal_recovery *recovery, struct wal_scan_result *result)
-{
-    struct wal *wal = recovery->wal;
-    enum error error = disk_make_directory(recovery->disk, wal->config.directory);
-    if (error == ERR_OK) error = disk_make_directory(recovery->disk, wal->metadata_file.directory);
-    if (error != ERR_OK) return record_disk_error(recovery, error);
-    error = scan_segments(recovery, result);
-    if (error != ERR_OK) return error;
-
-    /* If entries may be missing and this member is the only voter, no peer can supply them, and startup will fail.
-       Change no file then, so that an operator can repair the WAL. */
-    const struct raft_state *identity = wal->config.identity;
-    bool is_sole_copy = wal->expects_gap && (identity == NULL || !identity->suspected);
-    bool alone =
-        is_sole_copy || (identity != NULL && configuration_is_sole_voter(&identity->members, identity->member));
-    bool will_fail = alone && result->outcome == WAL_UNCERTAIN;
-
-    if (result->gap.segment_number != 0 && !will_fail) error = truncate_at_gap(recovery, &result->gap);
-    if (error == ERR_OK && result->corrupt_blocks > 0) error = mark_corrupt_segments(recovery);
-    if (error != ERR_OK || will_fail) return error;
-    error = sync_scanned_segments(recovery);
-    return error == ERR_OK ? prepare_for_appends(recovery, result) : error;
-}
-
 void wal_expect_gap(struct wal *wal)
 {
     wal->expects_gap = true;
 }
 
-static struct wal_recovery wal_recovery_of(struct wal *wal, uint64_t log_id, bool fresh, struct log_position base,
-                                           const struct wal_replay_sink *sink, void *sink_user,
-                                           char text[static ERROR_TEXT_BYTES])
+enum error wal_inspect(struct wal *wal, uint64_t log_id, bool fresh, struct log_position base,
+                       const struct wal_replay_sink *sink, void *sink_user, struct wal_scan_result *result,
+                       struct wal_recovery **recovery, char text[static ERROR_TEXT_BYTES])
 {
     CHECK(wal->segment_count == 0 && wal->log_id == 0);
     wal->log_id = log_id;
     text[0] = 0;
-    return (struct wal_recovery){
+    *recovery = mem_alloc(sizeof **recovery);
+    **recovery = (struct wal_recovery){
         .wal = wal,
         .disk = wal->config.disk,
         .fresh = fresh,
@@ -778,33 +755,33 @@ static struct wal_recovery wal_recovery_of(struct wal *wal, uint64_t log_id, boo
         .last_index = base.index,
         .committed = base.index,
     };
+    return scan_segments(*recovery, result);
 }
 
-static void wal_recovery_free(struct wal_recovery *recovery)
+void wal_recovery_free(struct wal_recovery *recovery)
 {
+    if (recovery == NULL) return;
     wal_scan_free(recovery->scan);
     mem_free(recovery->slice);
     mem_free(recovery->files);
+    mem_free(recovery);
 }
 
-enum error wal_inspect(struct wal *wal, uint64_t log_id, struct log_position base, const struct wal_replay_sink *sink,
-                       void *sink_user, struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES])
+enum error wal_recover(struct wal_recovery *recovery, const struct wal_scan_result *result,
+                       char text[static ERROR_TEXT_BYTES])
 {
-    struct wal_recovery recovery = wal_recovery_of(wal, log_id, false, base, sink, sink_user, text);
-    enum error error = scan_segments(&recovery, result);
-    wal_recovery_free(&recovery);
-    return error;
-}
+    struct wal *wal = recovery->wal;
+    recovery->text = text;
+    enum error error = disk_make_directory(recovery->disk, wal->config.directory);
+    if (error == ERR_OK) error = disk_make_directory(recovery->disk, wal->metadata_file.directory);
+    if (error != ERR_OK) return record_disk_error(recovery, error);
 
-enum error wal_recover(struct wal *wal, uint64_t log_id, bool fresh, raft_index base_index, raft_term base_term,
-                       uint32_t base_chain, const struct wal_replay_sink *sink, void *sink_user,
-                       struct wal_scan_result *result, char text[static ERROR_TEXT_BYTES])
-{
-    struct log_position base = {.index = base_index, .term = base_term, .chain = base_chain};
-    struct wal_recovery recovery = wal_recovery_of(wal, log_id, fresh, base, sink, sink_user, text);
-    enum error error = recover_segments(&recovery, result);
-    wal_recovery_free(&recovery);
+    if (result->gap.segment_number != 0) error = truncate_at_gap(recovery, &result->gap);
+    if (error == ERR_OK && result->corrupt_blocks > 0) error = mark_corrupt_segments(recovery);
+    if (error == ERR_OK) error = sync_scanned_segments(recovery);
+    if (error == ERR_OK) error = prepare_for_appends(recovery, result);
     if (error != ERR_OK) return error;
+
     /* Choose the log level. A torn write is normal after a crash, so it is only informational. A corrupt block
        indicates a failing disk, so it deserves a warning even if no entry was lost. */
     enum logger_level level = result->outcome == WAL_UNCERTAIN ? LOGGER_LEVEL_ERROR : LOGGER_LEVEL_INFO;

@@ -32,15 +32,6 @@ static const char *fork_advice(const struct member_config *config, const struct 
            "one, start it once without the flag, stop it, and start it again with the flag";
 }
 
-/* Returns true if only step 1 is on disk. A member that is left alone by `member remove` always has that entry in its
-   log, because nobody else could have committed it. */
-static bool fork_is_interrupted(const struct raft_state *state, const struct replog *replog)
-{
-    bool is_alone = state->members.count == 1 && state->members.items[0].id == state->member;
-    return replog != NULL && is_alone && (!state->recovering || state->suspected) &&
-           state->members.index > replog_consensus(replog).last_index;
-}
-
 const struct member_urls *fork_peer_urls(const struct member_config *config, const struct configured_member *listed)
 {
     /* After `member update`, etcd's flags for the first start may still have the old address. */
@@ -105,7 +96,7 @@ enum error fork_at_startup(const struct startup *startup, struct raft_state *sta
     bool has_flag_changed = state->had_force_flag != config->force_new_cluster;
     state->had_force_flag = config->force_new_cluster;
 
-    if (fork_is_interrupted(state, replog)) return fork_save_and_append(startup, state, replog, effects, text);
+    if (startup->is_fork_interrupted) return fork_save_and_append(startup, state, replog, effects, text);
     if (objection == NULL) {
         CHECK(config->fork_requested || config->force_new_cluster); /* a node never decides this by itself */
         CHECK(!fork_data_is_corrupt(startup, replog));

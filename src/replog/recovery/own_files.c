@@ -7,10 +7,12 @@
 #include "replog/log/wal_format.h"
 #include "replog/recovery/recover_mailbox.h"
 
+#define CORRUPT_SUFFIX ".damaged-"
+
 /* Returns the length of `name` without the suffix of a quarantined file, such as ".damaged-1" (see disk_quarantine). */
 static size_t length_before_quarantine(const char *name)
 {
-    static const char *const suffixes[] = {".damaged-", ".incomplete-"};
+    static const char *const suffixes[] = {CORRUPT_SUFFIX, ".incomplete-"};
     const char *suffix = strrchr(name, '.');
     for (size_t i = 0; suffix != NULL && i < ARRAY_COUNT(suffixes); i++) {
         if (strncmp(suffix, suffixes[i], strlen(suffixes[i])) != 0) continue;
@@ -18,6 +20,13 @@ static size_t length_before_quarantine(const char *name)
         if (number[0] != '\0' && number[strspn(number, "0123456789")] == '\0') return (size_t)(suffix - name);
     }
     return strlen(name);
+}
+
+char *own_files_original_name(const char *name)
+{
+    size_t size = length_before_quarantine(name);
+    if (strncmp(name + size, CORRUPT_SUFFIX, strlen(CORRUPT_SUFFIX)) != 0) size = strlen(name);
+    return mem_format("%.*s", (int)size, name);
 }
 
 bool own_files_is_data(const char *name)

@@ -10,6 +10,9 @@
    quarantined ones. */
 bool own_files_include(const char *name);
 
+/* Returns the name that a file had before it was quarantined as corrupt, or else `name`. The caller frees it. */
+char *own_files_original_name(const char *name);
+
 /* Returns true for the name of a WAL segment or a snapshot. */
 bool own_files_is_data(const char *name);
 

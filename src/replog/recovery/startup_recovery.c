@@ -1,4 +1,4 @@
-/* startup_recovery.c - loads the raft state, the snapshot and the WAL at startup. */
+/* startup_recovery.c - acts on the verdicts of the inspection (inspection.h) when a node starts. */
 #include "replog/recovery/startup_recovery.h"
 
 #include <sys/param.h>
@@ -6,8 +6,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
-#include "replog/configuration/incarnation.h"
 #include "replog/files/disk_tools.h"
+#include "replog/recovery/inspection.h"
 #include "replog/recovery/stale_disk.h"
 
 #include <inttypes.h>
@@ -15,45 +15,18 @@
 
 /* ---- The raft state ---- */
 
-struct file_search {
-    bool (*is_ours)(const char *name);
-    char *found; /* the first matching file name */
-};
-
-static bool is_segment_name(const char *name)
+static struct inspection inspection_of(const struct startup *startup)
 {
-    struct wal_file file;
-    return wal_segment_name_parse(name, &file);
-}
-
-static bool is_snapshot_name(const char *name)
-{
-    uint64_t epoch;
-    return snapshot_name_parse(name, &epoch);
-}
-
-static void match_data_file(void *user, const char *name)
-{
-    struct file_search *search = user;
-    if (search->found == NULL && search->is_ours(name)) search->found = mem_copy_string(name);
-}
-
-/* Searches for a segment or a snapshot, which would prove that this isn't the first start. Sets *out to its path (owned
-   by the caller), or to NULL. */
-static enum error find_data_file(const struct startup *startup, char **out, char text[static ERROR_TEXT_BYTES])
-{
-    const char *directories[] = {startup->config->log_directory, startup->config->snapshot_directory};
-    *out = NULL;
-    for (size_t i = 0; i < ARRAY_COUNT(directories) && *out == NULL; i++) {
-        struct file_search search = {.is_ours = i == 0 ? is_segment_name : is_snapshot_name};
-        enum error error = disk_list(startup->ports->disk, directories[i], match_data_file, &search);
-        if (search.found != NULL) *out = path_join(directories[i], search.found);
-        mem_free(search.found);
-        if (error != ERR_OK && error != ERR_NO_FILE) {
-            return error_format(text, error, "%s", startup->ports->disk->error_text);
-        }
-    }
-    return ERR_OK;
+    const struct member_config *config = startup->config;
+    return (struct inspection){.files = {.disk = startup->ports->disk,
+                                         .raft_state_file = config->raft_state_file,
+                                         .log_directory = config->log_directory,
+                                         .log_metadata_file = config->log_metadata_file,
+                                         .snapshot_directory = config->snapshot_directory},
+                               .state_file = startup->state_file,
+                               .wal = startup->wal,
+                               .snapshots = startup->snapshots,
+                               .is_configured_alone = config->members.count == 1 && !config->members.joins};
 }
 
 static uint64_t random_nonzero(const struct startup *startup)
@@ -63,11 +36,10 @@ static uint64_t random_nonzero(const struct startup *startup)
     return number;
 }
 
-/* Returns true if this member is the only voter, so that no peer can supply missing entries. */
 static bool is_sole_voter(const struct startup *startup, const struct raft_state *state)
 {
-    if (state->members.count == 0) return startup->config->members.count == 1 && !startup->config->members.joins;
-    return configuration_is_sole_voter(&state->members, state->member);
+    struct inspection inspection = inspection_of(startup);
+    return inspection_is_sole_voter(&inspection, state);
 }
 
 static void init_fresh_state(const struct startup *startup, struct raft_state *state)
@@ -89,21 +61,6 @@ static void init_fresh_state(const struct startup *startup, struct raft_state *s
 
 /* ---- Rebuilding a lost raft state (docs/design/recovery.md, 'A lost raft state') ---- */
 
-/* Turns the WAL metadata's copy of the raft state into a usable raft state. The member's identity survives, but its
-   term and vote are lost. */
-static void state_from_identity(const struct startup *startup, struct raft_state *state)
-{
-    state->vote = 0;
-    state->suspected = false;
-    /* Drop the peers' incarnations, because the WAL metadata's records of them are out of date. If a peer has entered
-       recovery since that metadata was saved, it wouldn't recognize its old incarnation when this member reports it. */
-    state->other_count = 0;
-    if (state->term == 0) state->term = 1; /* a WAL exists, so this isn't the first start */
-    /* A sole voter never voted for another member, so losing its vote is harmless. */
-    state->recovering = !is_sole_voter(startup, state);
-    if (state->recovering && state->no_vote_before_term == 0) state->no_vote_before_term = 1;
-}
-
 static void count_startup_corruption(const struct startup *startup, enum corrupt_file file)
 {
     startup->corruption->found[file]++;
@@ -122,61 +79,49 @@ static void state_without_identity(const struct startup *startup, struct raft_st
     state->no_vote_before_term = state->recovering;
 }
 
-/* Appends salvage instructions to a corruption error if this node is the sole voter. Other nodes recover from their
-   peers. */
-static void append_salvage_advice(const struct startup *startup, const struct raft_state *state, enum error error,
-                                  char text[static ERROR_TEXT_BYTES])
+/* Ends the start of a sole voter with corrupt files, which has no peer to recover from. Appends instructions to `text`. */
+static enum error fail_as_corrupt(char text[static ERROR_TEXT_BYTES])
 {
     static const char advice[] =
         ". Save what can still be read with: coracle backup FILE --allow-corrupt --data-dir=DIR; or restore a backup";
-    if (error != ERR_CORRUPT_FILE || !is_sole_voter(startup, state)) return;
     size_t size = strlen(text), limit = ERROR_TEXT_BYTES - sizeof advice;
     memcpy(text + (size < limit ? size : limit), advice, sizeof advice);
+    return ERR_CORRUPT_FILE;
 }
 
-/* Creates a raft state in memory when none could be loaded. On entry, `why` and `text` describe the load error; on
-   failure, `text` describes the new error. Changes no file. */
-static enum error rebuild_raft_state(const struct startup *startup, enum error why, struct raft_state *state,
-                                     char text[static ERROR_TEXT_BYTES])
+/* Completes the raft state in memory if its file couldn't be read. Changes no file. */
+static enum error rebuild_raft_state(const struct startup *startup, const struct identity_verdict *verdict,
+                                     struct raft_state *state, char text[static ERROR_TEXT_BYTES])
 {
     const struct member_config *config = startup->config;
-    char identity_text[ERROR_TEXT_BYTES] = "";
-    char *data = NULL;
-    enum error error = find_data_file(startup, &data, text);
-    if (error != ERR_OK) return error;
-    enum error identity_error = wal_load_identity(startup->wal, state, identity_text);
-    if (identity_error == ERR_NO_FILE && why == ERR_NO_FILE && data == NULL) {
+    switch (verdict->source) {
+    case IDENTITY_RAFT_STATE:
+        return ERR_OK;
+    case IDENTITY_NEVER_SAVED:
         init_fresh_state(startup, state);
         return ERR_OK;
-    }
-    if (identity_error == ERR_OK) {
+    case IDENTITY_LOG_METADATA:
         PROBE(STATE_LOST);
-        state_from_identity(startup, state);
         logger_error(startup->ports->logger,
                      "the raft state is missing or corrupt; term and vote are unknown, but the WAL is kept",
-                     "cluster_id=%016" PRIx64 " cause=\"%s\"", state->cluster_id, text);
-    } else if (identity_error != ERR_NO_FILE && identity_error != ERR_CORRUPT_FILE) {
-        snprintf(text, ERROR_TEXT_BYTES, "%s", identity_text);
-        error = identity_error;
-    } else if (config->members.count == 1 && !config->members.joins) {
-        char lost[ERROR_TEXT_BYTES];
-        snprintf(lost, sizeof lost, "%s", text);
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "the raft state is missing or corrupt (%.120s). So is the WAL metadata, from which it could be "
-                 "rebuilt (%.120s), and there is no other member to recover from",
-                 lost, identity_text);
-        error = ERR_CORRUPT_FILE;
-        *state = (struct raft_state){0};
-        append_salvage_advice(startup, state, error, text);
-    } else {
+                     "cluster_id=%016" PRIx64 " cause=\"%s\"", state->cluster_id, verdict->state_problem);
+        break;
+    case IDENTITY_LOST:
+        if (is_sole_voter(startup, state)) {
+            disk_text_format(
+                text,
+                "the raft state is missing or corrupt (%.120s). So is the WAL metadata, from which it could "
+                "be rebuilt (%.120s), and there is no other member to recover from",
+                verdict->state_problem, verdict->metadata_problem);
+            return fail_as_corrupt(text);
+        }
         PROBE(STATE_AND_IDENTITY_LOST);
         state_without_identity(startup, state);
         logger_error(startup->ports->logger,
                      "the raft state and the WAL metadata are both missing or corrupt; rejoining the cluster",
-                     "cause=\"%s; %s\"", text, identity_text);
+                     "cause=\"%s; %s\"", verdict->state_problem, verdict->metadata_problem);
+        break;
     }
-    mem_free(data);
-    if (error != ERR_OK) return error;
 
     /* This wasn't a first start, so the node may have voted. It may vote again at once only if it is the sole voter, or
        if it will join under a new ID. */
@@ -200,66 +145,17 @@ static enum error quarantine_raft_state(const struct startup *startup, char text
     return error;
 }
 
-static bool is_other_file(const struct startup *startup, const struct raft_state *state)
-{
-    uint64_t identity = disk_identity(startup->ports->disk, startup->config->raft_state_file);
-    return identity != 0 && state->file_identity != 0 && identity != state->file_identity;
-}
-
 /* Returns true if this is a copy of a single node's files, on a machine that is meant to be one of several members. Each
    machine that is made from the same image would become a store of its own. A copy by blocks shows only in its name, so
    a new name counts too, unless the node is what remains of a larger cluster. Pods never start like this (node/pod.h). */
-static bool is_copied_single_node(const struct startup *startup, const struct raft_state *state)
+static bool is_copied_single_node(const struct startup *startup, const struct raft_state *state, bool is_other_file)
 {
     const struct member_config *config = startup->config;
     bool has_run_alone = state->members.count == 1 && state->file_identity != 0;
     if (!has_run_alone || config->members.count == 1 || config->may_join || startup_wants_fork(config, state))
         return false;
     bool has_new_name = strcmp(state->node_id, config->node_id) != 0 && state->members.removed_count == 0;
-    return has_new_name || is_other_file(startup, state);
-}
-
-/* Detects whether the data directory was copied while the member was running. Such a copy may lack the member's later
-   votes and acknowledged entries. A copy made after a clean shutdown is complete and needs no handling here. If the
-   original ran again after that shutdown, the peers detect it (stale_disk.h). */
-static void detect_live_copy(const struct startup *startup, struct raft_state *state)
-{
-    const struct member_config *config = startup->config;
-    bool copied = is_other_file(startup, state) && !state->stopped && state->cluster_id != 0;
-    state->file_identity = disk_identity(startup->ports->disk, config->raft_state_file);
-    if (!copied) return;
-    PROBE(COPIED_FILES);
-    logger_info(startup->ports->logger,
-                "the data directory was copied while the member was running, and may lack the last writes", "file=%s",
-                config->raft_state_file);
-    if (!state->recovering) state->suspected = true;
-    state->recovering = true;
-    if (state->no_vote_before_term == 0) state->no_vote_before_term = 1;
-}
-
-static bool has_key(const struct raft_state *state)
-{
-    return memcmp(&state->key, &(struct private_key){{0}}, sizeof state->key) != 0;
-}
-
-/* A restore leaves a snapshot, and no segment. Without that snapshot, the files would look like those of a new cluster, and
-   the node would serve an empty store. Later starts notice the gap before the first segment. Changes no file. */
-static enum error require_restored_snapshot(const struct startup *startup, const struct raft_state *state,
-                                            char text[static ERROR_TEXT_BYTES])
-{
-    /* Each start saves a key, so only a restore leaves none. */
-    if (has_key(state) || member_config_self(startup->config)->witness) return ERR_OK;
-
-    char *data;
-    enum error error = find_data_file(startup, &data, text);
-    if (error == ERR_OK && data == NULL) {
-        error = error_format(text, ERR_CONFIG,
-                             "%s was written by a restore, but %s has no snapshot. Mount that directory, or check "
-                             "snapshot_path. Otherwise move the data directory away, and repeat the restore",
-                             startup->config->raft_state_file, startup->config->snapshot_directory);
-    }
-    mem_free(data);
-    return error;
+    return has_new_name || is_other_file;
 }
 
 /* Called when the configured node name differs from the name in the raft state. Returns true if the node may have been
@@ -285,10 +181,11 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
                                  char text[static ERROR_TEXT_BYTES])
 {
     const struct member_config *config = startup->config;
-    enum error loaded = state_file_load(startup->state_file, state, text), error = loaded;
-    if (loaded == ERR_NO_FILE || loaded == ERR_CORRUPT_FILE) error = rebuild_raft_state(startup, loaded, state, text);
+    struct inspection inspection = inspection_of(startup);
+    struct identity_verdict verdict;
+    enum error error = inspect_identity(&inspection, state, &verdict, text);
+    if (error == ERR_OK) error = rebuild_raft_state(startup, &verdict, state, text);
     if (error != ERR_OK) return error;
-    bool was_recovering = state->recovering;
     if (state->removed && !config->outlives_removal && !startup_wants_fork(config, state)) {
         /* This counts as a start without the flag. Otherwise a flag that was once forgotten could never act again. */
         if (state->had_force_flag && !config->force_new_cluster) {
@@ -308,7 +205,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
                             "%s belongs to node \"%.100s\", not to \"%.100s\": check node_id and the paths",
                             config->raft_state_file, state->node_id, config->node_id);
     }
-    if (is_copied_single_node(startup, state)) {
+    if (is_copied_single_node(startup, state, verdict.is_other_file)) {
         return error_format(
             text, ERR_CONFIG,
             "%s is from the single-node cluster of \"%.100s\", and was copied or renamed, but the settings list other "
@@ -352,29 +249,35 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     /* Check that this release is compatible with the cluster before writing any file. If it isn't, the error message
        tells the operator to run another release, and that release must find the files unchanged. */
     if (!member_config_is_compatible(config, &state->members, state->member, text)) return ERR_BAD_VERSION;
-    if (loaded == ERR_OK) error = require_restored_snapshot(startup, state, text);
-    if (loaded == ERR_CORRUPT_FILE) error = quarantine_raft_state(startup, text);
+    if (verdict.lacks_restored_snapshot && !member_config_self(config)->witness) {
+        return error_format(text, ERR_CONFIG,
+                            "%s was written by a restore, but %s has no snapshot. Mount that directory, or check "
+                            "snapshot_path. Otherwise move the data directory away, and repeat the restore",
+                            config->raft_state_file, config->snapshot_directory);
+    }
+    if (verdict.is_state_corrupt) error = quarantine_raft_state(startup, text);
     if (error != ERR_OK) return error;
-    if (loaded == ERR_CORRUPT_FILE || (loaded == ERR_NO_FILE && state->recovering)) {
+    bool was_loaded = verdict.source == IDENTITY_RAFT_STATE;
+    if (verdict.is_state_corrupt || (!was_loaded && state->recovering)) {
         count_startup_corruption(startup, CORRUPT_RAFT_STATE);
-    } else if (loaded == ERR_OK && state_file_slots(startup->state_file)->slot_corrupt) {
+    } else if (was_loaded && state_file_slots(startup->state_file)->slot_corrupt) {
         startup->corruption->found[CORRUPT_RAFT_STATE]++;
         startup->corruption->repaired++; /* state_file_save_now below rewrites the corrupt slot */
     }
-    /* no_vote_before_term forbids voting in earlier terms after this member lost its record of votes. Clear it once
-       that term is reached. If it stayed set and the WAL later turned out to be corrupt, recovery would wrongly
-       conclude that the votes are lost, too. */
-    if (!state->recovering && state->term >= state->no_vote_before_term) state->no_vote_before_term = 0;
-    if (!has_key(state)) loop_entropy(startup->ports->loop, &state->key, sizeof state->key);
+    if (!raft_state_has_key(state)) loop_entropy(startup->ports->loop, &state->key, sizeof state->key);
     if (state->cluster_id != 0 && state->members.count == 0) { /* bootstrapping a single-node cluster */
         raft_state_record_initial_members(&config->members, state);
         state->members.release = member_config_release(config);
         member_config_set_initial_policy(config, startup->ports->keys, &state->members);
         state->members.items[0].key = startup->ports->keys->public_of(&state->key);
     }
-    detect_live_copy(startup, state);
-    if (state->suspected) wal_expect_gap(startup->wal);
-    CHECK(state->recovering || !was_recovering); /* a restart never ends a recovery */
+    if (verdict.is_live_copy) {
+        PROBE(COPIED_FILES);
+        logger_info(startup->ports->logger,
+                    "the data directory was copied while the member was running, and may lack the last writes",
+                    "file=%s", config->raft_state_file);
+    }
+    state->file_identity = disk_identity(startup->ports->disk, config->raft_state_file);
     state->stopped = false;
     stale_disk_begin_incarnation(state, (uint64_t)(loop_wall_clock(startup->ports->loop) / TIME_NS_PER_S),
                                  random_nonzero(startup));
@@ -382,16 +285,6 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
 }
 
 /* ---- Snapshot and WAL ---- */
-
-static void replay_entry(void *user, struct entry *entry)
-{
-    replog_recover_entry(user, entry);
-}
-
-static void replay_commit(void *user, raft_index commit, uint64_t uncompressed_bytes)
-{
-    replog_recover_commit(user, commit, uncompressed_bytes);
-}
 
 static struct replog *create_replog(const struct startup *startup, const struct raft_state *state)
 {
@@ -440,120 +333,109 @@ static struct replog *create_replog(const struct startup *startup, const struct 
     return replog;
 }
 
-/* Returns true if a lost snapshot may have covered entries that the WAL doesn't have. A sole voter never received a
-   snapshot from a leader, so its WAL reaches at least as far as its snapshot. */
-static bool lost_with_snapshot(const struct startup *startup, const struct raft_state *state,
-                               const struct wal_scan_result *scan)
+/* Fails if the files of a sole voter are corrupt. They stay as they are then, so that an operator can repair them. */
+static enum error require_intact_files(const struct log_verdict *verdict, char text[static ERROR_TEXT_BYTES])
 {
-    const struct snapshot_lost *lost = snapshot_store_lost(startup->snapshots);
-    if (!lost->any || is_sole_voter(startup, state)) return false;
-    return !lost->extent_known || incarnation_log_is_newer(lost->term, lost->index, scan->last_term, scan->last_index);
+    if (snapshot_verdict_has_none_left(&verdict->snapshot) || (verdict->losses & LOSS_WITH_SNAPSHOT) != 0) {
+        disk_text_copy(text, verdict->snapshot.corruption);
+        return fail_as_corrupt(text);
+    }
+    if ((verdict->losses & LOSS_IN_WAL) == 0) return ERR_OK;
+
+    disk_text_format(text,
+                     "the WAL is corrupt (%s): entry %" PRIu64
+                     " can't be read, and there is no other member to recover it from",
+                     verdict->scan.corruption, verdict->scan.last_index + 1);
+    return fail_as_corrupt(text);
 }
 
-/* Puts this member into recovery if it may have lost entries, and persists that before any append can overwrite the
-   evidence. Fails for a sole voter with a corrupt WAL, which has no peer to recover from. */
-static enum error enter_recovery_if_needed(const struct startup *startup, struct raft_state *state,
-                                           struct replog *replog, const struct wal_scan_result *scan,
-                                           char text[static ERROR_TEXT_BYTES])
+static void report_verdict(const struct startup *startup, const struct raft_state *state,
+                           const struct log_verdict *verdict)
 {
     struct logger *logger = startup->ports->logger;
-    const struct snapshot_lost *lost = snapshot_store_lost(startup->snapshots);
-    bool corrupt = scan->outcome == WAL_UNCERTAIN, shorter = lost_with_snapshot(startup, state, scan);
-    if (!corrupt && !shorter && !state->recovering) return ERR_OK;
-    if (is_sole_voter(startup, state) && corrupt) {
-        return error_format(text, ERR_CORRUPT_FILE,
-                            "the WAL is corrupt (%s): entry %" PRIu64
-                            " can't be read, and there is no other member to recover it from",
-                            scan->corruption, scan->last_index + 1);
+    const struct wal_scan_result *scan = &verdict->scan;
+    if (snapshot_verdict_has_none_left(&verdict->snapshot)) {
+        PROBE(SNAPSHOT_CORRUPT);
+        count_startup_corruption(startup, CORRUPT_SNAPSHOT);
+        logger_error(logger, "the snapshot is corrupt; recovering the state from the other members",
+                     "corruption=\"%s\"", verdict->snapshot.corruption);
     }
-    /* Record the last entry that this member had before the loss. If the member was already recovering before this
-       restart, treat that entry as unknown. */
-    struct raft_uncertainty uncertainty = {.extent_known = scan->extent_known && !state->recovering,
-                                           .known_last_index = scan->known_last_index,
-                                           .known_last_term = scan->known_last_term};
-    if (shorter) {
-        uncertainty.extent_known &= lost->extent_known;
-        if (incarnation_log_is_newer(lost->term, lost->index, scan->known_last_term, scan->known_last_index)) {
-            uncertainty.known_last_index = lost->index;
-            uncertainty.known_last_term = lost->term;
-        }
+
+    if (scan->outcome == WAL_TORN && scan->gap.segment_number != 0) {
+        logger_info(logger,
+                    "the data directory was copied while the node was running; truncated the WAL at the first gap",
+                    "last_index=%" PRIu64 " what=\"%s\"", scan->last_index, scan->corruption);
+    } else if (scan->outcome == WAL_TORN) {
+        PROBE(LOG_TORN);
+        logger_info(logger, "truncated a torn write at the end of the WAL", "last_index=%" PRIu64 " what=\"%s\"",
+                    scan->last_index, scan->corruption);
     }
-    uncertainty.suspected = state->suspected && !corrupt && !shorter;
-    if (uncertainty.extent_known) CHECK(!state->recovering && (corrupt || shorter));
-    replog_set_recovering(replog, &uncertainty);
-    if (corrupt) PROBE(LOG_UNCERTAIN);
-    if (corrupt) {
+
+    if ((verdict->losses & LOSS_IN_WAL) != 0) {
+        PROBE(LOG_UNCERTAIN);
         count_startup_corruption(startup, CORRUPT_LOG);
         logger_error(logger, "the WAL is corrupt; recovering the missing entries from the other members",
                      "from_index=%" PRIu64 " known_last_index=%" PRIu64 " corruption=\"%s\"", scan->last_index + 1,
                      scan->known_last_index, scan->corruption);
-    } else if (shorter) {
+    } else if ((verdict->losses & LOSS_WITH_SNAPSHOT) != 0) {
         logger_error(
             logger, "the corrupt snapshot had entries that the WAL lacks; recovering them from the other members",
-            "from_index=%" PRIu64 " known_last_index=%" PRIu64, scan->last_index + 1, uncertainty.known_last_index);
-    } else if (!is_sole_voter(startup, state)) {
+            "from_index=%" PRIu64 " known_last_index=%" PRIu64, scan->last_index + 1, verdict->extent.known_last_index);
+    } else if (state->recovering && !is_sole_voter(startup, state)) {
         logger_info(logger, "this member must catch up before it votes again", "last_index=%" PRIu64, scan->last_index);
     }
-    if (state->recovering && state->suspected == uncertainty.suspected) return ERR_OK;
+}
+
+/* Puts this member into recovery if it may have lost entries, and persists that. */
+static enum error enter_recovery_if_needed(const struct startup *startup, struct raft_state *state,
+                                           struct replog *replog, const struct log_verdict *verdict,
+                                           char text[static ERROR_TEXT_BYTES])
+{
+    if (verdict->losses == 0 && !verdict->is_suspected) return ERR_OK;
+    if (verdict->extent.extent_known) CHECK(!state->recovering);
+    replog_set_recovering(replog, &verdict->extent);
+
+    if (state->recovering && state->suspected == verdict->is_suspected) return ERR_OK;
     state->recovering = true;
     state->suspected = false;
     return state_file_save_now(startup->state_file, state, text);
 }
 
-enum error startup_recover_log(const struct startup *startup, struct raft_state *state, struct replog **out,
+/* The recovery is saved first, because tidying the files can erase the evidence of a loss: if an older snapshot was
+   loaded, the metadata stops naming the lost one. */
+static enum error act_on_verdict(const struct startup *startup, struct raft_state *state, struct replog *replog,
+                                 const struct log_verdict *verdict, char text[static ERROR_TEXT_BYTES])
+{
+    enum error error = is_sole_voter(startup, state) ? require_intact_files(verdict, text) : ERR_OK;
+    if (error == ERR_OK) error = enter_recovery_if_needed(startup, state, replog, verdict, text);
+    if (error == ERR_OK) error = snapshot_store_recover(verdict->snapshot_recovery, &verdict->snapshot, text);
+    if (error == ERR_OK) error = wal_recover(verdict->wal_recovery, &verdict->scan, text);
+    if (error == ERR_OK) report_verdict(startup, state, verdict);
+    return error;
+}
+
+enum error startup_recover_log(struct startup *startup, struct raft_state *state, struct replog **out,
                                char text[static ERROR_TEXT_BYTES])
 {
     /* The new incarnation is durable before the WAL is changed. */
     CHECK(state_file_saved(startup->state_file)->incarnation == state->incarnation);
 
-    struct logger *logger = startup->ports->logger;
     struct replog *replog = create_replog(startup, state);
-    struct snapshot_metadata snapshot;
-    enum error error = snapshot_store_recover(startup->snapshots, replog, &snapshot, text);
-    if (error == ERR_CORRUPT_FILE && !is_sole_voter(startup, state)) {
-        PROBE(SNAPSHOT_CORRUPT);
-        /* Continue without a snapshot. If old WAL segments were already removed, the WAL scan reports missing entries,
-           and the leader sends its snapshot. */
-        logger_error(logger, "the snapshot is corrupt; recovering the state from the other members",
-                     "corruption=\"%s\"", text);
-        count_startup_corruption(startup, CORRUPT_SNAPSHOT);
-        /* Even if the WAL has all entries, each start would find this corruption again until there is a new snapshot. */
-        snapshot_store_mark_bad(startup->snapshots, 0, false);
-        error = ERR_OK;
-        snapshot = (struct snapshot_metadata){0};
-    }
-    struct wal_scan_result scan = {0};
-    if (error == ERR_OK) {
-        struct raft_boot boot = {
-            .term = state->term, .vote = state->vote, .no_vote_before_term = state->no_vote_before_term};
-        if (state->base.index > 0) replog_skip_to(replog, state->base);
-        replog_boot(replog, &boot);
-        struct replog_status status = replog_status(replog);
-        struct wal_replay_sink sink = {.entry = replay_entry, .commit = replay_commit};
-        error = wal_recover(startup->wal, state->log_id, state->term == 0, status.raft.last_index,
-                            status.raft.last_term, replog_applied_chain(replog), &sink, replog, &scan, text);
-    }
-    if (error == ERR_OK && scan.outcome == WAL_TORN && scan.gap.segment_number != 0) {
-        logger_info(logger,
-                    "the data directory was copied while the node was running; truncated the WAL at the first gap",
-                    "last_index=%" PRIu64 " what=\"%s\"", scan.last_index, scan.corruption);
-    } else if (error == ERR_OK && scan.outcome == WAL_TORN) {
-        PROBE(LOG_TORN);
-        logger_info(logger, "truncated a torn write at the end of the WAL", "last_index=%" PRIu64 " what=\"%s\"",
-                    scan.last_index, scan.corruption);
-    }
-    if (error == ERR_OK) error = enter_recovery_if_needed(startup, state, replog, &scan, text);
+    struct inspection inspection = inspection_of(startup);
+    struct log_verdict verdict;
+    enum error error = inspect_log(&inspection, state, replog, &verdict, text);
+    if (error == ERR_OK) error = act_on_verdict(startup, state, replog, &verdict, text);
+    log_verdict_free(&verdict);
     if (error != ERR_OK) {
-        append_salvage_advice(startup, state, error, text);
         replog_free(replog);
         return error;
     }
 
     /* Whatever may be lost keeps the member out of quorums, also after a crash that follows its next append. */
-    bool may_have_lost_entries = scan.outcome == WAL_UNCERTAIN || lost_with_snapshot(startup, state, &scan);
-    CHECK(state->recovering || !may_have_lost_entries);
+    CHECK(state->recovering || verdict.losses == 0);
     CHECK(replog_consensus(replog).recovering == state->recovering);
     CHECK(state_file_saved(startup->state_file)->recovering == state->recovering);
+    startup->is_fork_interrupted = verdict.is_fork_interrupted;
     *out = replog;
     return ERR_OK;
 }

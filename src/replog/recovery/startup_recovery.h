@@ -1,5 +1,5 @@
 /*
- * startup_recovery.h - startup recovery: what a node concludes from its files before it sends its first message.
+ * startup_recovery.h - startup recovery: what a node does about its files before it sends its first message.
  *
  * Raft assumes that a member never loses its term, its vote, or an entry that it has acknowledged. Real disks break
  * that assumption. Recovery decides whether the member can have lost any of them, and if so, keeps it out of quorums
@@ -19,6 +19,8 @@
  *
  *      lock ──▶ raft state ──▶ new incarnation ──▶ snapshot ──▶ WAL ──▶ recovering? ──▶ connect to peers
  *               └─── startup_recover_state ───┘    └───── startup_recover_log ─────┘
+ *
+ * Each of the two steps first has the files judged (inspection.h), and only then changes them.
  *
  * Everything runs synchronously on the core thread. Reads bypass the page cache, which after a failed fsync can show
  * data that isn't on disk. Whatever is kept is synced again, since the previous process may have died before its fsync.
@@ -47,8 +49,8 @@
  * By Leader Completeness, that index covers every committed entry that it can have acknowledged. If its votes are lost
  * too, it first learns every peer's term, and votes only in later terms.
  *
- * The recovering flag is saved in the raft state before the first new append, so a crash during the repair can't make
- * the member look healthy. If no quorum is left to catch up from, an operator forks one member (fork.h).
+ * The recovering flag is saved in the raft state before the snapshots or the WAL are changed, so a crash during the
+ * repair can't make the member look healthy. If no quorum is left to catch up from, an operator forks one member (fork.h).
  */
 #ifndef CORACLE_REPLOG_RECOVERY_STARTUP_RECOVERY_H
 #define CORACLE_REPLOG_RECOVERY_STARTUP_RECOVERY_H
@@ -70,7 +72,8 @@ struct startup {
     struct snapshot_store *snapshots;
     struct corruption_counts *corruption; /* updated with the corruption found */
     const struct replog_machine *functions;
-    void *machine; /* the state machine for the new replog */
+    void *machine;            /* the state machine for the new replog */
+    bool is_fork_interrupted; /* set by startup_recover_log */
 };
 
 /* Returns true if the operator has asked for a fork at this start (fork.h). */
@@ -95,9 +98,9 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
 /*
  * Loads the snapshot and replays the WAL into a new replog, which the caller owns (*out). If entries may be lost,
  * durably sets state->recovering before returning. Errors, described in `text`: ERR_CORRUPT_FILE if entries may be lost
- * and there is no other voter; ERR_BAD_VERSION; and I/O errors.
+ * and there is no other voter (the snapshots and the WAL aren't changed); ERR_BAD_VERSION; and I/O errors.
  */
-enum error startup_recover_log(const struct startup *startup, struct raft_state *state, struct replog **out,
+enum error startup_recover_log(struct startup *startup, struct raft_state *state, struct replog **out,
                                char text[static ERROR_TEXT_BYTES]);
 
 #endif

@@ -1,6 +1,7 @@
 /* snapshot_recovery.c - opens the snapshot store: loads the newest valid snapshot at startup, and cleans up after a
    crash. */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
 #include "replog/snapshot/snapshot_store_internal.h"
@@ -8,16 +9,19 @@
 /* Bytes per read. Reads can be large because nothing else uses the disk during startup. */
 #define RECOVERY_READ_BYTES (1024u * 1024)
 
-struct snapshot_listing {
+struct snapshot_recovery {
+    struct snapshot_store *store;
+    enum error metadata_error;
     /* The highest epoch (file number) of any snapshot that was ever current; UINT64_MAX if unknown. */
     uint64_t last_current_epoch;
     uint64_t *epochs; /* ascending, as the directory lists them */
     uint32_t epoch_count, epoch_capacity;
+    bool *corrupt; /* for each of the epochs */
 };
 
 static void collect_snapshot_file(void *user, const char *name)
 {
-    struct snapshot_listing *found = user;
+    struct snapshot_recovery *found = user;
     uint64_t epoch;
     if (!snapshot_name_parse(name, &epoch)) return;
     MEM_GROW(found->epochs, found->epoch_count, found->epoch_capacity);
@@ -78,6 +82,8 @@ static enum error load_snapshot_file(struct snapshot_store *store, struct replog
                 break;
             }
             offset += got;
+            if (store->callbacks.loading != NULL)
+                store->callbacks.loading(store->user, offset, expected != NULL ? expected->size_bytes : 0);
             snapshot_reader_feed(reader, bytes_of(slice, got));
             error = load_chunks(replog, reader, &begun, expected, path, text);
             if (error == ERR_CORRUPT_FILE && unreadable.bytes > 0) {
@@ -115,7 +121,7 @@ static enum error load_snapshot_file(struct snapshot_store *store, struct replog
 /* Makes the snapshot that was loaded at startup durable: syncs its file and its directory. If `saved` is true, the
    metadata file already describes this snapshot and is only synced. Otherwise the metadata file is rewritten. */
 static enum error sync_recovered_snapshot(struct snapshot_store *store, const struct snapshot_metadata *snapshot,
-                                          bool saved, char text[static ERROR_TEXT_BYTES])
+                                          bool saved)
 {
     struct disk *disk = store->config.disk;
     char *path = snapshot_path(store, snapshot->epoch);
@@ -130,7 +136,6 @@ static enum error sync_recovered_snapshot(struct snapshot_store *store, const st
     } else if (error == ERR_OK) {
         error = slot_file_make_durable(&store->metadata_file, disk);
     }
-    if (error != ERR_OK) disk_text_copy(text, disk->error_text);
     mem_free(path);
     return error;
 }
@@ -164,9 +169,9 @@ static enum error quarantine_snapshot(struct snapshot_store *store, uint64_t epo
 }
 
 /* Deletes or quarantines the snapshots that aren't current. */
-static enum error remove_other_snapshots(struct snapshot_store *store, const struct snapshot_listing *found,
-                                         const bool *corrupt, const char *corruption)
+static enum error remove_other_snapshots(const struct snapshot_recovery *found, const char *corruption)
 {
+    struct snapshot_store *store = found->store;
     struct disk *disk = store->config.disk;
     enum error error = ERR_OK;
     bool changed = false;
@@ -177,7 +182,7 @@ static enum error remove_other_snapshots(struct snapshot_store *store, const str
            unfinished, the next snapshot overwrites it. */
         if (store->current.epoch == 0 && found->epochs[i] > found->last_current_epoch) continue;
         changed = true;
-        if (corrupt[i]) {
+        if (found->corrupt[i]) {
             error = quarantine_snapshot(store, found->epochs[i], corruption);
         } else {
             char *path = snapshot_path(store, found->epochs[i]);
@@ -190,12 +195,13 @@ static enum error remove_other_snapshots(struct snapshot_store *store, const str
 }
 
 /* Loads the snapshot that the metadata names, falling back to the others from newest to oldest. Returns ERR_OK with
-   out->epoch 0 if none is valid. */
-static enum error load_newest_snapshot(struct snapshot_store *store, struct replog *replog,
-                                       const struct snapshot_listing *found, const struct snapshot_metadata *named,
-                                       bool *corrupt, struct snapshot_metadata *out, char *corruption)
+   verdict->loaded.epoch 0 if none is valid. */
+static enum error load_newest_snapshot(struct snapshot_recovery *found, struct replog *replog,
+                                       struct snapshot_verdict *verdict, char text[static ERROR_TEXT_BYTES])
 {
-    char text[ERROR_TEXT_BYTES];
+    struct snapshot_store *store = found->store;
+    const struct snapshot_metadata *named = &verdict->named;
+    struct snapshot_metadata *out = &verdict->loaded;
     for (int others = named->epoch == 0; others <= 1; others++) {
         for (uint32_t i = found->epoch_count; i-- > 0;) {
             if ((found->epochs[i] == named->epoch) == (others == 1)) continue;
@@ -211,105 +217,98 @@ static enum error load_newest_snapshot(struct snapshot_store *store, struct repl
                             text);
                 error = load_snapshot_file(store, replog, found->epochs[i], expected, out, text);
             }
-            if (error == ERR_OK) return ERR_OK;
-            if (corruption[0] == 0) disk_text_copy(corruption, text);
-            if (error != ERR_CORRUPT_FILE) {
-                disk_text_copy(corruption, text);
-                return error;
-            }
-            corrupt[i] = true;
+            if (error != ERR_CORRUPT_FILE) return error;
+            if (verdict->corruption[0] == 0) disk_text_copy(verdict->corruption, text);
+            found->corrupt[i] = true;
         }
     }
     return ERR_OK;
 }
 
-static void record_lost_snapshot(struct snapshot_store *store, const struct snapshot_listing *found,
-                                 const bool *corrupt, enum error metadata_error, const struct snapshot_metadata *named)
+static void record_lost_snapshot(const struct snapshot_recovery *found, struct snapshot_verdict *verdict)
 {
-    uint64_t epoch = store->current.epoch;
-    if (metadata_error == ERR_OK) {
-        store->lost = (struct snapshot_lost){
+    const struct snapshot_metadata *named = &verdict->named;
+    uint64_t epoch = verdict->loaded.epoch;
+    if (found->metadata_error == ERR_OK) {
+        verdict->lost = (struct snapshot_lost){
             .any = epoch != named->epoch, .extent_known = true, .index = named->index, .term = named->term};
-    } else if (metadata_error == ERR_CORRUPT_FILE) {
-        store->lost.any = epoch == 0;
-        for (uint32_t i = 0; i < found->epoch_count; i++) store->lost.any |= corrupt[i] && found->epochs[i] > epoch;
+    } else if (found->metadata_error == ERR_CORRUPT_FILE) {
+        verdict->lost.any = epoch == 0;
+        for (uint32_t i = 0; i < found->epoch_count; i++)
+            verdict->lost.any |= found->corrupt[i] && found->epochs[i] > epoch;
     }
+    if (verdict->lost.any && verdict->corruption[0] == 0) {
+        disk_text_format(verdict->corruption, "%s: refers to snapshot %016" PRIx64 ", which is missing",
+                         found->store->metadata_file.path, named->epoch);
+    }
+}
+
+enum error snapshot_store_inspect(struct snapshot_store *store, struct replog *replog, struct snapshot_verdict *out,
+                                  struct snapshot_recovery **recovery, char text[static ERROR_TEXT_BYTES])
+{
+    struct disk *disk = store->config.disk;
+    struct snapshot_recovery *found = *recovery = mem_alloc_zero(sizeof *found);
+    found->store = store;
+    *out = (struct snapshot_verdict){0};
+    enum error error = disk_list(disk, store->config.directory, collect_snapshot_file, found);
+    if (error != ERR_OK && error != ERR_NO_FILE) return error_format(text, error, "%s", disk->error_text);
+
+    error = found->metadata_error = load_snapshot_metadata(store, &out->named, text);
+    if (error == ERR_OK) {
+        slot_file_report(&store->metadata_file, store->config.logger);
+    } else if (error == ERR_CORRUPT_FILE) {
+        logger_error(store->config.logger, "snapshot metadata is corrupt", "cause=\"%s\"", text);
+        disk_text_copy(out->corruption, text);
+        out->named = (struct snapshot_metadata){0};
+    } else if (error != ERR_NO_FILE) {
+        return error;
+    }
+
+    found->last_current_epoch = error == ERR_CORRUPT_FILE ? UINT64_MAX : out->named.epoch;
+    found->corrupt = mem_alloc_zero(found->epoch_count + 1);
+    error = load_newest_snapshot(found, replog, out, text);
+    if (error != ERR_OK) return error;
+
+    record_lost_snapshot(found, out);
+    text[0] = 0;
+    return ERR_OK;
+}
+
+enum error snapshot_store_recover(const struct snapshot_recovery *found, const struct snapshot_verdict *verdict,
+                                  char text[static ERROR_TEXT_BYTES])
+{
+    struct snapshot_store *store = found->store;
+    struct disk *disk = store->config.disk;
+    store->current = verdict->loaded;
+    store->lost = verdict->lost;
+    store->next_epoch = MAX(store->current.epoch, verdict->named.epoch) + 1;
+    /* Even if the WAL has all entries, each start would find this corruption again until there is a new snapshot. */
+    store->needs_replacement = snapshot_verdict_has_none_left(verdict);
+
+    enum error error = disk_make_directory(disk, store->config.directory);
+    if (error == ERR_OK && store->current.epoch != 0) {
+        if (found->metadata_error == ERR_NO_FILE) {
+            logger_warn(store->config.logger, "snapshot metadata is missing; using the newest complete snapshot",
+                        "file=%s epoch=%" PRIu64, store->metadata_file.path, store->current.epoch);
+        }
+        bool saved = store->current.epoch == verdict->named.epoch && !store->metadata_file.slots_differ;
+        error = sync_recovered_snapshot(store, &store->current, saved);
+    }
+    if (error == ERR_OK) error = remove_other_snapshots(found, verdict->corruption);
+    return error == ERR_OK ? ERR_OK : error_format(text, error, "%s", disk->error_text);
+}
+
+void snapshot_recovery_free(struct snapshot_recovery *recovery)
+{
+    if (recovery == NULL) return;
+    mem_free(recovery->epochs);
+    mem_free(recovery->corrupt);
+    mem_free(recovery);
 }
 
 const struct snapshot_lost *snapshot_store_lost(const struct snapshot_store *store)
 {
     return &store->lost;
-}
-
-enum error snapshot_store_recover(struct snapshot_store *store, struct replog *replog, struct snapshot_metadata *out,
-                                  char text[static ERROR_TEXT_BYTES])
-{
-    struct disk *disk = store->config.disk;
-    *out = (struct snapshot_metadata){0};
-    text[0] = 0;
-    struct snapshot_listing found = {0};
-    struct snapshot_metadata named = {0};
-    bool *corrupt = NULL;
-    char corruption[ERROR_TEXT_BYTES] = "";
-
-    enum error error = disk_make_directory(disk, store->config.directory);
-    if (error == ERR_OK) error = disk_list(disk, store->config.directory, collect_snapshot_file, &found);
-    if (error != ERR_OK) {
-        disk_text_copy(text, disk->error_text);
-        goto out;
-    }
-    enum error metadata_error = load_snapshot_metadata(store, &named, text);
-    if (metadata_error == ERR_BAD_VERSION || metadata_error == ERR_IO || metadata_error == ERR_NO_PERMISSION) {
-        error = metadata_error;
-        goto out;
-    }
-    if (metadata_error == ERR_OK) {
-        slot_file_report(&store->metadata_file, store->config.logger);
-    } else if (metadata_error == ERR_CORRUPT_FILE) {
-        logger_error(store->config.logger, "snapshot metadata is corrupt", "cause=\"%s\"", text);
-        disk_text_copy(corruption, text);
-    }
-    found.last_current_epoch = metadata_error == ERR_CORRUPT_FILE ? UINT64_MAX : named.epoch;
-    corrupt = mem_alloc_zero(found.epoch_count + 1);
-    error = load_newest_snapshot(store, replog, &found, &named, corrupt, &store->current, corruption);
-    record_lost_snapshot(store, &found, corrupt, metadata_error, &named);
-    store->next_epoch = (store->current.epoch > named.epoch ? store->current.epoch : named.epoch) + 1;
-    if (error == ERR_OK && store->current.epoch == 0 && metadata_error != ERR_NO_FILE) {
-        /* This member once had a snapshot, but no valid one is left. The WAL might no longer have the entries that the
-           lost snapshot covered. Return ERR_CORRUPT_FILE, and let the caller decide whether that is fatal. */
-        if (corruption[0] == 0) {
-            disk_text_format(corruption, "%s: refers to snapshot %016" PRIx64 ", which is missing",
-                             store->metadata_file.path, named.epoch);
-        }
-        disk_text_copy(text, corruption);
-        error = remove_other_snapshots(store, &found, corrupt, corruption);
-        if (error != ERR_OK) {
-            disk_text_copy(text, disk->error_text);
-        } else {
-            error = ERR_CORRUPT_FILE;
-        }
-        goto out;
-    }
-    if (error != ERR_OK) {
-        disk_text_copy(text, corruption);
-        goto out;
-    }
-    if (store->current.epoch != 0) {
-        if (metadata_error == ERR_NO_FILE) {
-            logger_warn(store->config.logger, "snapshot metadata is missing; using the newest complete snapshot",
-                        "file=%s epoch=%" PRIu64, store->metadata_file.path, store->current.epoch);
-        }
-        bool saved = store->current.epoch == named.epoch && !store->metadata_file.slots_differ;
-        error = sync_recovered_snapshot(store, &store->current, saved, text);
-        if (error != ERR_OK) goto out;
-    }
-    error = remove_other_snapshots(store, &found, corrupt, corruption);
-    if (error != ERR_OK) disk_text_copy(text, disk->error_text);
-    *out = store->current;
-out:
-    mem_free(found.epochs);
-    mem_free(corrupt);
-    return error;
 }
 
 /* ---- Corruption found at run time ---- */

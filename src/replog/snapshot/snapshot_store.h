@@ -46,7 +46,7 @@ struct snapshot_store;
 
 struct snapshot_store_config {
     const char *directory;
-    struct disk *disk; /* used by snapshot_store_recover, and by snapshot_store_free to close files */
+    struct disk *disk; /* used at startup, and by snapshot_store_free to close files */
     struct disk_queue *queue;
     struct logger *logger;
     const member_id *self; /* this member's ID; valid once the raft state is loaded */
@@ -77,6 +77,8 @@ struct snapshot_store_callbacks {
     /* The current snapshot might be corrupt, and should be verified by the scrub: reading it for a peer failed, or a
        peer reported the data as corrupt. */
     void (*suspect)(void *user);
+    /* snapshot_store_inspect has read this much of a file. `size_bytes` is 0 if it is unknown. May be NULL. */
+    void (*loading)(void *user, uint64_t read_bytes, uint64_t size_bytes);
 };
 
 struct snapshot_store *snapshot_store_new(const struct snapshot_store_config *config,
@@ -86,17 +88,8 @@ void snapshot_store_stop(struct snapshot_store *store);
 void snapshot_store_free(struct snapshot_store *store);
 
 /*
- * Loads the newest valid snapshot into the replog at startup, synchronously and bypassing the page cache. Deletes the
- * other snapshots, and no other file. *out is all zero if there is no snapshot. Errors, described in `text`:
- * ERR_CORRUPT_FILE if a snapshot was current once but no valid one is left (the caller decides whether that is fatal),
- * ERR_BAD_VERSION, ERR_IO.
- */
-enum error snapshot_store_recover(struct snapshot_store *store, struct replog *replog, struct snapshot_metadata *out,
-                                  char text[static ERROR_TEXT_BYTES]);
-
-/*
- * Reports that snapshot_store_recover couldn't load the snapshot that was current before the restart. `any` is set in
- * that case, even if an older snapshot was loaded instead.
+ * Reports that the snapshot that was current before the restart couldn't be loaded. `any` is set in that case, even if
+ * an older snapshot was loaded instead.
  *
  * If the WAL ends before the lost snapshot's index, the entries in between are lost too. That can happen after a crash,
  * because a snapshot from the leader becomes current before the WAL is reset to that snapshot's index.
@@ -107,6 +100,36 @@ struct snapshot_lost {
     raft_index index;
     raft_term term;
 };
+
+struct snapshot_verdict {
+    struct snapshot_metadata loaded; /* all zero if there is no valid snapshot */
+    struct snapshot_metadata named;  /* the content of the metadata file; all zero if that is missing or corrupt */
+    struct snapshot_lost lost;
+    char corruption[ERROR_TEXT_BYTES]; /* names the first bad file; not empty if lost.any is set */
+};
+
+/* Returns true if a snapshot was current once, but no valid one is left. */
+static inline bool snapshot_verdict_has_none_left(const struct snapshot_verdict *verdict)
+{
+    return verdict->lost.any && verdict->loaded.epoch == 0;
+}
+
+/* What snapshot_store_inspect has found out about the files. */
+struct snapshot_recovery;
+
+/* Loads the newest valid snapshot into the replog. Runs synchronously, bypasses the page cache, and changes no file. The
+   caller frees *recovery, also after an error. Corruption isn't an error. Errors, described in `text`:
+   ERR_WRONG_CLUSTER, ERR_BAD_VERSION, ERR_NO_PERMISSION, ERR_IO. */
+enum error snapshot_store_inspect(struct snapshot_store *store, struct replog *replog, struct snapshot_verdict *out,
+                                  struct snapshot_recovery **recovery, char text[static ERROR_TEXT_BYTES]);
+/* Makes the loaded snapshot durable and current. Deletes or quarantines the other snapshots, and no other file. The
+   errors are those of the disk, described in `text`. */
+enum error snapshot_store_recover(const struct snapshot_recovery *recovery, const struct snapshot_verdict *verdict,
+                                  char text[static ERROR_TEXT_BYTES]);
+/* Accepts NULL. */
+void snapshot_recovery_free(struct snapshot_recovery *recovery);
+
+/* Returns the loss that snapshot_store_recover was given. */
 const struct snapshot_lost *snapshot_store_lost(const struct snapshot_store *store);
 
 /* Resumes deferred work: sealing a snapshot that was ahead of the WAL, deleting superseded snapshots, and saving

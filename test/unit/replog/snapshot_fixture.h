@@ -332,15 +332,20 @@ static inline void assert_state(const struct node *node, raft_index index)
 
 static inline enum error recover(struct node *node)
 {
-    struct snapshot_metadata out;
-    enum error error = snapshot_store_recover(node->handler, node->replog, &out, node->text);
+    struct snapshot_verdict verdict;
+    struct snapshot_recovery *recovery;
+    enum error error = snapshot_store_inspect(node->handler, node->replog, &verdict, &recovery, node->text);
+    if (error == ERR_OK) error = snapshot_store_recover(recovery, &verdict, node->text);
+    snapshot_recovery_free(recovery);
+    if (error == ERR_OK && snapshot_verdict_has_none_left(&verdict))
+        error = error_format(node->text, ERR_CORRUPT_FILE, "%s", verdict.corruption);
     replog_boot(node->replog, &(struct raft_boot){.term = ENTRY_TERM});
     if (error != ERR_OK) {
         assert_true(node->text[0] != 0);
         return error;
     }
-    assert_int_equal(out.index, snapshot_store_current(node->handler)->index);
-    assert_state(node, out.index);
+    assert_int_equal(verdict.loaded.index, snapshot_store_current(node->handler)->index);
+    assert_state(node, verdict.loaded.index);
     return ERR_OK;
 }
 

@@ -152,7 +152,11 @@ static void start_log(bool fresh, raft_index index, raft_term term, uint32_t cha
     struct wal_replay_sink sink = {.entry = on_entry, .commit = on_commit};
     struct wal_scan_result result;
     char text[ERROR_TEXT_BYTES];
-    assert_int_equal(wal_recover(manager, 3, fresh, index, term, chain, &sink, NULL, &result, text), ERR_OK);
+    struct wal_recovery *recovery;
+    struct log_position base = {index, term, chain};
+    assert_int_equal(wal_inspect(manager, 3, fresh, base, &sink, NULL, &result, &recovery, text), ERR_OK);
+    assert_int_equal(wal_recover(recovery, &result, text), ERR_OK);
+    wal_recovery_free(recovery);
     assert_int_equal(result.outcome, WAL_CLEAN);
 }
 

@@ -61,6 +61,7 @@ static enum error start_copy(bool alone)
     wal_fixture_restart(&fixture, false);
     fixture.disk_fixture.disk.copied = false;
     sim_disk_copy(&fixture.disk_fixture.disk, &copy, false);
+    fixture.is_sole_voter = alone;
     if (alone) wal_expect_gap(fixture.manager);
     return wal_fixture_recover(&fixture);
 }

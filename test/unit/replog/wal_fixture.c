@@ -116,8 +116,15 @@ enum error wal_fixture_recover(struct wal_fixture *fixture)
     fixture->found_commit = base;
     fixture->replayed_bytes = 0;
     bool fresh = fixture->log.last_index == 0 && fixture->next.last_index == 0;
-    enum error error = wal_recover(fixture->manager, LOG_ID, fresh, base, fixture->log.entries[base].term,
-                                   fixture->log.entries[base].chain, &sink, fixture, &fixture->result, fixture->text);
+    struct log_position position = {base, fixture->log.entries[base].term, fixture->log.entries[base].chain};
+    struct wal_recovery *recovery;
+    uint64_t operation_count = fixture->disk_fixture.disk.counters.operations;
+    enum error error = wal_inspect(fixture->manager, LOG_ID, fresh, position, &sink, fixture, &fixture->result,
+                                   &recovery, fixture->text);
+    assert_int_equal(fixture->disk_fixture.disk.counters.operations, operation_count);
+    bool start_fails = fixture->is_sole_voter && fixture->result.outcome == WAL_UNCERTAIN;
+    if (error == ERR_OK && !start_fails) error = wal_recover(recovery, &fixture->result, fixture->text);
+    wal_recovery_free(recovery);
     assert_int_equal(error != ERR_OK, fixture->text[0] != 0);
     if (error == ERR_OK) {
         assert_int_equal(fixture->result.last_index, fixture->found.last_index);

@@ -30,7 +30,8 @@ struct wal_fixture {
     struct disk_fixture disk_fixture;
     struct wal *manager;
     uint64_t segment_bytes;
-    bool compresses; /* takes effect at the next restart */
+    bool compresses;    /* takes effect at the next restart */
+    bool is_sole_voter; /* an uncertain WAL is then only inspected, as at a start that fails */
     struct random random;
 
     struct model_log log;   /* acknowledged */

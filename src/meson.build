@@ -32,9 +32,9 @@ libraries = {
     'os': [os_sources, os_dependencies, ['base']],
     'client': [client_sources, [], ['http', 'codec', 'base']],
     'node': [node_sources, [], ['server', 'replog', 'os', 'codec', 'base']],
-    'sim': [sim_sources, [], ['server', 'client', 'http', 'base']],
     'blocking': [blocking_sources, [], ['client', 'os', 'kv', 'base']],
     'backup': [backup_sources, backup_dependencies, ['blocking', 'node', 'api', 'etcd_files', 'kv', 'replog', 'os', 'base']],
+    'sim': [sim_sources, [], ['backup', 'server', 'client', 'http', 'base']],
     'cli': [cli_sources, cli_dependencies, ['backup', 'blocking', 'node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base']],
     'simulator': [simulator_sources, [], ['cli', 'sim', 'os', 'codec', 'base']],
 }

@@ -117,6 +117,8 @@
     X(STATE_LOST, "a member lost its Raft state and rebuilt it from the WAL's metadata")                               \
     X(STATE_AND_IDENTITY_LOST, "a member lost its Raft state and its identity")                                        \
     X(LOG_TORN, "a torn WAL tail was truncated at startup")                                                            \
+    X(SALVAGE_IS_COMPLETE, "the salvage of a stopped member reported no loss, and was checked")                        \
+    X(SALVAGE_REPORTS_LOSS, "the salvage of a stopped member reported a loss")                                         \
     X(LOG_UNCERTAIN, "a member started with a WAL that may have lost acknowledged entries")                            \
     X(SNAPSHOT_CORRUPT, "a corrupt snapshot was detected at startup and set aside")                                    \
     X(STATE_SLOT_CORRUPT, "one of the two Raft state slots was corrupt or stale")                                      \

@@ -1,6 +1,7 @@
 # The library of simulated ports and checkers, and small programs that use only this library. Each
 # NAME in sim_programs has its main function in program/NAME.c.
 sim_sources = files(
+    'checks/sim_check_salvage.c',
     'checks/sim_check_store.c',
     'checks/sim_changes.c',
     'checks/sim_checker.c',

@@ -49,6 +49,8 @@
     X(RECOVERING_VOTES_LIKE_ANY, "a recovering member votes as if its log were intact")                                \
     X(RESOLVED_WITHOUT_BARRIER, "a member leaves recovery without a confirmed read index")                             \
     X(CRASH_CLEARS_RECOVERING, "a crash during recovery clears the recovering state")                                  \
+    X(SALVAGE_HIDES_LOSS, "a salvage takes the verified part of an uncertain WAL for the whole log")                   \
+    X(SALVAGE_FORGETS_RECOVERY, "a salvage ignores that the member hasn't caught up since a loss")                     \
     X(REPAIR_AWAITS_NEXT_WRITE, "a repair of the WAL is announced at once, but saved only with the next write")        \
     X(WIPED_VOTES, "a wiped member votes before it caught up")                                                         \
     X(COMMITS_BY_OLD_MEMBERS, "a leader commits with the previous configuration until the new one is committed")       \

@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/probe.h"
 #include "base/release.h"
+#include "test/sim/checks/sim_check_salvage.h"
 #include "test/sim/checks/sim_check_store.h"
 #include "test/sim/ports/sim_keys.h"
 
@@ -281,6 +282,10 @@ static void node_start(struct sim_node *node)
 {
     struct sim_cluster *cluster = node->cluster;
     if (node->state != SIM_NODE_DOWN || node->awaits_token) return;
+    if (!sim_node_is_clone(node)) {
+        sim_check_salvage(&(struct sim_stopped_node){&cluster->checker, node->number, &node->disk,
+                                                     &cluster->config.member, node->is_left_behind});
+    }
     sim_world_cancel(cluster->world, &node->start);
     sim_net_host_up(cluster->network, node->number);
     node->starts++;

@@ -884,6 +884,33 @@ void sim_checker_stopped(struct sim_checker *checker, unsigned node)
     checked->voted_for = vote;
 }
 
+static const struct sim_known_entry *find_entry(const struct sim_checker *checker, raft_index index, uint32_t chain)
+{
+    uint32_t i = index < checker->entry_of_capacity ? checker->entry_of[index] : 0;
+    while (i != 0 && checker->entries[i - 1].chain != chain) i = checker->entries[i - 1].older;
+    return i != 0 ? &checker->entries[i - 1] : NULL;
+}
+
+struct log_position sim_checker_acknowledged(const struct sim_checker *checker, unsigned node)
+{
+    const struct sim_checked_node *checked = &checker->nodes[node];
+    for (raft_index index = MIN(checked->durable_last, checker->commit); index > 0; index--) {
+        uint32_t chain = chain_of(checked, index);
+        const struct sim_known_entry *entry = find_entry(checker, index, chain);
+        if (entry != NULL && chain == committed_chain(checker, index))
+            return (struct log_position){index, entry->term, chain};
+    }
+    return (struct log_position){0};
+}
+
+bool sim_checker_knows_state(const struct sim_checker *checker, struct log_position entry, uint64_t apply_hash)
+{
+    bool is_committed = entry.index <= checker->commit && committed_chain(checker, entry.index) == entry.chain;
+    uint64_t hash = is_committed && entry.index < checker->hash_capacity ? checker->hashes[entry.index] : 0;
+    return find_entry(checker, entry.index, entry.chain) != NULL &&
+           (hash <= 1 || apply_hash == 0 || hash == apply_hash);
+}
+
 void sim_checker_new_node(struct sim_checker *checker, unsigned node)
 {
     struct sim_checked_node *checked = &checker->nodes[node];

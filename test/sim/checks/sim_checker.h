@@ -169,6 +169,12 @@ void sim_checker_forget_history(struct sim_checker *checker);
 /* Records that the node's disk was rolled back in a way that only a peer can detect. */
 void sim_checker_stale_disk(struct sim_checker *checker, unsigned node);
 
+/* Returns the last committed entry that the node has had on its disk while it counted toward quorums. */
+struct log_position sim_checker_acknowledged(const struct sim_checker *checker, unsigned node);
+/* Returns true if some node has had this entry, and if it is committed, had this apply hash after it. A hash of 0
+   isn't compared. */
+bool sim_checker_knows_state(const struct sim_checker *checker, struct log_position entry, uint64_t apply_hash);
+
 /* Records a violation. Only the first one counts, because the others are its consequences. */
 void sim_checker_failed(struct sim_checker *checker, enum sim_failure_class failure_class, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

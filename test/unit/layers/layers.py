@@ -26,7 +26,7 @@ MAY_INCLUDE = {
     "backup": {"blocking", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
     "cli": {"backup", "blocking", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
     "simulator": {"sim", "cli", "os", "codec", "base"},
-    "sim": {"server", "client", "http", "port", "base"},
+    "sim": {"backup", "server", "client", "http", "port", "base"},
 }
 
 # The directories of src/replog, from the top down. Each may include only those after it.

@@ -25,9 +25,9 @@ def linked_objects(text):
     return {match.groups() for match in MEMBER.finditer(text)}
 
 
-# Objects of shared directories that no member uses: `coracle backup` reads corrupt files, and a pod probes the other pods before it
-# has a log, and clears a removed member's volume (node/pod.h). Only `coracle undo` reads Kubernetes' objects.
-OUTSIDE_MEMBERS = {("replog", "replog_log_wal_salvage.c.o"), ("replog", "replog_peers_peer_query.c.o"), ("replog", "replog_recovery_own_files.c.o")}
+# Objects of shared directories that no member uses: a pod probes the other pods before it has a log (node/pod.h). Only `coracle undo`
+# reads Kubernetes' objects.
+OUTSIDE_MEMBERS = {("replog", "replog_peers_peer_query.c.o")}
 OUTSIDE_MEMBERS |= {("codec", "codec_kubernetes_object.c.o"), ("proto", "meson-generated_.._kubernetes.pb-c.c.o")}
 
 

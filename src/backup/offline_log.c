@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/random.h"
+#include "kv/kv_snapshot.h"
 
 /* The number of entries that are applied at once. */
 #define APPLY_COUNT 1000u
@@ -82,32 +83,24 @@ store_revision offline_log_revision(struct offline_log *log)
 enum error offline_log_write(struct offline_log *log, uint64_t snapshot_id, snapshot_chunk_consumer *consume,
                              void *user)
 {
-    struct snapshot_header *header = mem_alloc(sizeof *header);
     apply_pending_entries(log);
-    replog_snapshot_lost(log->replog);
-    enum error error = replog_snapshot_begin(log->replog, snapshot_id, header);
-    if (error != ERR_OK) {
-        mem_free(header);
-        return error;
-    }
-    struct snapshot_writer writer = {.snapshot_id = snapshot_id};
-    struct snapshot_reader *reader = snapshot_reader_new();
-    struct snapshot_chunk chunk;
     struct buffer out = {0};
-    snapshot_write_header(&writer, header, &out);
-    for (bool done = false, accepted = true; accepted && !done;) {
-        replog_snapshot_next(log->replog, &writer, &out, &done);
-        if (done) snapshot_write_end(&writer, &out);
+    struct kv_backup *backup =
+        kv_backup_open(log->kv, &(struct kv_backup_options){.snapshot_id = snapshot_id, .has_users = true}, &out);
+    struct snapshot_reader *reader = snapshot_reader_new();
+
+    bool accepted = true;
+    for (bool done = false; accepted && !done; buffer_clear(&out)) {
+        done = kv_backup_next(backup, &out);
         snapshot_reader_feed(reader, buffer_bytes(&out));
-        while (accepted && snapshot_reader_next(reader, &chunk) == ERR_OK) accepted = consume(user, header, &chunk);
-        buffer_clear(&out);
-        if (!accepted) error = ERR_IO;
+        for (struct snapshot_chunk chunk; accepted && snapshot_reader_next(reader, &chunk) == ERR_OK;)
+            accepted = consume(user, snapshot_reader_header(reader), &chunk);
     }
-    replog_snapshot_end(log->replog);
+
     snapshot_reader_free(reader);
+    kv_backup_close(backup);
     buffer_free(&out);
-    mem_free(header);
-    return error;
+    return accepted ? ERR_OK : ERR_IO;
 }
 
 void offline_log_close(struct offline_log *log)

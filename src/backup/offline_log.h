@@ -49,7 +49,7 @@ void offline_log_apply(struct offline_log *log, struct entry *entry, raft_term t
 void offline_log_apply_command(struct offline_log *log, const struct command *command);
 /* Applies all entries, and returns the revision after them. */
 store_revision offline_log_revision(struct offline_log *log);
-/* Passes the state to `consume` as snapshot chunks. Returns ERR_IO if `consume` returns false. */
+/* Passes the state to `consume` as the chunks of a backup (kv/kv_snapshot.h). Returns ERR_IO if `consume` returns false. */
 enum error offline_log_write(struct offline_log *log, uint64_t snapshot_id, snapshot_chunk_consumer *consume,
                              void *user);
 /* Frees the log and its store. Accepts a zeroed struct. */

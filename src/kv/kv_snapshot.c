@@ -292,6 +292,7 @@ struct kv_backup *kv_backup_open(struct kv *kv, const struct kv_backup_options *
     snapshot_write_header(&backup->writer, &header, out);
     snapshot_write_chunk(&backup->writer, SNAPSHOT_CHUNK_DEDUP, buffer_bytes(&snapshot->scratch), out);
 
+    snapshot->keys.is_backup = true;
     snapshot->keys.visit = options->visit;
     snapshot->keys.user = options->user;
     snapshot->omits_users = !options->has_users && snapshot->users.size > 0;

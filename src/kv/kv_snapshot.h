@@ -30,7 +30,8 @@ void kv_snapshot_write_jump(struct snapshot_writer *writer, int64_t distance, st
 
 /*
  * A backup is a snapshot that is produced from memory, in steps, while writes and other snapshots continue. The secret
- * that signs auth tokens is zeroed, so that a backup can't be used to impersonate a user.
+ * that signs auth tokens is zeroed, so that a backup can't be used to impersonate a user. No compacted value is in it, not
+ * even as a base for compression (store/backup_items.h).
  *
  * Compacted history isn't freed while a backup is open. So that a slow reader can't exhaust the memory, such a backup
  * expires if the store has grown by 1/8 of the memory limit, and less than 1/8 is left.

@@ -1,4 +1,5 @@
 store_sources = files(
+    'backup_items.c',
     'change_history.c',
     'key_index.c',
     'lease_table.c',

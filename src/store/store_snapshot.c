@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "store/backup_items.h"
 #include "store/store_internal.h"
 
 /* One call of store_snapshot_next visits at most KEYS_MIN + target_bytes / TARGET_BYTES_PER_KEY keys. Limiting only its
@@ -208,17 +209,22 @@ void store_snapshot_end(struct store *store, struct store_snapshot_writer *write
 /* While memory overflows, each key may take a read from the disk. */
 #define OVERFLOW_STEP_KEYS_MAX 256u
 
+/* Bounds the time of a backup's step. A lower limit makes backups larger, since each chunk has its own bases. */
+#define STEP_RECOMPRESSED_BYTES_MAX (4u * 1024 * 1024)
+
 /* The output of one store_snapshot_next. */
 struct snapshot_step {
     struct buffer *out;
     size_t limit_bytes; /* the size of `out` at which the step ends */
     uint64_t decompressed_bytes;
-    struct snapshot_written_bases bases;
+    bool is_backup;
+    struct snapshot_written_bases bases; /* unless is_backup */
+    struct backup_items backup;          /* if is_backup */
 };
 
 static bool snapshot_step_is_full(const struct snapshot_step *step)
 {
-    return step->out->size >= step->limit_bytes ||
+    return step->out->size >= step->limit_bytes || step->backup.recompressed_bytes >= STEP_RECOMPRESSED_BYTES_MAX ||
            step->decompressed_bytes > SNAPSHOT_DECOMPRESSED_BYTES_MAX - VALUE_COMPRESSED_MAX;
 }
 
@@ -246,7 +252,11 @@ static void snapshot_append_record(struct snapshot_step *step, const struct stor
     } else {
         item.value = store_record_value(record, NULL);
     }
-    snapshot_item_append_compressed(step->out, &step->bases, &item);
+    if (step->is_backup) {
+        backup_items_append(&step->backup, step->out, &item);
+    } else {
+        snapshot_item_append_compressed(step->out, &step->bases, &item);
+    }
 }
 
 /* Returns true unless the record is a tombstone below the compacted revision. No reader or watcher can see such a
@@ -301,7 +311,7 @@ void store_snapshot_next(struct store *store, struct store_snapshot_writer *writ
 {
     CHECK(target_bytes > 0);
     if (writer->done) return;
-    struct snapshot_step step = {.out = out, .limit_bytes = out->size + target_bytes};
+    struct snapshot_step step = {.out = out, .limit_bytes = out->size + target_bytes, .is_backup = writer->is_backup};
     size_t keys_left = target_bytes / TARGET_BYTES_PER_KEY + KEYS_MIN;
     if (writer->overflows) keys_left = min_u64(keys_left, OVERFLOW_STEP_KEYS_MAX);
     snapshot_append_versions(writer, true, &step);
@@ -320,6 +330,8 @@ void store_snapshot_next(struct store *store, struct store_snapshot_writer *writ
         writer->version = version;
         snapshot_append_versions(writer, false, &step);
     }
+    backup_items_end(&step.backup);
+
     if (!writer->version && !index_path_record(&store->index, &path)) {
         writer->done = true;
     } else if (last) {

@@ -130,6 +130,7 @@ struct store_snapshot_writer {
     /* The next version to write, if the last step stopped partway through one key's versions. Otherwise NULL. */
     const struct store_record *version;
     bool overflows; /* set by the caller while records may be on the disk (base/mem.h); steps are then shorter */
+    bool is_backup; /* set by the caller, so that no compacted value is written as a base (backup_items.h) */
     /* If the caller sets this, each version is passed to it instead of being encoded. The pin keeps the record valid. */
     void (*visit)(void *user, const struct store_record *record);
     void *user;

@@ -78,11 +78,17 @@ static const LZ4_stream_t *compressor_dictionary(struct value_compressor *compre
 bool value_compress(struct value_compressor *compressor, struct bytes value, struct value_base *base,
                     struct buffer *block)
 {
+    return value_compress_by(compressor, value, base, gain_min(base), block);
+}
+
+bool value_compress_by(struct value_compressor *compressor, struct bytes value, struct value_base *base, size_t gain,
+                       struct buffer *block)
+{
     buffer_clear(block);
     if (base != NULL && base->size > BASE_TO_VALUE_RATIO_MAX * value.size) return false;
     if (bytes_equal(value, value_base_bytes(base))) return true;
 
-    size_t size_max = value.size / gain_min(base);
+    size_t size_max = value.size / gain;
     buffer_reserve(block, size_max);
     LZ4_stream_t stream;
     if (base != NULL) {

@@ -10,7 +10,8 @@
  *
  * A base is never compressed, so there are no chains: reading any version decompresses at most one block. A value that
  * fits none of its candidate bases becomes a new base, and has an empty block. A base is freed with the last record
- * that uses it, which may be long after the version that it came from was compacted.
+ * that uses it, which may be long after the version that it came from was compacted. Backups leave such
+ * bases out (backup_items.h).
  *
  *     size of the value               how it is stored
  *     below VALUE_COMPRESSED_MIN      as it is
@@ -84,6 +85,9 @@ void value_compressor_free(struct value_compressor *compressor);
    false if the block would be too large to be worth keeping. Requires value_may_compress(value). */
 bool value_compress(struct value_compressor *compressor, struct bytes value, struct value_base *base,
                     struct buffer *block);
+/* Like value_compress, but keeps the block if it is at most 1/`gain` of the value. */
+bool value_compress_by(struct value_compressor *compressor, struct bytes value, struct value_base *base, size_t gain,
+                       struct buffer *block);
 
 /* Returns true if the sizes are within the limits above, and the block is valid, so that value_decompress succeeds. It
    decompresses nothing. Call it before using untrusted input. */

@@ -37,6 +37,7 @@
 #include "replog/files/disk_tools.h"
 #include "replog/files/raft_state.h"
 #include "replog/log/wal_format.h"
+#include "store/backup_items.h"
 
 #define EPOCH 1u
 /* No bump may go beyond this revision, which leaves headroom for years of changes below 2^53. */
@@ -133,33 +134,38 @@ static void write_jump(struct restore *restore)
                            &restore->encoded);
 }
 
-static void flush_kept_keys(struct restore *restore, struct buffer *kept)
+static void flush_kept_keys(struct restore *restore, struct backup_items *items, struct buffer *kept)
 {
-    if (kept->size == 0) return;
-    snapshot_write_chunk(&restore->writer, KV_CHUNK_KEYS, buffer_bytes(kept), &restore->encoded);
+    if (kept->size > 0) snapshot_write_chunk(&restore->writer, KV_CHUNK_KEYS, buffer_bytes(kept), &restore->encoded);
     buffer_clear(kept);
+    backup_items_end(items);
 }
 
-/* Writes only the key versions that are live at the backup's revision. Older versions are dropped, since the new
-   cluster starts with its history compacted. */
-static void write_live_keys(struct restore *restore, struct bytes payload)
+/* Without RESTORE_HISTORY, writes only the key versions that are live at the backup's revision, since the new cluster
+   starts with its history compacted. A value that is dropped here, or was compacted before the backup, doesn't survive
+   as a base. */
+static void write_keys(struct restore *restore, struct bytes payload)
 {
+    bool keeps_history = (restore->request->what & RESTORE_HISTORY) != 0;
     struct buffer kept = {0};
-    struct snapshot_written_bases bases = {0};
+    struct backup_items items = {0};
     struct snapshot_item_reader reader;
     snapshot_item_reader_open(&reader, payload);
+    reader.keeps_compressed = true;
     struct snapshot_item item;
     while (snapshot_item_next(&reader, &item)) {
-        if (!snapshot_item_exists(&item)) continue;
-        if (!restore->has_bump_deletion && snapshot_absent_key_is_next(&restore->bump_key, item.key)) {
-            flush_kept_keys(restore, &kept);
-            bases = (struct snapshot_written_bases){0};
+        if (!keeps_history && !snapshot_item_exists(&item)) continue;
+        if (!keeps_history && !restore->has_bump_deletion &&
+            snapshot_absent_key_is_next(&restore->bump_key, item.key)) {
+            flush_kept_keys(restore, &items, &kept);
             write_bump_deletion(restore);
         }
-        snapshot_item_append_compressed(&kept, &bases, &item);
+        /* The values may compress less well than before. */
+        if (kept.size > 2 * SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET) flush_kept_keys(restore, &items, &kept);
+        backup_items_append(&items, &kept, &item);
     }
     snapshot_item_reader_close(&reader);
-    flush_kept_keys(restore, &kept);
+    flush_kept_keys(restore, &items, &kept);
     buffer_free(&kept);
 }
 
@@ -196,8 +202,8 @@ static bool rewrite_chunk(void *user, const struct snapshot_header *header, cons
         if (!write_restored_header(restore, header)) return false;
     } else if (chunk->type == SNAPSHOT_CHUNK_DEDUP) {
         if (!write_empty_dedup(restore, chunk->payload)) return false;
-    } else if (chunk->type == KV_CHUNK_KEYS && (restore->request->what & RESTORE_HISTORY) == 0) {
-        write_live_keys(restore, chunk->payload);
+    } else if (chunk->type == KV_CHUNK_KEYS) {
+        write_keys(restore, chunk->payload);
     } else if (chunk->type == SNAPSHOT_CHUNK_END) {
         if ((restore->request->what & RESTORE_HISTORY) == 0) write_jump(restore);
         snapshot_write_end(&restore->writer, &restore->encoded);

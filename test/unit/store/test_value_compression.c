@@ -439,3 +439,74 @@ TEST(a_well_formed_block_decompresses)
     value_base_unref(base);
     value_compressor_free(&compressor);
 }
+
+/* ---- backups ---- */
+
+/* Like transfer, for a backup. Checks that each base in it is the value of the item that contains it. */
+static size_t transfer_backup(struct store *from, struct store *to, size_t chunk_bytes)
+{
+    struct store_snapshot_writer writer;
+    store_snapshot_begin(from, &writer);
+    writer.is_backup = true;
+    struct store_loader *loader = store_loader_new(to, writer.revision, writer.compacted_revision);
+    size_t size = 0;
+    while (!writer.done) {
+        struct buffer chunk = {0};
+        store_snapshot_next(from, &writer, chunk_bytes, &chunk);
+        struct snapshot_item_reader reader;
+        snapshot_item_reader_open(&reader, buffer_bytes(&chunk));
+        for (struct snapshot_item item; snapshot_item_next(&reader, &item);)
+            assert_true(!item.contains_base || bytes_equal(item.compressed.base, item.value));
+        assert_true(snapshot_item_reader_close(&reader));
+
+        assert_int_equal(store_loader_feed(loader, buffer_bytes(&chunk)), ERR_OK);
+        size += chunk.size;
+        buffer_free(&chunk);
+    }
+    store_snapshot_end(from, &writer);
+    assert_int_equal(store_loader_finish(loader), ERR_OK);
+    store_verify(to);
+    return size;
+}
+
+TEST(a_backup_has_no_compacted_base_and_stays_small)
+{
+    struct store *store = store_new(), *plain = uncompressed_store(), *restored = store_new(), *copy = store_new();
+    struct store *const both[] = {store, plain};
+    for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
+        put_pods(both[i], 100, 3);
+        compact_all(both[i]);
+    }
+
+    size_t backup_bytes = transfer_backup(store, restored, 1 << 18);
+    assert_same_for_clients(restored, plain);
+    assert_in_range(backup_bytes, 5 * OBJECT_BYTES, transfer(store, copy, 1 << 18) * 5 / 4);
+    store_free(store);
+    store_free(plain);
+    store_free(restored);
+    store_free(copy);
+}
+
+/* There are more bases than slots, and values so unlike in size that they can't share a base without their old one. */
+TEST(a_backup_of_any_values_loads_the_same)
+{
+    for (uint64_t seed = 1; seed <= 6; seed++) {
+        struct store *store = store_new(), *plain = uncompressed_store(), *restored = store_new();
+        for (uint64_t i = 0; i < 1200; i++) {
+            uint64_t draw = random_mix(seed << 32 | i);
+            unsigned pod = (unsigned)(draw % 300);
+            struct bytes value = object(pod / 3, i, i < 300 ? 2400 : 1200 + (draw >> 32) % 1700);
+            put_pod(store, pod, value);
+            put_pod(plain, pod, value);
+            if (i != 200 * seed - 1) continue;
+            compact_all(store);
+            compact_all(plain);
+        }
+
+        transfer_backup(store, restored, seed % 2 == 0 ? 5000 : 1 << 20);
+        assert_same_for_clients(restored, plain);
+        store_free(store);
+        store_free(plain);
+        store_free(restored);
+    }
+}

@@ -63,6 +63,7 @@ if unit_tests
             'auth',
             'backstop',
             'backup_alarms',
+            'backup_safety',
             'budgets',
             'catching_up',
             'cert',

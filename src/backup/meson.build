@@ -25,6 +25,7 @@ backup_sources = files(
     'restore/drill.c',
     'restore/drill_budget.c',
     'restore/restore.c',
+    'restore/restored_users.c',
     'restore/snapshot_file.c',
     'salvage/found_snapshot.c',
     'salvage/log_remains.c',

@@ -40,6 +40,12 @@ static const Etcdserverpb__SnapshotResponse *next_piece(struct session *session,
     }
 }
 
+/* A node of release 0.10 sends etcd's format without users, instead of denying the request. */
+static bool lacks_root(const struct snapshot_fetch *download)
+{
+    return download->as_etcd && download->omits_users;
+}
+
 enum error snapshot_download(struct session *session, struct snapshot_fetch *download)
 {
     Etcdserverpb__SnapshotRequest request = ETCDSERVERPB__SNAPSHOT_REQUEST__INIT;
@@ -54,7 +60,8 @@ enum error snapshot_download(struct session *session, struct snapshot_fetch *dow
     bool written = true;
     uint64_t size_bytes = 0;
     download->total_bytes = 0;
-    while (written &&
+    download->omits_users = false;
+    while (written && !lacks_root(download) &&
            (response = next_piece(session, stream, download->observer, size_bytes, download->total_bytes)) != NULL) {
         struct bytes piece = proto_bytes(response->blob);
         digest_check_add(&check, piece);
@@ -74,6 +81,11 @@ enum error snapshot_download(struct session *session, struct snapshot_fetch *dow
        read transaction open, behind which a defragmentation blocks all writes. */
     if (!ended) session_wait(session, session_now(session) + PROGRESS_INTERVAL);
 
+    if (lacks_root(download) || (download->as_etcd && ended && session_error(session) == ERR_DENIED)) {
+        return error_format(download->text, ERR_DENIED,
+                            "permission denied: a snapshot in etcd's format requires the root role. With the "
+                            "permission to read all keys, `coracle backup` can save Coracle's format");
+    }
     if (!written || (!ended && session_signal(session) != 0)) return ERR_IO;
     if (!ended) return error_format(download->text, ERR_TIMEOUT, "the node sent nothing for ten minutes");
     if (session_error(session) != ERR_OK) {

@@ -1,6 +1,7 @@
 cli_sources = files(
     'backup/archive.c',
     'backup/backup.c',
+    'backup/backup_file.c',
     'backup/compare.c',
     'backup/debug.c',
     'backup/mirror.c',

@@ -18,12 +18,18 @@
  *
  * An export has no storageVersion, like a database of etcd 3.5. Later releases of etcd upgrade such a database when
  * they start, but reject one whose version is newer than their own.
+ *
+ * etcd's format has no cluster ID, so an export records it in the padding of page 0, at ETCD_DB_ORIGIN_OFFSET: u64
+ * cluster ID, u16 fork ID. bbolt ignores those bytes, and zeroes them when it writes that page. A key in a bucket would
+ * instead live on in the restored etcd, and in its snapshots.
  */
 #ifndef CORACLE_ETCD_FILES_ETCD_DB_H
 #define CORACLE_ETCD_FILES_ETCD_DB_H
 
 #include "port/disk.h"
 #include "replog/files/snapshot_format.h"
+
+#define ETCD_DB_ORIGIN_OFFSET 256u
 
 /*
  * Imports an etcd backup, or the `db` file of a stopped etcd member, from memory. Passes its content to `consume` as
@@ -56,6 +62,10 @@ enum error etcd_db_read_facts(struct bytes file, struct etcd_db_facts *out, char
    ERR_CORRUPT_FILE or ERR_BAD_VERSION, described in `text`. */
 enum error etcd_db_read_revision(struct bytes file, int64_t *revision, char text[static ERROR_TEXT_BYTES]);
 
+/* Like etcd_db_read_revision, but fills in a header: position, index, and the IDs that an export has recorded. For a file
+   that etcd wrote, cluster_id is a hash of its members' IDs. It is 0 if there are none. */
+enum error etcd_db_read_origin(struct bytes file, struct snapshot_header *out, char text[static ERROR_TEXT_BYTES]);
+
 /* If `file` ends with a SHA-256 checksum, verifies the checksum and removes it from `file`. An etcd backup has such a
    checksum, but an etcd member's `db` file doesn't. In both cases, stores the database's SHA-256 in `digest` (32
    bytes). Error: ERR_CORRUPT_FILE, described in `text`. */
@@ -86,8 +96,8 @@ enum error etcd_db_writer_feed(struct etcd_db_writer *writer, struct bytes bytes
                                char text[static ERROR_TEXT_BYTES]);
 void etcd_db_writer_free(struct etcd_db_writer *writer); /* accepts NULL */
 /* Runs one step, and appends its output, if any, to `out`. Returns ERR_CORRUPT_FILE or a disk error, with the file and
-   offset in `text`, or ERR_UNSUPPORTED for a restored cluster whose revisions have yet to jump ahead (KV_CHUNK_JUMP).
-   After an error, the writer may only be freed. */
+   offset in `text`, or ERR_UNSUPPORTED for a restored cluster whose revisions have yet to jump ahead (KV_CHUNK_JUMP),
+   or ERR_DENIED for a snapshot that lacks its users. After an error, the writer may only be freed. */
 enum error etcd_db_writer_step(struct etcd_db_writer *writer, struct disk *disk, struct buffer *out,
                                char text[static ERROR_TEXT_BYTES]);
 bool etcd_db_writer_done(const struct etcd_db_writer *writer);

@@ -212,6 +212,12 @@ static bool export_index_keys(struct etcd_db_writer *writer, const struct snapsh
 static enum error export_read_chunk(struct etcd_db_writer *writer, const struct snapshot_chunk *chunk, char *text)
 {
     bool good = true;
+    if (kv_chunk_marks_missing_users(chunk)) {
+        return error_format(text, ERR_DENIED,
+                            "this data lacks the cluster's users, so an etcd that is restored from it would be open to "
+                            "every client; save it without --format=etcd, restore that with `coracle restore`, and "
+                            "back up the restored cluster");
+    }
     if (chunk->type == KV_CHUNK_LEASES) {
         buffer_append(&writer->leases, chunk->payload.data, chunk->payload.size);
     } else if (chunk->type == KV_CHUNK_USERS) {
@@ -543,6 +549,14 @@ static enum error export_versions_step(struct etcd_db_writer *writer, struct dis
     return ERR_OK;
 }
 
+static void export_meta_pages(struct etcd_db_writer *writer, struct buffer *out)
+{
+    size_t origin_at = out->size + ETCD_DB_ORIGIN_OFFSET;
+    bolt_writer_begin_writing(&writer->bolt, out);
+    put_u64(out->data + origin_at, writer->header->cluster_id);
+    put_u16(out->data + origin_at + 8, writer->header->members.fork_id);
+}
+
 static enum error export_step(struct etcd_db_writer *writer, struct disk *disk, struct disk_file *file,
                               struct buffer *out, char *text)
 {
@@ -561,7 +575,7 @@ static enum error export_step(struct etcd_db_writer *writer, struct disk *disk, 
         return export_versions_step(writer, disk, file, text);
     case WRITE:
         if (writer->next == 0) {
-            bolt_writer_begin_writing(&writer->bolt, out);
+            export_meta_pages(writer, out);
         } else {
             writer->bolt.out = out;
         }

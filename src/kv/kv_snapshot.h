@@ -25,6 +25,12 @@ enum kv_chunk {
     KV_CHUNK_REQUESTED_COMPACTION = 13,
 };
 
+/* An empty KV_CHUNK_USERS says that the cluster had authentication, or may have had it, but that this backup doesn't. */
+static inline bool kv_chunk_marks_missing_users(const struct snapshot_chunk *chunk)
+{
+    return chunk->type == KV_CHUNK_USERS && chunk->payload.size == 0;
+}
+
 /* Appends a KV_CHUNK_JUMP. `distance` is from 2 to STORE_RESTORE_DISTANCE. */
 void kv_snapshot_write_jump(struct snapshot_writer *writer, int64_t distance, struct buffer *out);
 
@@ -54,9 +60,5 @@ enum error kv_backup_error(const struct kv_backup *backup);
 /* Appends the next chunks, which may be none. Returns true after the last one. */
 bool kv_backup_next(struct kv_backup *backup, struct buffer *out);
 void kv_backup_close(struct kv_backup *backup);
-
-/* Appends a chunk of a snapshot file to a backup. `writer` must be zeroed before the first chunk. */
-void kv_snapshot_write_backup_chunk(struct snapshot_writer *writer, const struct snapshot_header *header,
-                                    const struct snapshot_chunk *chunk, struct buffer *out);
 
 #endif

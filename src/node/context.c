@@ -66,6 +66,7 @@ struct context {
     struct os_disk bootstrap_disk; /* used by the core thread during startup */
     struct os_disk writer_disk;
     struct os_disk_queue *disk_queue;
+    struct data_dir_marks marks; /* held while the disk queue exists */
     struct os_net *net;
     struct net *member_net;
     const char *partition_file;                       /* a file that exists during a simulated network partition */
@@ -450,7 +451,10 @@ static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYT
 /* Frees the disk queue, which stops its thread. */
 static void free_disk_queue(struct context *context)
 {
-    if (context->disk_queue != NULL) os_disk_queue_free(context->disk_queue);
+    if (context->disk_queue != NULL) {
+        os_disk_queue_free(context->disk_queue);
+        data_dir_unmark(context->marks);
+    }
     context->disk_queue = NULL;
     os_disk_destroy(&context->writer_disk);
     os_disk_destroy(&context->bootstrap_disk);
@@ -464,6 +468,7 @@ static enum error context_start_disk_queue(void *user, char text[static ERROR_TE
         free_disk_queue(context);
         return error_format(text, ERR_OVERLOADED, OS_THREAD_START_FAILED);
     }
+    context->marks = data_dir_mark(context->config);
     os_disk_queue_watch_space(context->disk_queue, context->config->log_directory, context->config->snapshot_directory);
     return ERR_OK;
 }

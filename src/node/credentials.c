@@ -43,10 +43,11 @@ static struct bytes first_line_of(struct bytes text)
 }
 
 /* Whitespace is part of the password, as in the --password-file of client commands. */
-static enum error load_root_password(const struct config *config, struct node_credentials *out,
-                                     char text[static ERROR_TEXT_BYTES])
+enum error credentials_load_root_password(const struct config *config, char out[static ROOT_PASSWORD_BYTES_MAX + 1],
+                                          char text[static ERROR_TEXT_BYTES])
 {
     const char *path = config->root_password_file;
+    out[0] = '\0';
     if (path == NULL) return ERR_OK;
 
     uint8_t content[SECRET_FILE_BYTES_MAX];
@@ -60,7 +61,8 @@ static enum error load_root_password(const struct config *config, struct node_cr
                             "NUL; generate one with `openssl rand -hex 16`",
                             path, ROOT_PASSWORD_BYTES_MAX);
     }
-    memcpy(out->root_password, password.data, password.size);
+    memcpy(out, password.data, password.size);
+    out[password.size] = '\0';
     return ERR_OK;
 }
 
@@ -113,7 +115,7 @@ enum error credentials_load(const struct config *config, struct node_credentials
 {
     *out = (struct node_credentials){0};
     enum error error = load_join_token(config, out, text);
-    if (error == ERR_OK) error = load_root_password(config, out, text);
+    if (error == ERR_OK) error = credentials_load_root_password(config, out->root_password, text);
     return error == ERR_OK ? load_cluster_secret(config, out, text) : error;
 }
 

@@ -29,6 +29,10 @@ struct node_credentials {
 enum error credentials_load(const struct config *config, struct node_credentials *out,
                             char text[static ERROR_TEXT_BYTES]);
 
+/* Loads only the root password, or "" if there is none. */
+enum error credentials_load_root_password(const struct config *config, char out[static ROOT_PASSWORD_BYTES_MAX + 1],
+                                          char text[static ERROR_TEXT_BYTES]);
+
 /* Parses the setting auth_token, which has etcd's syntax: "simple", or "jwt,sign-method=RS256,priv-key=FILE,…". The
    caller owns *out, which is NULL for "simple". Returns ERR_CONFIG, described in `text`, if the setting is invalid. */
 enum error credentials_open_jwt_signer(const char *setting, struct os_signer **out, char text[static ERROR_TEXT_BYTES]);

@@ -191,3 +191,38 @@ bool data_dir_is_file_locked(const char *path)
     if (fd >= 0) close(fd);
     return is_locked;
 }
+
+static int mark_directory(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    /* On a file system without locks, the node runs without the mark. */
+    if (fd >= 0) fcntl(fd, F_OFD_SETLK, &(struct flock){.l_type = F_RDLCK});
+    return fd;
+}
+
+struct data_dir_marks data_dir_mark(const struct config *config)
+{
+    return (struct data_dir_marks){{mark_directory(config->log_directory), mark_directory(config->snapshot_directory)}};
+}
+
+void data_dir_unmark(struct data_dir_marks marks)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(marks.fds); i++) {
+        if (marks.fds[i] >= 0) close(marks.fds[i]);
+    }
+}
+
+static bool is_directory_marked(const char *path)
+{
+    struct flock probe = {.l_type = F_WRLCK};
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    bool is_marked = fd >= 0 && fcntl(fd, F_OFD_GETLK, &probe) == 0 && probe.l_type != F_UNLCK;
+    if (fd >= 0) close(fd);
+    return is_marked;
+}
+
+const char *data_dir_find_marked(const struct config *config)
+{
+    if (is_directory_marked(config->log_directory)) return config->log_directory;
+    return is_directory_marked(config->snapshot_directory) ? config->snapshot_directory : NULL;
+}

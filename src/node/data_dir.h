@@ -48,4 +48,16 @@ bool data_dir_belongs_to_etcd(const struct config *config);
 /* Returns true if a process holds the lock on this file. */
 bool data_dir_is_file_locked(const char *path);
 
+/*
+ * The lock file is beside the Raft state file, so a tool misses it if it is told only where the WAL or the snapshots
+ * are. A running node therefore marks these two directories, with locks that exclude nobody.
+ */
+struct data_dir_marks {
+    int fds[2]; /* -1 if a directory can't be opened */
+};
+struct data_dir_marks data_dir_mark(const struct config *config);
+void data_dir_unmark(struct data_dir_marks marks);
+/* Returns a directory of `config` that a running node has marked, or NULL. */
+const char *data_dir_find_marked(const struct config *config);
+
 #endif

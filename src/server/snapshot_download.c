@@ -57,11 +57,6 @@ static struct snapshot_download *download_open(void *host, struct api_snapshot_k
         logger_warn(downloads->logger, "a client is saving a snapshot in etcd's format, which omits prefix quotas",
                     "quotas=%" PRIu32 " remedy=\"%s\"", quota_count, "`coracle backup` keeps them");
     }
-    if (!kind.own_format && !kind.has_users) {
-        logger_warn(downloads->logger,
-                    "a client without the root role is saving a snapshot, which omits users and roles", "remedy=\"%s\"",
-                    "grant it the root role, or authentication will be off after a restore");
-    }
     return download;
 }
 

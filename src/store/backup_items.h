@@ -25,7 +25,8 @@ struct backup_items {
     struct snapshot_written_bases written;
     struct value_compressor compressor;
     struct buffer value, block;
-    uint64_t recompressed_bytes; /* the size of the values that were decompressed, which is a measure of the time spent */
+    uint64_t
+        recompressed_bytes; /* the size of the values that were decompressed, which is a measure of the time spent */
 };
 
 /* Appends `item`. If it is compressed, its `value` isn't used, and its block must be valid. The memory of its base must

@@ -143,16 +143,12 @@ write      keys from "x" onward
         self.run_ok("role", "add", "read-all")
         self.run_ok("role", "grant-permission", "read-all", "read", "", "--prefix")
         self.add_user("backup", "read-all")
-        saved = {name: self.directory() / f"{name}.snap" for name in ("root", "backup", "etcd")}
+        saved = {name: self.directory() / f"{name}.snap" for name in ("root", "backup")}
         self.assertNotIn("without users", self.run_ok("backup", saved["root"]))
         self.run_as("backup")
-        for arguments in [saved["backup"], "--json"], [saved["etcd"], "--format=etcd"]:
-            done = e2e.coracle("backup", *arguments, environment=self.environment)
-            self.assertEqual(done.returncode, 0, done)
-            self.assertIn("warning: only the root role can save users and roles", done.stderr)
+        self.assertTrue(json.loads(self.run_ok("backup", saved["backup"], "--json"))["lacks_users"])
         self.assertIn("without users", self.run_ok("backup", saved["backup"], "--check"))
         node = self.nodes.nodes[0]
-        e2e.wait_until(lambda: "which omits users and roles" in node.log(), "the node warns for etcd's tools")
         etcdctl = ["etcdctl", f"--endpoints={node.endpoint()}", "--user=backup:backup secret"]
         for command in ("endpoint status", "endpoint health", "endpoint hashkv", "alarm list"):
             with self.subTest(command):
@@ -165,19 +161,7 @@ write      keys from "x" onward
 
         # Permission to read all keys must not expose password hashes.
         has_hashes = {name: bool(re.search(rb"\$(2[a-z]?|y)\$", path.read_bytes())) for name, path in saved.items()}
-        self.assertEqual(has_hashes, {"root": True, "backup": False, "etcd": False})
-
-        self.environment = {"CORACLE_ENDPOINTS": self.environment["CORACLE_ENDPOINTS"]}
-        for name in "backup", "etcd":
-            self.assertEqual(node.stop(), 0)
-            node.wipe()
-            done = e2e.coracle("restore", saved[name], f"--id={node.name}", f"--data-dir={node.data_dir}", *node.flags)
-            self.assertEqual(done.returncode, 0, done)
-            self.assertEqual("has no users and roles" in done.stderr, name == "backup", done)
-            node.start()
-            self.nodes.wait_until_writable()
-            self.assertEqual(self.run_ok("get", "message"), "hello\n")
-            self.assertEqual(self.run_ok("auth", "status").splitlines()[0], "authentication is off")
+        self.assertEqual(has_hashes, {"root": True, "backup": False})
 
     def test_an_invalidated_auth_token_is_replaced(self):
         self.enable()
@@ -529,17 +513,16 @@ class SecretTest(e2e.TestCase):
         for node in cluster.nodes:
             self.assertTrue(self.may_read(node, token), node.name)
 
-        saved = self.directory() / "saved.snap"
+        saved, copied = self.directory() / "saved.snap", self.directory() / "copied.snap"
+        shutil.copy(self.newest_snapshot(first), copied)
         flags = [f"--endpoints={first.endpoint()}", "--user=root:secret"]
         for source in (flags, [f"--data-dir={first.data_dir}"]):
             done = e2e.coracle("backup", saved, *source)
             self.assertEqual(done.returncode, 0, done.stderr)
             self.assertEqual(self.secrets_in(saved), [bytes(36)])
+            first.kill()
 
         # A new cluster must have another secret, even if it is created from a member's own file.
-        own = self.newest_snapshot(first)
-        copied = self.directory() / "copied.snap"
-        shutil.copy(own, copied)
         for backup in saved, copied:
             for node in cluster.nodes:
                 node.kill()

@@ -364,16 +364,12 @@ class KeysTest(CommandLine):
         self.assertEqual(self.run_ok("get", "kept"), "new\n")
 
     def test_backups_of_files(self):
-        """The files of a stopped node have everything, in both formats. Those of a running node have a snapshot."""
+        """The files of a stopped node have everything, in both formats."""
         self.begin(1)
         node, work_dir = self.nodes.nodes[0], self.directory()
         data = f"--data-dir={node.data_dir}"
-        self.run_failing(1, "no snapshot yet", "backup", work_dir / "saved", data)
         node.request("POST", "/v1/snapshot")
         self.run_ok("put", "late", "v")
-        keys = int(self.run_ok("get", "", "--prefix", "--count-only"))
-        self.assertIn(f"keys {keys - 1} ", self.run_ok("backup", work_dir / "saved", data))
-        self.assertIn("without the writes after", e2e.coracle("backup", work_dir / "saved", data, "--json").stderr)
         saved = self.run_ok("backup", work_dir / "saved", "--format=etcd")
         self.assertEqual(node.stop(), 0)
         self.run_ok("backup", work_dir / "saved", data)
@@ -386,13 +382,13 @@ class KeysTest(CommandLine):
         self.begin(1)
         work_dir = self.directory()
         node = self.nodes.nodes[0]
-        node.request("POST", "/v1/snapshot")
         for command in (("backup", "-"), ("backup", "-", f"--data-dir={node.data_dir}", "--json")):
             with open(work_dir / "piped.snap", "wb") as file:
                 environment = {**e2e.clean_environment(), **self.environment}
                 subprocess.run([e2e.BINARY, *command], env=environment, stdout=file, cwd=work_dir, timeout=e2e.WAIT_S, check=True)
             self.assertIn("good", self.run_ok("backup", work_dir / "piped.snap", "--check"))
             self.assertEqual([path.name for path in work_dir.iterdir()], ["piped.snap"])
+            node.stop()
 
     def test_every_command_times_out(self):
         self.begin(3)

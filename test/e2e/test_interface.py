@@ -212,6 +212,7 @@ SOMETIMES = {
     ("archive check", ".corruption[] string"): "backup/archive.c",
     ("archive check", ".untimed[] object"): "backup/archive.c",
     ("archive check --restore", ".examples[] string"): "backup/archive.c",
+    ("backup", ".lacks_users boolean"): "backup/backup.c",
     ("backup", ".missing[] string"): "backup/backup.c",
 }
 # The files of src/cli that write the JSON of promised commands. The JSON in txn.c is an example of input.

@@ -859,8 +859,6 @@ class CommandsTest(e2e.TestCase):
         e2e.wait_until(lambda: node.cluster()["snapshot_index"] > 0, "a snapshot")
         work_dir = self.directory()
         backup = work_dir / "backup.snap"
-        self.run_ok("backup", backup, f"--data-dir={node.data_dir}")
-        self.run_ok("backup", backup, "--check")
         # A new backup is created on request, and contains all acknowledged writes.
         endpoint = f"--endpoints=127.0.0.1:{node.api_port}"
         for i in range(2):

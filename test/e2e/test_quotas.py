@@ -144,15 +144,16 @@ class QuotaTest(CommandLine, archiver.TestCase):
             self.assertIn("warning: etcd's format can't hold prefix quotas, so this file omits 1 quota;", done.stderr)
 
         assert_warns(e2e.BINARY, "backup", file, "--format=etcd", f"--endpoints={self.node.endpoint()}")
-        self.assertEqual(self.node.request("POST", "/v1/snapshot").status, 200)
+        self.node.stop()
         assert_warns(e2e.BINARY, "backup", file, "--format=etcd", f"--data-dir={self.node.data_dir}")
+        self.node.start()
+        e2e.wait_until_writable(self.node)
         assert_warns(etcdctl, "snapshot", "save", file, f"--endpoints={self.node.endpoint()}")
 
         self.run_ok("quota", "remove", "app/*/")
         self.run_ok("backup", file, "--format=etcd")
-        self.assertEqual(self.node.request("POST", "/v1/snapshot").status, 200)
-        self.run_ok("backup", file, "--format=etcd", f"--data-dir={self.node.data_dir}")
         self.node.stop()
+        self.run_ok("backup", file, "--format=etcd", f"--data-dir={self.node.data_dir}")
         self.assertEqual(self.node.log().count("which omits prefix quotas"), 2)
 
     def test_an_export_to_etcd_warns_although_the_quorum_is_lost(self):

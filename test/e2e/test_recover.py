@@ -223,7 +223,7 @@ class WitnessTest(ObstacleTest):
         self.assertIn("Restoring instead", follow(wait_for_obstacle(witness, "no_quorum")).stdout)
         self.assertEqual(self.recover(witness, [one, two], code=1)[0], "needs_backup")
         done = e2e.coracle("backup", backup.with_name("no.snap"), f"--data-dir={witness.data_dir}")
-        self.assertIn("these files belong to a witness", done.stderr)
+        self.assertIn("a node is running on this data directory", done.stderr)
 
         restore(backup, nodes)
         one.start()

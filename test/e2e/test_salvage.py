@@ -87,6 +87,8 @@ class SalvageTest(e2e.TestCase):
         self.assertEqual(result.returncode, 0, result.stderr)
         self.assertEqual(contents(self.node.data), before)
         self.node.wipe()
+        if "--without-users" in restore_flags:
+            self.assertIn("lacks the cluster's users", e2e.coracle("restore", saved, *self.node.command()[2:]).stderr)
         restored = e2e.coracle("restore", saved, *restore_flags, *self.node.command()[2:])
         self.assertEqual(restored.returncode, 0, restored.stderr)
         self.node.start()
@@ -235,13 +237,13 @@ class SalvageTest(e2e.TestCase):
         e2e.wait_until_writable(self.node)
         self.node.stop()
         self.corrupt(snapshot, "lease-id", first=True)
-        self.assertEqual(self.salvage()["missing"], ['snapshot: leases, or keys before "k000"', NO_USERS])
+        self.assertEqual(self.salvage("--without-users")["missing"], ['snapshot: leases, or keys before "k000"', NO_USERS])
         found = self.node.request("POST", "/v3/kv/range", {"key": text("leased")}).json()["kvs"][0]
         self.assertEqual(found["value"], text("value"))
         self.assertNotIn("lease", found)
 
     def test_some_users_of_the_snapshot(self):
-        """The keys stay, and the report warns that authentication is off in the new cluster."""
+        """The keys stay, but they are restored without authentication only on request."""
         self.post("/v3/auth/role/add", {"name": "reader"})
         for name in "one", "two", "three":  # they take several chunks
             self.post("/v3/auth/role/grant", {"name": "reader", "perm": {"key": text(f"{name}-" + 200_000 * "k")}})
@@ -255,7 +257,7 @@ class SalvageTest(e2e.TestCase):
         self.node.stop()
         self.corrupt(snapshot, "two-kkk")
         self.node.user = None
-        self.assertEqual(self.salvage()["missing"], ['snapshot: leases, or keys before "k000"', NO_USERS])
+        self.assertEqual(self.salvage("--without-users")["missing"], ['snapshot: leases, or keys before "k000"', NO_USERS])
         self.assertEqual(self.lost(names), [])
 
     def test_nothing_is_left(self):

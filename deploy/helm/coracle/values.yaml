@@ -283,7 +283,7 @@ restore:
   time: ""
   # -- Keeps the revisions, so that watches resume. Use it only if nothing was written after the snapshot.
   keepRevisions: false
-  # -- Drops the restored users and roles. Otherwise `auth` must have the restored root's password.
+  # -- Drops the restored users and roles. Otherwise `auth` must have the restored root's password. With `auth.enabled: false`, data that was saved without its users needs this.
   withoutUsers: false
   # -- A Secret whose key `key` decrypts the archive.
   keySecret: ""

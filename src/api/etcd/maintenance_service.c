@@ -305,7 +305,8 @@ const struct etcd_stream_kind etcd_hash_kv = {.bytes = sizeof(struct hash_call),
 
 /*
  * Snapshot: streams this node's state from its memory, followed by its SHA-256. A caller who may read all keys,
- * but isn't root, gets a snapshot without users.
+ * but isn't root, gets one without users, and only in Coracle's format. etcd's can't say that users are missing, so
+ * its restore would be open to every client.
  *
  * The snapshot has all acknowledged writes. But a member that finds no leader within the request timeout sends what it
  * has, as etcd does, because that is how operators rescue the data. Our own backups and archives fail instead.
@@ -403,6 +404,7 @@ static enum error snapshot_begin_download(struct snapshot_call *call, enum error
     if (!api_has_store(api)) return ERR_NOT_READY;
 
     call->kind.has_users = may_see_users(&call->stream);
+    if (!call->kind.has_users && !call->kind.own_format) return ERR_DENIED;
     call->download = api->snapshots->open(api->snapshots_host, call->kind);
     return ERR_OK;
 }

@@ -738,6 +738,7 @@ enum error archive_state_write(struct archive_state *state, snapshot_chunk_consu
     }
     struct store_snapshot_writer writer = {0};
     store_snapshot_begin(state->store, &writer);
+    writer.is_backup = true;
     while (accepted && !writer.done) {
         buffer_clear(&payload);
         store_snapshot_next(state->store, &writer, SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET, &payload);

@@ -265,6 +265,15 @@ enum error etcd_data_describe(const char *database, struct etcd_db_status *out, 
     return error;
 }
 
+enum error etcd_data_read_origin(const char *database, struct snapshot_header *out, char text[static ERROR_TEXT_BYTES])
+{
+    struct mapped_file file;
+    enum error error = map_file(database, &file, text);
+    if (error == ERR_OK) error = etcd_db_read_origin(file.bytes, out, text);
+    unmap_file(&file);
+    return error;
+}
+
 enum error etcd_data_check(const char *path, char text[static ERROR_TEXT_BYTES])
 {
     struct stat status;
@@ -275,6 +284,11 @@ enum error etcd_data_check(const char *path, char text[static ERROR_TEXT_BYTES])
     enum error error = map_file(path, &file, text);
     struct bytes bytes = file.bytes;
     if (error == ERR_OK && !snapshot_has_magic(bytes)) error = etcd_db_check_digest(&bytes, digest, text);
+    if (error == ERR_OK && bolt_has_magic(bytes) && bytes.size == file.bytes.size) {
+        error = error_format(text, ERR_CORRUPT_FILE,
+                             "snapshot missing hash but --skip-hash-check=false: a member's database may lack the "
+                             "newest writes, so restore from a backup, or from that member's data directory");
+    }
     unmap_file(&file);
     return error;
 }

@@ -33,9 +33,11 @@ enum error etcd_data_log_end(const char *data_dir, struct log_end *out, char tex
 bool etcd_data_lacks_log(const char *database);
 
 /* Verifies the SHA-256 of an etcd backup, even if its beginning is too corrupt to recognize. Returns the same errors as
-   etcd_db_check_digest. A data directory has no SHA-256, and passes. So does a file in Coracle's format, whose size
+   etcd_db_check_digest, also for a database without a SHA-256. A data directory passes. So does a file in Coracle's format, whose size
    doesn't tell whether it has one; snapshot_file_read verifies such a file. */
 enum error etcd_data_check(const char *path, char text[static ERROR_TEXT_BYTES]);
+/* Calls etcd_db_read_origin for the file. */
+enum error etcd_data_read_origin(const char *database, struct snapshot_header *out, char text[static ERROR_TEXT_BYTES]);
 /* Describes the file, like etcd_db_describe. */
 enum error etcd_data_describe(const char *database, struct etcd_db_status *out, char text[static ERROR_TEXT_BYTES]);
 

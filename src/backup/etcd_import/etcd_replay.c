@@ -31,6 +31,7 @@ static const char UNUSUAL_ARGUMENTS[] = "has a password without a hash, or an un
 static const char BEYOND_LIMITS[] = "has a request that exceeds a limit of Coracle";
 
 struct etcd_replay {
+    uint64_t cluster_id;
     struct offline_log log;
     struct snapshot_header *header; /* the header of the snapshot that `log` was loaded from */
     struct etcd_db_facts facts;
@@ -459,7 +460,7 @@ static bool load_etcd_chunk(void *user, const struct snapshot_header *header, co
     if (chunk->type == SNAPSHOT_CHUNK_HEADER) {
         replay->header = mem_alloc(sizeof *replay->header);
         *replay->header = *header;
-        replay->header->cluster_id = 1;
+        replay->header->cluster_id = replay->cluster_id;
         replay->header->members = (struct configuration){.count = 1, .items = {{.id = 1}}};
         offline_log_open(log, replay->header);
         error = replog_load_begin(log->replog, replay->header);
@@ -499,7 +500,7 @@ static enum error check_wal_continues_database(const struct etcd_replay *replay,
 enum error etcd_replay(struct bytes database, const struct etcd_wal *wal, snapshot_chunk_consumer *consume, void *user,
                        uint64_t *rejected_count, char text[static ERROR_TEXT_BYTES])
 {
-    struct etcd_replay replay = {.error_text = text};
+    struct etcd_replay replay = {.cluster_id = wal->cluster_id != 0 ? wal->cluster_id : 1, .error_text = text};
     enum error error = etcd_db_read(database, load_etcd_chunk, &replay, text);
     if (error == ERR_OK) error = etcd_db_read_facts(database, &replay.facts, text);
     if (error == ERR_OK) error = check_wal_continues_database(&replay, wal);

@@ -528,6 +528,7 @@ static bool worker_restore(struct worker *worker, struct archive_state *state)
             .source = worker->options->location,
             .archived = state,
             .what = RESTORE_STATE,
+            .is_drill = true,
             .config = &worker->config,
             .cluster = &cluster,
             .snapshot_target = worker->directory.snapshot_path,

@@ -25,6 +25,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "backup/etcd_import/etcd_data.h"
+#include "backup/restore/restored_users.h"
 #include "backup/restore/slots_file.h"
 #include "backup/restore/snapshot_file.h"
 #include "base/mem.h"
@@ -48,6 +50,7 @@ struct restore {
     struct configuration cluster; /* the new cluster's members, and the oldest Coracle release that may read the data */
     struct snapshot_summary summary; /* describes the backup that is being restored */
     uint64_t written_key_count;      /* counted only when restoring from an archive */
+    struct restored_users users;
     struct disk *disk;
     struct disk_file *file; /* the new snapshot */
     uint64_t size_bytes;
@@ -62,8 +65,8 @@ struct restore {
 
 /* ---- rewriting the snapshot ---- */
 
-/* Derives the new cluster id and snapshot id. They depend only on the backup, the member list, the cluster token and
-   the restore flags, so every restored member computes the same ids. */
+/* Derives the new cluster id and snapshot id. They depend only on the backup, the member list, the cluster token,
+   the restore flags and a new root password, so every restored member computes the same ids. */
 static void derive_ids(struct restore *restore, uint64_t backup_id)
 {
     const char *token = restore->request->config->server.member.cluster_token;
@@ -74,6 +77,7 @@ static void derive_ids(struct restore *restore, uint64_t backup_id)
     if (token != NULL && token[0] != '\0') members += random_mix(name_hash(token));
     members += restore->request->what; /* members restored with other flags must not join this cluster */
     if ((restore->request->what & RESTORE_HISTORY) == 0) members += random_mix(restore->request->bump + 1);
+    if (restore->users.creates_root) members += random_mix(~restore->users.password_tag);
     restore->cluster_id = random_mix(backup_id ^ random_mix(members)) | 1;
     restore->snapshot_id = random_mix(restore->cluster_id) | 1;
 }
@@ -193,11 +197,40 @@ static bool write_empty_dedup(struct restore *restore, struct bytes payload)
     return true;
 }
 
+static bool is_copied(const struct restore *restore, uint8_t type)
+{
+    switch (type) {
+    case KV_CHUNK_USERS:
+        return !restore->users.replaces_chunks;
+    case KV_CHUNK_TIMES:
+    case KV_CHUNK_JUMP:
+    case KV_CHUNK_REQUESTED_COMPACTION:
+        return (restore->request->what & RESTORE_HISTORY) != 0;
+    case KV_CHUNK_BACKUPS: /* the old cluster's archives and backups don't protect the new cluster */
+    case KV_CHUNK_TOKEN_SECRET:
+        return false;
+    default:
+        return true;
+    }
+}
+
+static void write_new_users(struct restore *restore)
+{
+    struct buffer *left = &restore->users.payload;
+    while (left->size > 0) {
+        size_t size = MIN(left->size, SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET);
+        snapshot_write_chunk(&restore->writer, KV_CHUNK_USERS, bytes_of(left->data, size), &restore->encoded);
+        buffer_consume(left, size);
+    }
+}
+
 /* Returns false, with disk->error_text set, if the chunk can't be written. */
 static bool rewrite_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
     struct restore *restore = user;
     buffer_clear(&restore->encoded);
+    if (chunk->type > KV_CHUNK_USERS) write_new_users(restore);
+
     if (chunk->type == SNAPSHOT_CHUNK_HEADER) {
         if (!write_restored_header(restore, header)) return false;
     } else if (chunk->type == SNAPSHOT_CHUNK_DEDUP) {
@@ -207,17 +240,7 @@ static bool rewrite_chunk(void *user, const struct snapshot_header *header, cons
     } else if (chunk->type == SNAPSHOT_CHUNK_END) {
         if ((restore->request->what & RESTORE_HISTORY) == 0) write_jump(restore);
         snapshot_write_end(&restore->writer, &restore->encoded);
-    } else if (chunk->type == KV_CHUNK_USERS && (restore->request->what & RESTORE_WITHOUT_USERS) != 0) {
-        return true;
-    } else if ((chunk->type == KV_CHUNK_TIMES || chunk->type == KV_CHUNK_JUMP ||
-                chunk->type == KV_CHUNK_REQUESTED_COMPACTION) &&
-               (restore->request->what & RESTORE_HISTORY) == 0) {
-        return true;
-    } else if (chunk->type == KV_CHUNK_BACKUPS) {
-        /* Drop the status of the old cluster's archives and backups, which don't protect the new cluster. */
-        return true;
-    } else if (chunk->type != KV_CHUNK_TOKEN_SECRET) {
-        /* Copy all other chunks, except the old cluster's secret for auth tokens. */
+    } else if (is_copied(restore, chunk->type)) {
         snapshot_write_chunk(&restore->writer, chunk->type, chunk->payload, &restore->encoded);
     }
     enum error error =
@@ -354,7 +377,18 @@ enum error restore_check_destination(const struct config *config, char text[stat
 
 /* ---- the restore ---- */
 
-/* The caller holds the node's lock. */
+static enum error check_source(const struct restore_request *request, char text[static ERROR_TEXT_BYTES])
+{
+    if (request->archived != NULL || request->skips_hash_check) return ERR_OK;
+
+    char *database = etcd_data_find(request->source);
+    bool lacks_log = database != NULL && etcd_data_lacks_log(database);
+    mem_free(database);
+    return lacks_log ? snapshot_file_reject_database(request->source, text) : ERR_OK;
+}
+
+/* The caller holds the node's lock. A source is rejected only after the marker exists, so that no empty node starts in
+   place of the restored one. */
 static enum error write_node_files(struct restore *restore, char text[static ERROR_TEXT_BYTES])
 {
     const struct config *config = restore->request->config;
@@ -366,6 +400,8 @@ static enum error write_node_files(struct restore *restore, char text[static ERR
 
     enum error error = data_dir_begin_restore(config, disk);
     bool has_begun = error == ERR_OK;
+    if (error == ERR_OK) error = check_source(restore->request, text);
+    if (error == ERR_OK) error = restored_users_choose(restore->request, &restore->users, text);
     if (error == ERR_OK) error = write_snapshot(restore, path, text);
     if (error == ERR_OK) error = write_metadata_files(restore, &restore->summary.header);
     if (error == ERR_OK) error = data_dir_finish_restore(config, disk);
@@ -374,24 +410,6 @@ static enum error write_node_files(struct restore *restore, char text[static ERR
     if (error != ERR_OK && has_begun) remove_restored_files(config, disk, path);
     mem_free(path);
     return error;
-}
-
-static void warn_of_missing_data(const struct restore_request *request, const struct snapshot_summary *summary)
-{
-    if (summary->lacks_users) {
-        observer_warn(
-            request->observer,
-            "%s has no users and roles, since it was saved by a user without the root role. Create them, and run "
-            "`coracle auth enable`; until then, authentication is off",
-            request->source);
-    }
-    snapshot_file_report_rejected(summary, request->observer);
-    if (summary->lacks_log) {
-        observer_warn(request->observer,
-                      "%s isn't a backup, but an etcd member's database without its WAL, so the newest writes may be "
-                      "missing. If you still have that member's data directory, restore from that directory",
-                      request->source);
-    }
 }
 
 enum error restore_run(const struct restore_request *request, struct restore_result *out,
@@ -414,13 +432,21 @@ enum error restore_run(const struct restore_request *request, struct restore_res
     } else {
         disk_text_copy(text, disk.port.error_text);
     }
+    buffer_free(&restore.users.payload);
     os_disk_destroy(&disk);
     if (error != ERR_OK) return error;
 
-    warn_of_missing_data(request, &restore.summary);
+    snapshot_file_report_rejected(&restore.summary, request->observer);
+    if (request->is_drill && restore.summary.lacks_users) {
+        observer_warn(request->observer,
+                      "%s has no users and roles, so a restore will need --root-password-file or --without-users; to "
+                      "archive them, grant the root role to the archiver's user",
+                      request->source);
+    }
     *out = (struct restore_result){.cluster_id = restore.cluster_id,
                                    .backup_revision = restore.summary.header.position,
                                    .revision = restore.revision,
-                                   .key_count = restore.summary.key_count};
+                                   .key_count = restore.summary.key_count,
+                                   .has_created_root = restore.users.creates_root};
     return ERR_OK;
 }

@@ -28,7 +28,9 @@ struct restore_request {
     /* Without RESTORE_HISTORY: the new cluster starts at least this far above the backup's revision, even if that is
        ahead of the clock (store_jump). 0 for the default. */
     uint64_t bump;
-    const struct config *config;         /* the node's configuration, with resolved paths */
+    bool skips_hash_check;       /* accept an etcd database that has neither a checksum nor its WAL */
+    bool is_drill;               /* no client will reach the node, so the data may lack its users (restored_users.h) */
+    const struct config *config; /* the node's configuration, with resolved paths */
     const struct configuration *cluster; /* the initial members of the new cluster */
     /* NULL, or an empty file to write the snapshot to. The node's directory then gets only a symbolic link to that
        file. */
@@ -41,6 +43,7 @@ struct restore_result {
     store_revision backup_revision;
     store_revision revision; /* of the node's files, before a jump */
     uint64_t key_count;
+    bool has_created_root; /* and has enabled authentication */
 };
 
 /* Returns ERR_EXISTS, with a message in `text`, if the node's directories already contain data. restore_run checks this
@@ -48,8 +51,8 @@ struct restore_result {
 enum error restore_check_destination(const struct config *config, char text[static ERROR_TEXT_BYTES]);
 
 /* Writes and fsyncs the node's files. Returns ERR_EXISTS if there is data already, ERR_LOCKED if a node or another
-   restore is using the directories, or an error of snapshot_file_read or the disk; ERR_IO also if `bump` is too large.
-   `text` has the message. */
+   restore is using the directories, or an error of restored_users_choose, snapshot_file_read or the disk; ERR_IO
+   also if `bump` is too large. `text` has the message. */
 enum error restore_run(const struct restore_request *request, struct restore_result *out,
                        char text[static ERROR_TEXT_BYTES]);
 

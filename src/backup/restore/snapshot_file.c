@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "backup/etcd_import/etcd_data.h"
-#include "backup/restore/slots_file.h"
 #include "base/digest.h"
 #include "base/mem.h"
 #include "kv/kv_snapshot.h"
@@ -50,7 +49,7 @@ static enum error consume_file_chunks(struct snapshot_file_reader *reading)
         const struct snapshot_header *header = snapshot_reader_header(reading->reader);
         reading->summary->chunk_count++;
         if (chunk.type == SNAPSHOT_CHUNK_HEADER) reading->summary->header = *header;
-        if (chunk.type == KV_CHUNK_USERS && chunk.payload.size == 0) reading->summary->lacks_users = true;
+        if (kv_chunk_marks_missing_users(&chunk)) reading->summary->lacks_users = true;
         if (chunk.type == KV_CHUNK_KEYS && !snapshot_count_keys(&reading->summary->key_count, chunk.payload)) {
             return fail_as_corrupt_at(reading, chunk.offset, "the keys can't be read");
         }
@@ -159,6 +158,8 @@ enum error snapshot_file_read_observed(const char *path, snapshot_chunk_consumer
                                            .text = text};
     *out = (struct snapshot_summary){0};
     text[0] = '\0';
+    if (snapshot_file_check_path(path, text) != ERR_OK) return ERR_CONFIG;
+
     char *etcd = etcd_data_find(path);
     if (etcd != NULL) {
         out->is_etcd = true;
@@ -197,25 +198,52 @@ void snapshot_file_report_rejected(const struct snapshot_summary *summary, const
                   summary->rejected_count);
 }
 
-char *snapshot_file_newest(const char *directory, char text[static ERROR_TEXT_BYTES])
+static bool stop_after_users(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
-    struct os_disk disk;
-    struct buffer content = {0};
-    struct snapshot_metadata metadata;
-    uint64_t generation;
-    char corruption[SLOT_CORRUPTION_BYTES] = "", name[SNAPSHOT_NAME_BYTES], *path = path_join(directory, "metadata");
-    os_disk_init(&disk);
-    enum error error = slots_file_read(&disk.port, path, &content);
-    if (error != ERR_OK) {
-        disk_text_copy(text, disk.port.error_text);
+    (void)header;
+    bool *is_read = user;
+    *is_read = chunk->type > KV_CHUNK_USERS;
+    return !*is_read;
+}
+
+bool snapshot_file_read_origin(const char *path, struct snapshot_origin *out)
+{
+    struct snapshot_summary summary = {0};
+    char text[ERROR_TEXT_BYTES], *database = etcd_data_find(path);
+    bool is_read = false;
+    if (database != NULL) {
+        is_read = etcd_data_read_origin(database, &summary.header, text) == ERR_OK;
     } else {
-        error = snapshot_metadata_decode(buffer_bytes(&content), &metadata, &generation, corruption);
-        if (error != ERR_OK) disk_text_format(text, "%s: %s", path, corruption);
+        snapshot_file_read(path, stop_after_users, &is_read, &summary, text);
     }
-    os_disk_destroy(&disk);
-    buffer_free(&content);
-    mem_free(path);
-    if (error != ERR_OK) return NULL;
-    snapshot_name(metadata.epoch, name);
-    return path_join(directory, name);
+
+    const struct snapshot_header *header = &summary.header;
+    /* An offline log needs a cluster ID, and is given 1 if the files have none. */
+    *out = (struct snapshot_origin){.cluster_id = header->cluster_id > 1 ? header->cluster_id : 0,
+                                    .fork_id = header->members.fork_id,
+                                    .revision = header->position,
+                                    .index = header->index,
+                                    .is_etcd = database != NULL,
+                                    .lacks_users = summary.lacks_users};
+    mem_free(database);
+    return is_read;
+}
+
+enum error snapshot_file_check_path(const char *path, char text[static ERROR_TEXT_BYTES])
+{
+    size_t scheme_bytes = strcspn(path, ":/");
+    if (strncmp(path + scheme_bytes, "://", 3) != 0) return ERR_OK;
+    return error_format(text, ERR_CONFIG,
+                        "%.500s is a URL, but a backup is a local file; copy it with another tool, or keep an archive "
+                        "in S3 with `coracle archive`",
+                        path);
+}
+
+enum error snapshot_file_reject_database(const char *path, char text[static ERROR_TEXT_BYTES])
+{
+    return error_format(text, ERR_CORRUPT_FILE,
+                        "%.300s has no checksum, so it is a truncated backup, or an etcd member's database, which may "
+                        "lack the newest writes. Use a backup or the member's data directory; `coracle restore "
+                        "--skip-hash-check` accepts this file anyway",
+                        path);
 }

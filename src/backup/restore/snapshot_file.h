@@ -17,7 +17,7 @@ struct snapshot_summary {
     uint64_t chunk_count;
     uint64_t key_count; /* the number of keys that exist at the snapshot's revision */
     bool is_etcd;       /* an etcd database, converted to chunks while it is read (etcd_files/etcd_db.h) */
-    /* The backup omits users and roles, since a user without the root role took it (kv/kv_snapshot.h). */
+    /* The backup was taken without the root role, or has lost its users to corruption (kv/kv_snapshot.h). */
     bool lacks_users;
     bool lacks_log;          /* an etcd database without its WAL, which may have had newer writes */
     uint64_t rejected_count; /* the requests in etcd's WAL that were skipped, because etcd rejects them */
@@ -25,8 +25,8 @@ struct snapshot_summary {
 
 /*
  * Reads and verifies `path`, and passes its chunks to `consume`, which may be NULL. Returns ERR_NO_FILE, ERR_IO,
- * ERR_NO_PERMISSION, ERR_CORRUPT_FILE or ERR_BAD_VERSION on failure; the message in `text` names the file and the
- * offset. If `consume` returns false, returns ERR_IO with an empty message.
+ * ERR_NO_PERMISSION, ERR_CORRUPT_FILE, ERR_BAD_VERSION or ERR_CONFIG on failure; the message in `text` names the file
+ * and the offset. If `consume` returns false, returns ERR_IO with an empty message.
  */
 enum error snapshot_file_read(const char *path, snapshot_chunk_consumer *consume, void *user,
                               struct snapshot_summary *out, char text[static ERROR_TEXT_BYTES]);
@@ -41,8 +41,22 @@ void snapshot_file_report_rejected(const struct snapshot_summary *summary, const
 /* Adds the number of live keys in a KV_CHUNK_KEYS payload to *count. Returns false if the payload is corrupt. */
 bool snapshot_count_keys(uint64_t *count, struct bytes payload);
 
-/* Returns the path of the directory's newest snapshot; the caller frees it with mem_free. Returns NULL, with a message
-   in `text`, if there is none or the metadata can't be read. */
-char *snapshot_file_newest(const char *directory, char text[static ERROR_TEXT_BYTES]);
+/* Where and when a backup was taken. */
+struct snapshot_origin {
+    uint64_t cluster_id; /* 0 if the file doesn't say */
+    uint16_t fork_id;
+    store_revision revision;
+    raft_index index;
+    bool is_etcd, lacks_users;
+};
+/* Reads only as much of the file as that takes. Returns false if it can't be read, or is no backup. */
+bool snapshot_file_read_origin(const char *path, struct snapshot_origin *out);
+
+/* Returns ERR_CONFIG, with a message in `text`, if `path` is a URL. The file system would take s3://backups/monday for a
+   file below the directory "s3:". */
+enum error snapshot_file_check_path(const char *path, char text[static ERROR_TEXT_BYTES]);
+
+/* Explains in `text` why a file that `lacks_log` doesn't pass for a backup. Returns ERR_CORRUPT_FILE. */
+enum error snapshot_file_reject_database(const char *path, char text[static ERROR_TEXT_BYTES]);
 
 #endif

@@ -317,6 +317,7 @@ static enum error load_salvaged_users(struct snapshot_salvage *salvage)
     struct users *users = NULL;
     bool is_complete = users_decode(buffer_bytes(&salvage->users), &users) == ERR_OK;
     users_free(users);
+    salvage->users_lost &= !is_complete;
     if (is_complete) return replog_load_chunk(salvage->replog, KV_CHUNK_USERS, buffer_bytes(&salvage->users));
     if (salvage->users_lost) {
         buffer_append_string(salvage->missing,
@@ -378,7 +379,7 @@ static enum error load_intact_snapshot(struct chunk_scanner *chunks, struct repl
 }
 
 enum error found_snapshot_load(struct disk *disk, const struct found_snapshot *snapshot, struct replog *replog,
-                               const struct observer *observer, struct buffer *missing)
+                               const struct observer *observer, struct buffer *missing, bool *has_lost_users)
 {
     struct chunk_scanner chunks;
     struct snapshot_header header = snapshot->header;
@@ -393,6 +394,7 @@ enum error found_snapshot_load(struct disk *disk, const struct found_snapshot *s
         struct snapshot_salvage salvage = {
             .replog = replog, .leases = store_new(), .missing = missing, .revision = header.position};
         error = load_corrupt_snapshot(&chunks, &salvage);
+        *has_lost_users = salvage.users_lost;
         store_free(salvage.leases);
         buffer_free(&salvage.kept);
         buffer_free(&salvage.last_key);

@@ -21,10 +21,10 @@ void found_snapshot_search(struct disk *disk, const char *directory, uint64_t cl
                            const struct observer *observer, struct found_snapshot *intact,
                            struct found_snapshot *corrupt);
 
-/* Loads the snapshot into a replog that hasn't been booted. Appends a line to `missing` for each loss. Returns
-   ERR_CORRUPT_FILE if the snapshot is unusable. */
+/* Loads the snapshot into a replog that hasn't been booted. Appends a line to `missing` for each loss. For a corrupt
+   snapshot, sets *has_lost_users. Returns ERR_CORRUPT_FILE if the snapshot is unusable. */
 enum error found_snapshot_load(struct disk *disk, const struct found_snapshot *snapshot, struct replog *replog,
-                               const struct observer *observer, struct buffer *missing);
+                               const struct observer *observer, struct buffer *missing, bool *has_lost_users);
 
 void found_snapshot_free(struct found_snapshot *snapshot);
 

@@ -29,6 +29,7 @@ struct log_remains {
     size_t segment_count, segment_capacity;
     struct wal_salvage *salvage;
     struct offline_log *log; /* replays the salvaged entries, renumbered to skip the lost ones */
+    bool has_lost_users;     /* the part of a corrupt snapshot that would have them */
     uint64_t placeholder_count;
     uint64_t rejected_count; /* intact commands after a loss that the replay has rejected */
     raft_index first_rejected_index;
@@ -118,7 +119,7 @@ static bool load_found_snapshot(struct log_remains *remains, struct found_snapsh
     open_offline_log(remains, &snapshot->header);
     enum error error = ERR_OK;
     if (snapshot->path != NULL)
-        error = found_snapshot_load(remains->files->disk, snapshot, remains->log->replog, remains->observer, &missing);
+        error = found_snapshot_load(remains->files->disk, snapshot, remains->log->replog, remains->observer, &missing, &remains->has_lost_users);
     if (error == ERR_OK) {
         buffer_append(&remains->report->missing, missing.data, missing.size);
         remains->report->snapshot_index = snapshot->header.index;
@@ -296,7 +297,10 @@ static void replay_log(struct log_remains *remains)
     }
     offline_log_revision(remains->log); /* applies pending entries */
     const struct users *users = kv_users(remains->log->kv);
-    if (report->entries_lost > 0 && users_root(users) != 0 && !users->enabled)
+    bool may_lack_enable = report->entries_lost > 0 && users_root(users) != 0 && !users->enabled;
+    bool lacks_beginning = report->first_index > report->snapshot_index + 1;
+    report->may_lack_auth = !users->enabled && (may_lack_enable || lacks_beginning || remains->has_lost_users);
+    if (may_lack_enable)
         buffer_append_string(&report->missing, "log: possibly `auth enable`; authentication is off in this backup\n");
     report_replaced_entries(remains);
 }

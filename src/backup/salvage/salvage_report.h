@@ -17,6 +17,7 @@ struct node_data_report {
     /* The files are a copy of a member that was running or had crashed. They have what it had acknowledged when the
        copying began, and can't tell whether it went on. */
     bool is_live_copy;
+    bool may_lack_auth; /* authentication is off, but what was lost may have enabled it */
     uint64_t entries_lost;
     struct buffer missing; /* one newline-terminated line for each known loss */
 };

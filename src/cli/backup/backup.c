@@ -2,6 +2,7 @@
  * backup.c - `coracle backup`: saves a running cluster, a node's data directory, or a point in time of an archive to
  * one file, and checks backup files.
  */
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,7 +18,7 @@
 #include "base/mem.h"
 #include "cli/backup/archive.h"
 #include "cli/backup/backup.h"
-#include "cli/backup/new_file.h"
+#include "cli/backup/backup_file.h"
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/progress.h"
@@ -26,6 +27,7 @@
 #include "etcd_files/etcd_db.h"
 #include "kv/kv_snapshot.h"
 #include "node/config.h"
+#include "node/data_dir.h"
 #include "os/disk.h"
 #include "os/loop.h"
 #include "os/overflow.h"
@@ -71,7 +73,7 @@ static void warn_of_omitted_quotas(size_t count)
 }
 
 int snapshot_save(struct session *session, bool json, const char *path, bool as_etcd, bool accepts_stale,
-                  char version[static SNAPSHOT_VERSION_BYTES])
+                  struct snapshot_summary *summary, char version[static SNAPSHOT_VERSION_BYTES])
 {
     struct snapshot_saver save = {
         .session = session,
@@ -80,14 +82,10 @@ int snapshot_save(struct session *session, bool json, const char *path, bool as_
                      .observer = cli_observer(),
                      .write = append_piece},
     };
-    int exit_code = new_file_create(path, json, download_into, &save);
+    int exit_code = backup_file_save(
+        &(struct backup_file){.path = path, .json = json, .write = download_into, .user = &save, .summary = summary});
     if (exit_code == CLI_OK) {
         warn_of_omitted_quotas(save.download.omitted_quota_count);
-        if (save.download.omits_users) {
-            fputs("coracle: warning: only the root role can save users and roles, so authentication will be off in a "
-                  "cluster that is restored from this snapshot\n",
-                  stderr);
-        }
         if (save.download.is_stale) {
             fputs("coracle: warning: the node has no quorum, so this snapshot may lack the newest writes\n", stderr);
         } else {
@@ -97,11 +95,6 @@ int snapshot_save(struct session *session, bool json, const char *path, bool as_
     memcpy(version, save.download.version, SNAPSHOT_VERSION_BYTES);
     return exit_code;
 }
-
-/* The maximum number of attempts to read a node's newest snapshot. An attempt fails if the running node replaces the
-   snapshot file after we have read its name from the snapshot metadata, but before we open it. */
-#define ATTEMPTS 5
-#define ONLY_SNAPSHOT_TEXT "without the writes after the node's newest snapshot; omit --data-dir to include them"
 
 /* The node settings that locate its files. */
 enum node_path { DATA_DIR, SETTINGS_FILE, LOG, LOG_METADATA, RAFT_STATE, SNAPSHOTS, NODE_PATH_COUNT };
@@ -122,15 +115,16 @@ struct backup {
     bool only_check, allows_corrupt;
     struct backup_archive_flags archive;
     struct archive_state *archived;
-    struct config config;   /* the settings of the node whose files are read */
-    bool has_only_snapshot; /* only the newest snapshot is saved, without the later writes in the WAL */
+    struct config config; /* the settings of the node whose files are read */
     struct node_data_report report;
+    bool has_marked_users;           /* the chunk that says that users may be missing was written */
+    struct snapshot_summary summary; /* of the file, once it is verified */
     struct new_file *file;
     struct snapshot_writer writer;
     struct buffer encoded;
 };
 
-/* ---- checking a backup ---- */
+/* ---- the summary ---- */
 
 static void print_backup_json(const struct backup *backup, const struct snapshot_summary *summary)
 {
@@ -145,6 +139,7 @@ static void print_backup_json(const struct backup *backup, const struct snapshot
                        ", 'bytes': %" PRIu64 ", 'cluster_id': %s, 'snapshot_id': %s",
                        header->index, header->term, header->position, summary->key_count, summary->size_bytes,
                        cluster_id, snapshot_id);
+    if (summary->lacks_users) json_append_format(&out, ", 'lacks_users': true");
     if (backup->allows_corrupt) {
         json_append_format(&out,
                            ", 'entries_lost': %" PRIu64 ", 'last_index': %" PRIu64 ", 'committed_index': %" PRIu64
@@ -173,87 +168,52 @@ static void print_losses(const struct node_data_report *report)
     }
 }
 
-/* Verifies the entire file, and prints a summary or the error. Returns the exit code. */
-static int check_backup_file(const struct backup *backup)
+static void print_summary(const struct backup *backup)
 {
-    struct snapshot_summary summary;
-    char text[ERROR_TEXT_BYTES];
-    bool json = backup->run->remote.json;
-    enum error error =
-        snapshot_file_read_observed(backup->path, NULL, NULL, cli_observer(), "checking", &summary, text);
-    if (error != ERR_OK) return cli_fail_with(json, error, "%s", text);
-    if (json) {
-        print_backup_json(backup, &summary);
-        return CLI_OK;
+    const struct snapshot_summary *summary = &backup->summary;
+    if (backup->run->remote.json) {
+        print_backup_json(backup, summary);
+        return;
     }
-    printf("%s: good, %" PRIu64 " bytes in %" PRIu64 " chunk%s\n", backup->path, summary.size_bytes,
-           summary.chunk_count, cli_plural(summary.chunk_count));
-    printf("  keys %" PRIu64 "   revision %" PRId64 "   index %" PRIu64 "   term %" PRIu64 "\n", summary.key_count,
-           summary.header.position, summary.header.index, summary.header.term);
-    if (summary.lacks_users) puts("  without users and roles; saving them requires the root role");
-    if (backup->has_only_snapshot) puts("  " ONLY_SNAPSHOT_TEXT);
+    printf("%s: good, %" PRIu64 " bytes in %" PRIu64 " chunk%s\n", backup->path, summary->size_bytes,
+           summary->chunk_count, cli_plural(summary->chunk_count));
+    printf("  keys %" PRIu64 "   revision %" PRId64 "   index %" PRIu64 "   term %" PRIu64 "\n", summary->key_count,
+           summary->header.position, summary->header.index, summary->header.term);
+    if (summary->lacks_users)
+        puts("  without users and roles, so a restore needs --root-password-file or --without-users");
     if (backup->report.commit_index < backup->report.last_index) {
         printf("  possibly uncommitted: entries after index %" PRIu64
                " may be writes that were never acknowledged, or that the other nodes have overwritten\n",
                backup->report.commit_index);
     }
     if (backup->allows_corrupt) print_losses(&backup->report);
-    return CLI_OK;
 }
 
-/* ---- from a node's files ---- */
+/* ---- writing the file ---- */
 
-static bool backup_append_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+static void encode_chunk(struct backup *backup, const struct snapshot_header *header,
+                         const struct snapshot_chunk *chunk)
+{
+    if (chunk->type == SNAPSHOT_CHUNK_HEADER) {
+        struct snapshot_header saved = *header;
+        /* A base backup of etcd has no cluster ID, without which this file could never replace an earlier one. */
+        if (saved.cluster_id == 0 && backup->archived != NULL)
+            saved.cluster_id = archive_state_point(backup->archived).cluster_id;
+        backup->writer.snapshot_id = saved.snapshot_id;
+        snapshot_write_header(&backup->writer, &saved, &backup->encoded);
+    } else if (chunk->type == SNAPSHOT_CHUNK_END) {
+        snapshot_write_end(&backup->writer, &backup->encoded);
+    } else {
+        snapshot_write_chunk(&backup->writer, chunk->type, chunk->payload, &backup->encoded);
+    }
+}
+
+static bool append_encoded_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
     struct backup *backup = user;
     buffer_clear(&backup->encoded);
-    kv_snapshot_write_backup_chunk(&backup->writer, header, chunk, &backup->encoded);
+    encode_chunk(backup, header, chunk);
     return new_file_append(backup->file, buffer_bytes(&backup->encoded));
-}
-
-static enum error read_newest_snapshot(struct backup *backup, char text[static ERROR_TEXT_BYTES])
-{
-    enum error error = ERR_NO_FILE;
-    struct snapshot_summary summary;
-    for (unsigned attempt = 0; error == ERR_NO_FILE && attempt < ATTEMPTS; attempt++) {
-        char reason[ERROR_TEXT_BYTES];
-        char *path = snapshot_file_newest(backup->config.snapshot_directory, reason);
-        if (path == NULL) {
-            return error_format(text, ERR_NO_FILE,
-                                "the node has no snapshot yet (%s); omit --data-dir to back up the running cluster",
-                                reason);
-        }
-        error =
-            snapshot_file_read_observed(path, backup_append_chunk, backup, cli_observer(), "saving", &summary, text);
-        mem_free(path);
-    }
-    return error;
-}
-
-/* Prints the error and returns CLI_FAILED. The usual exit code for ERR_WITNESS, CLI_UNAVAILABLE, would suggest
-   retrying, but reading the same witness's files again would fail again. */
-static int reject_witness(bool json, const char *text)
-{
-    cli_fail_with(json, ERR_WITNESS, "%s", text);
-    return CLI_FAILED;
-}
-
-static int write_files(void *user, struct new_file *file)
-{
-    struct backup *backup = user;
-    struct buffer *missing = &backup->report.missing;
-    char text[ERROR_TEXT_BYTES];
-    backup->file = file;
-    enum error error = backup->has_only_snapshot ? read_newest_snapshot(backup, text)
-                                                 : node_data_read(&backup->config, backup_append_chunk, backup,
-                                                                  cli_observer(), &backup->report, text);
-    if (error == ERR_WITNESS) return reject_witness(file->json, text);
-    if (error != ERR_OK) return text[0] == '\0' ? CLI_FAILED : cli_fail_with(file->json, error, "%s", text);
-    if (missing->size == 0 || backup->allows_corrupt) return CLI_OK;
-    const char *lines = buffer_string(missing);
-    return cli_fail_with(file->json, ERR_CORRUPT_FILE,
-                         "some data is unreadable (%.*s); add --allow-corrupt to save the rest",
-                         (int)strcspn(lines, "\n"), lines);
 }
 
 /* Writes the database and its SHA-256. `source_disk` is NULL if the writer's source is a store. */
@@ -292,21 +252,68 @@ static int write_as_etcd(void *user, struct new_file *file)
     return exit_code;
 }
 
+static int save_file(struct backup *backup, new_file_writer *write, void *user)
+{
+    return backup_file_save(&(struct backup_file){.path = backup->path,
+                                                  .json = backup->run->remote.json,
+                                                  .write = write,
+                                                  .user = user,
+                                                  .is_salvage = backup->allows_corrupt,
+                                                  .summary = &backup->summary});
+}
+
 /* Saves what `write` produces, which is in Coracle's format. A failed conversion leaves an older file at the path as it
    was. */
 static int save_in_format(struct backup *backup, new_file_writer *write, bool as_etcd)
 {
     bool json = backup->run->remote.json;
-    if (!as_etcd) return new_file_create(backup->path, json, write, backup);
+    if (!as_etcd) return save_file(backup, write, backup);
 
     char *unconverted = mem_format("%s.unconverted-%ld", backup->path, (long)getpid());
     int exit_code = new_file_create(unconverted, json, write, backup);
     if (exit_code == CLI_OK) {
-        exit_code = new_file_create(backup->path, json, write_as_etcd, unconverted);
+        exit_code = save_file(backup, write_as_etcd, unconverted);
         unlink(unconverted);
     }
     mem_free(unconverted);
     return exit_code;
+}
+
+/* ---- from a node's files ---- */
+
+static bool append_node_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+{
+    struct backup *backup = user;
+    if (backup->report.may_lack_auth && !backup->has_marked_users && chunk->type >= KV_CHUNK_USERS) {
+        backup->has_marked_users = true;
+        if (!append_encoded_chunk(backup, header, &(struct snapshot_chunk){.type = KV_CHUNK_USERS})) return false;
+    }
+    return append_encoded_chunk(backup, header, chunk);
+}
+
+/* Prints the error and returns CLI_FAILED. The usual exit code for ERR_WITNESS, CLI_UNAVAILABLE, would suggest
+   retrying, but reading the same witness's files again would fail again. */
+static int reject_witness(bool json, const char *text)
+{
+    cli_fail_with(json, ERR_WITNESS, "%s", text);
+    return CLI_FAILED;
+}
+
+static int write_files(void *user, struct new_file *file)
+{
+    struct backup *backup = user;
+    struct buffer *missing = &backup->report.missing;
+    char text[ERROR_TEXT_BYTES];
+    backup->file = file;
+    enum error error =
+        node_data_read(&backup->config, append_node_chunk, backup, cli_observer(), &backup->report, text);
+    if (error == ERR_WITNESS) return reject_witness(file->json, text);
+    if (error != ERR_OK) return text[0] == '\0' ? CLI_FAILED : cli_fail_with(file->json, error, "%s", text);
+    if (missing->size == 0 || backup->allows_corrupt) return CLI_OK;
+    const char *lines = buffer_string(missing);
+    return cli_fail_with(file->json, ERR_CORRUPT_FILE,
+                         "some data is unreadable (%.*s); add --allow-corrupt to save the rest",
+                         (int)strcspn(lines, "\n"), lines);
 }
 
 /* Resolves the paths of the node's files as `coracle serve` would. Its other settings aren't needed. */
@@ -329,51 +336,27 @@ static bool load_node_paths(struct backup *backup)
 
 static int save_files(struct backup *backup, bool as_etcd)
 {
+    const struct config *config = &backup->config;
     bool json = backup->run->remote.json;
-    /* A shared lock on the node's lock file keeps the node from starting during the backup. The lock file doesn't exist
-       if no node has used this directory. */
-    int lock = open(backup->config.lock_file, O_RDONLY | O_CLOEXEC);
-    bool runs = lock >= 0 && os_disk_is_locked(lock);
-    bool knows_log =
-        backup->paths[DATA_DIR] != NULL || backup->paths[SETTINGS_FILE] != NULL || backup->paths[LOG] != NULL;
-    int exit_code;
-    backup->has_only_snapshot = runs || !knows_log;
-    if (runs && backup->allows_corrupt) {
-        exit_code = cli_fail_with(json, ERR_LOCKED,
-                                  "a node is running on this data directory (%s is locked), and its memory may hold "
-                                  "more than its files; see 'Rescue corrupt data' in docs/guides/troubleshooting.md",
-                                  backup->config.lock_file);
-    } else {
-        exit_code = save_in_format(backup, write_files, as_etcd);
+    /* A shared lock on the node's lock file keeps the node from starting during the backup. A copy of a data directory
+       may lack that file. */
+    int lock = open(config->lock_file, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (lock < 0 && errno == EACCES) {
+        return cli_fail_with(json, ERR_NO_PERMISSION, "%s: %s; run the command as the node's user", config->lock_file,
+                             strerror(errno));
     }
-    bool prints_summary = !json && !new_file_is_stdout(backup->path);
-    if (exit_code == CLI_OK && backup->has_only_snapshot && !prints_summary)
-        fputs("coracle: warning: saved " ONLY_SNAPSHOT_TEXT "\n", stderr);
+
+    const char *in_use = lock >= 0 && os_disk_is_locked(lock) ? config->lock_file : data_dir_find_marked(config);
+    int exit_code =
+        in_use == NULL
+            ? save_in_format(backup, write_files, as_etcd)
+            : cli_fail_with(json, ERR_LOCKED,
+                            "a node is running on this data directory (%s is locked), so its files may lack the newest "
+                            "writes; omit --data-dir and the other paths to back up the running cluster, "
+                            "or see 'Back up a node without a quorum' in docs/guides/troubleshooting.md",
+                            in_use);
     if (lock >= 0) close(lock);
     return exit_code;
-}
-
-/* ---- chunks that weren't read from a snapshot file ---- */
-
-static void encode_chunk(struct backup *backup, const struct snapshot_header *header,
-                         const struct snapshot_chunk *chunk)
-{
-    if (chunk->type == SNAPSHOT_CHUNK_HEADER) {
-        backup->writer.snapshot_id = header->snapshot_id;
-        snapshot_write_header(&backup->writer, header, &backup->encoded);
-    } else if (chunk->type == SNAPSHOT_CHUNK_END) {
-        snapshot_write_end(&backup->writer, &backup->encoded);
-    } else {
-        snapshot_write_chunk(&backup->writer, chunk->type, chunk->payload, &backup->encoded);
-    }
-}
-
-static bool append_encoded_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
-{
-    struct backup *backup = user;
-    buffer_clear(&backup->encoded);
-    encode_chunk(backup, header, chunk);
-    return new_file_append(backup->file, buffer_bytes(&backup->encoded));
 }
 
 /* ---- from etcd's files ---- */
@@ -432,8 +415,6 @@ static int write_archived_as_etcd(void *user, struct new_file *file)
 
     struct snapshot_summary summary;
     archive_state_write(backup->archived, encode_all_but_keys, backup, &summary);
-    if (summary.lacks_users)
-        observer_warn(cli_observer(), "the archiver lacked the root role, so the restored etcd will have no users");
 
     char text[ERROR_TEXT_BYTES];
     struct etcd_db_writer *writer = etcd_db_writer_new(NULL);
@@ -470,14 +451,13 @@ static int save_archived(struct backup *backup, bool as_etcd)
     if (backup->archived == NULL) return CLI_FAILED;
     struct archive_point point = archive_state_point(backup->archived);
     archive_state_warn(backup->archived, cli_observer());
-    int exit_code =
-        new_file_create(backup->path, run->remote.json, as_etcd ? write_archived_as_etcd : write_archived, backup);
+    int exit_code = save_file(backup, as_etcd ? write_archived_as_etcd : write_archived, backup);
     archive_state_free(backup->archived);
     if (exit_code != CLI_OK || new_file_is_stdout(backup->path)) return exit_code;
 
-    exit_code = check_backup_file(backup);
-    if (exit_code == CLI_OK && !run->remote.json) print_archived_point(backup, point, as_etcd);
-    return exit_code;
+    print_summary(backup);
+    if (!run->remote.json) print_archived_point(backup, point, as_etcd);
+    return CLI_OK;
 }
 
 /* Returns NULL if the flags for an archive fit together, and with the other flags. */
@@ -502,7 +482,7 @@ static int save_cluster(struct backup *backup, bool as_etcd)
     char version[SNAPSHOT_VERSION_BYTES];
     if (!call_connect(run, true)) return run->exit_code;
     if (session_can_serve(run->session))
-        return snapshot_save(run->session, run->remote.json, backup->path, as_etcd, false, version);
+        return snapshot_save(run->session, run->remote.json, backup->path, as_etcd, false, &backup->summary, version);
 
     int exit_code = remote_fail(run->session, "nothing was saved");
     enum error error = session_error(run->session);
@@ -533,20 +513,24 @@ static int backup_dispatch(struct backup *backup)
         return cli_fail(CLI_USAGE, "FILE can't be \"-\" with these flags; specify a file name");
     const char *problem = archive_flags_problem(backup, from_files, as_etcd);
     if (problem != NULL) return cli_fail(CLI_USAGE, "%s", problem);
+    char text[ERROR_TEXT_BYTES];
+    if (snapshot_file_check_path(backup->path, text) != ERR_OK) return cli_fail(CLI_USAGE, "%s", text);
 
     os_overflow_enable(
         &(struct os_overflow_config){.directory = backup->path, .strict_reserve_bytes = free_space_reserve_bytes});
-    if (backup->only_check) return check_backup_file(backup);
     if (backup->archive.location != NULL) return save_archived(backup, as_etcd);
     int exit_code;
-    if (!from_files) {
+    if (backup->only_check) {
+        exit_code = backup_file_check(backup->path, backup->run->remote.json, &backup->summary);
+    } else if (!from_files) {
         exit_code = save_cluster(backup, as_etcd);
     } else if (backup->paths[DATA_DIR] != NULL && etcd_data_is_directory(backup->paths[DATA_DIR])) {
         exit_code = save_etcd_files(backup, as_etcd);
     } else {
         exit_code = load_node_paths(backup) ? save_files(backup, as_etcd) : CLI_USAGE;
     }
-    return exit_code == CLI_OK && !to_stdout ? check_backup_file(backup) : exit_code;
+    if (exit_code == CLI_OK && !to_stdout) print_summary(backup);
+    return exit_code;
 }
 
 static struct backup given = {.format = "coracle"};
@@ -565,8 +549,7 @@ static int run_backup(struct call_run *run)
 
 static const struct option_row backup_flags[] = {
     OPT_TEXT("data-dir", &given.paths[DATA_DIR], "DIR",
-             "Back up a local node's files, which works even if the cluster is down. If the node is "
-             "stopped, all its data is saved. If it is running, only its newest snapshot is saved. "
+             "Back up the files of a stopped node, which works even if the cluster is down. "
              "DIR may also be the data directory of a stopped etcd."),
     OPT_TEXT("config-file", &given.paths[SETTINGS_FILE], "PATH",
              "Locate the node's files through its config file, instead of --data-dir."),
@@ -575,12 +558,12 @@ static const struct option_row backup_flags[] = {
     OPT_TEXT("raft-state-path", &given.paths[RAFT_STATE], "PATH", NULL),
     OPT_TEXT("snapshot-path", &given.paths[SNAPSHOTS], "DIR", NULL),
     OPT_SWITCH("allow-corrupt", &given.allows_corrupt,
-               "Save what is still readable from corrupt files, and list what is missing. The node must be stopped. A "
+               "Save what is still readable from corrupt files, and list what is missing. A "
                "node with healthy peers doesn't need this, since it repairs itself from them.",
                .mistaken = "damaged"),
     OPT_TEXT("format", &given.format, "coracle|etcd",
              "The format of FILE. With etcd, FILE is an etcd snapshot, which `etcdutl snapshot restore` accepts. "
-             "It omits prefix quotas."),
+             "It omits prefix quotas, and requires the root role."),
     OPT_TEXT("archive", &given.archive.location, "TARGET",
              "Save a point in time of this archive (see `coracle archive`), by default the newest."),
     OPT_TEXT("at", &given.archive.at, "TIME",
@@ -604,6 +587,8 @@ const struct call backup_calls[] = {
          "Saves the data of a running cluster to FILE, with every acknowledged write: keys and their older\n"
          "versions, leases, quotas, users and roles. `coracle restore` creates new nodes from FILE. If FILE is\n"
          "-, the backup goes to stdout, and is complete only if the exit code is 0.\n\n"
+         "An existing FILE is replaced only by a later backup of the same cluster that lacks nothing. Otherwise\n"
+         "it is kept beside the new one, under a name with `.kept-` and the time when it was written.\n\n"
          "With --archive and --format=etcd, FILE is a snapshot with which you can restore etcd to a point in\n"
          "time. The revisions in FILE jump ahead, so that watchers get the error `compacted`, and read their\n"
          "keys again. The size of the jump depends on when FILE is created. So give all members a copy of the\n"

@@ -34,6 +34,8 @@ static const char usage[] =
     "With --keep-revisions, there is no jump, and clients resume where they were. Use this flag only if\n"
     "nothing was written after FILE was saved. If something was, the clients' watches miss changes\n"
     "without an error.\n\n"
+    "A backup by a user without the root role has no users. To restore it, choose between\n"
+    "--root-password-file and --without-users.\n\n"
     "Give all members a new --initial-cluster-token each time you restore the same FILE. Otherwise a node\n"
     "that is still running from an earlier restore is mistaken for a member of the new cluster, and stops\n"
     "the new cluster.\n\n"
@@ -54,9 +56,14 @@ static const char usage[] =
     "  --bump-revision=N\n"
     "      Start at least N revisions above FILE's. Rarely needed, since by default the revision already\n"
     "      jumps ahead, by an amount computed from the current time. Use the same N for all members.\n"
+    "  --root-password-file=PATH\n"
+    "      If the restored data would have authentication off, create root with the password in the\n"
+    "      first line of PATH, and enable authentication. Use the same password for all members.\n"
     "  --without-users\n"
-    "      Drop all users and roles, and disable authentication, for example if root's password is lost.\n"
-    "      Use it for all members or for none.\n\n"
+    "      Drop all users and roles, for example if root's password is lost. Authentication is then off,\n"
+    "      unless you add --root-password-file. Use it for all members or for none.\n"
+    "  --skip-hash-check\n"
+    "      Accept a copy of etcd's member/snap/db, which has no checksum, and may lack the newest writes.\n\n"
     "Examples:\n"
     "  coracle restore monday.snap --id=one --data-dir=one.coracle\n"
     "  coracle restore monday.snap --config-file=/etc/coracle/coracle.json\n"
@@ -86,6 +93,7 @@ static int restore_from(const struct restore_request *request)
     printf("restored %s: %" PRIu64 " key%s at revision %" PRId64 "%s\n", request->config->node_id, result.key_count,
            cli_plural(result.key_count), result.backup_revision,
            (request->what & RESTORE_HISTORY) == 0 ? "; revisions jump ahead when the cluster starts" : "");
+    if (result.has_created_root) puts("  authentication is on, and root has the password from --root-password-file");
     printf("  the new cluster is %016" PRIx64 ", with %u member%s\n", result.cluster_id, request->cluster->count,
            cli_plural(request->cluster->count));
     return CLI_OK;
@@ -231,6 +239,7 @@ static int run_restore(int argument_count, char **arguments, bool in_pod)
     struct restore_request request = {.config = &config, .cluster = &cluster, .observer = cli_observer()};
     if (extract_switch("--keep-revisions", &argument_count, arguments)) request.what |= RESTORE_HISTORY;
     if (extract_switch("--without-users", &argument_count, arguments)) request.what |= RESTORE_WITHOUT_USERS;
+    request.skips_hash_check = extract_switch("--skip-hash-check", &argument_count, arguments);
     const char *bump = extract_flag_value("--bump-revision", &argument_count, arguments);
     if (bump != NULL && (!options_parse_number(bump, &request.bump) || (request.what & RESTORE_HISTORY) != 0))
         buffer_append_string(&problems, "--bump-revision needs a number, and excludes --keep-revisions\n");

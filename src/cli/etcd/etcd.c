@@ -690,8 +690,34 @@ static bool redirect_log(struct etcd_given *given)
     return good;
 }
 
-/* Runs the node or, if `backup` isn't NULL, only restores its data directory from that file. */
-static int etcd_run_or_restore(struct etcd_given *given, const char *backup, uint64_t bump)
+/* The arguments of `etcdutl snapshot restore` that etcd itself doesn't have. */
+struct etcdutl_restore {
+    const char *file, *root_password_file;
+    uint64_t bump;
+    bool skips_hash_check, without_users;
+};
+
+static int restore_etcd_member(const struct etcdutl_restore *flags, struct config *config,
+                               const struct configuration *members)
+{
+    if (flags->root_password_file != NULL)
+        config_set(config, &config->root_password_file, flags->root_password_file, CONFIG_DERIVED, "etcdutl");
+    unsigned what = (flags->bump == 0 ? RESTORE_HISTORY : 0) | (flags->without_users ? RESTORE_WITHOUT_USERS : 0);
+    int exit_code = restore_node(&(struct restore_request){.source = flags->file,
+                                                           .what = what,
+                                                           .bump = flags->bump,
+                                                           .skips_hash_check = flags->skips_hash_check,
+                                                           .config = config,
+                                                           .cluster = members,
+                                                           .observer = cli_observer()});
+    for (uint32_t i = 0; exit_code == CLI_OK && i < members->count; i++) {
+        printf("added member %s\n", members->items[i].node_id); /* scripts written for etcdutl wait for this line */
+    }
+    return exit_code;
+}
+
+/* Runs the node or, if `backup` isn't NULL, only restores its data directory. */
+static int etcd_run_or_restore(struct etcd_given *given, const struct etcdutl_restore *backup)
 {
     etcd_given_complete(given);
     check_features(given);
@@ -725,15 +751,7 @@ static int etcd_run_or_restore(struct etcd_given *given, const char *backup, uin
     if (given->problems.size > 0 || (backup == NULL && !redirect_log(given))) {
         cli_print_error(buffer_bytes(&given->problems));
     } else if (backup != NULL) {
-        exit_code = restore_node(&(struct restore_request){.source = backup,
-                                                           .what = bump == 0 ? RESTORE_HISTORY : RESTORE_STATE,
-                                                           .bump = bump,
-                                                           .config = &config,
-                                                           .cluster = &members,
-                                                           .observer = cli_observer()});
-        for (uint32_t i = 0; exit_code == CLI_OK && i < members.count; i++) {
-            printf("added member %s\n", members.items[i].node_id); /* scripts written for etcdutl wait for this line */
-        }
+        exit_code = restore_etcd_member(backup, &config, &members);
     } else {
         exit_code = serve_run(&config, &members, &listen, false); /* a removed etcd exits */
     }
@@ -796,7 +814,7 @@ int etcd_command(int argument_count, char **arguments)
     if (outcome == OPTIONS_OK && version) {
         printf("etcd Version: %s\nServed by: coracle %s\n", ETCD_VERSION, version_string());
     } else if (outcome == OPTIONS_OK) {
-        exit_code = explain_flags ? explain_etcd_flags() : etcd_run_or_restore(&given, NULL, 0);
+        exit_code = explain_flags ? explain_etcd_flags() : etcd_run_or_restore(&given, NULL);
     }
     etcd_given_free(&given);
     for (int i = 0; i < argument_count; i++) mem_free(changed[i]);
@@ -809,18 +827,23 @@ int etcd_restore_command(int argument_count, char **arguments)
     static const enum etcd_flag_number taken[] = {FLAG_NAME, FLAG_DATA_DIR, FLAG_INITIAL_CLUSTER, FLAG_ADVERTISE_PEER};
     static const char *const also[] = {"initial-cluster-token", "wal-dir"};
     struct etcd_given given;
-    bool skip_hash_check = false, mark_compacted = false;
-    uint64_t bump = 0, map_bytes = 0;
-    struct option_row rows[ARRAY_COUNT(taken) + ARRAY_COUNT(also) + 4] = {
+    struct etcdutl_restore flags = {0};
+    bool mark_compacted = false;
+    uint64_t map_bytes = 0;
+    struct option_row rows[ARRAY_COUNT(taken) + ARRAY_COUNT(also) + 6] = {
         OPT_NUMBER(
-            "bump-revision", &bump, "N",
+            "bump-revision", &flags.bump, "N",
             "Start at least N revisions later, and past earlier restores, and compact everything before that, so that "
             "clients notice the restore."),
         OPT_SWITCH("mark-compacted", &mark_compacted, NULL),
-        OPT_SWITCH("skip-hash-check", &skip_hash_check, NULL),
+        OPT_SWITCH("skip-hash-check", &flags.skips_hash_check,
+                   "Accept a member's database file, which has no checksum, and may lack the newest writes."),
+        OPT_TEXT("root-password-file", &flags.root_password_file, "PATH",
+                 "If the restored data would have authentication off, enable it, with this password for root."),
+        OPT_SWITCH("without-users", &flags.without_users, "Drop all users and roles."),
         OPT_NUMBER("initial-memory-map-size", &map_bytes, NULL, NULL),
     };
-    size_t row_count = 4;
+    size_t row_count = 6;
     etcd_given_begin(&given);
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
         bool wanted = false;
@@ -843,15 +866,15 @@ int etcd_restore_command(int argument_count, char **arguments)
         .row_count = row_count,
         .positional_min = 1,
         .positional_max = 1};
-    const char *backup;
     char text[ERROR_TEXT_BYTES];
-    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &backup, NULL);
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &flags.file, NULL);
     int exit_code = cli_exit_of_options(outcome);
-    if (outcome == OPTIONS_OK && !skip_hash_check && etcd_data_check(backup, text) != ERR_OK) {
+    if (outcome == OPTIONS_OK && (snapshot_file_check_path(flags.file, text) != ERR_OK ||
+                                  (!flags.skips_hash_check && etcd_data_check(flags.file, text) != ERR_OK))) {
         fprintf(stderr, "Error: %s\n", text);
         exit_code = CLI_FAILED;
     } else if (outcome == OPTIONS_OK) {
-        exit_code = etcd_run_or_restore(&given, backup, bump);
+        exit_code = etcd_run_or_restore(&given, &flags);
     }
     etcd_given_free(&given);
     return exit_code;

@@ -160,7 +160,7 @@ static int ctl_snapshot_save(struct call_run *run)
     bool serves = session_can_serve(run->session);
     if (!serves && session_error(run->session) != ERR_NETWORK) serves = session_can_serve_stale(run->session);
     if (!serves) return cli_fail(CTL_INTERRUPTED, "%s", call_ctl_error(run));
-    if (snapshot_save(run->session, false, path, true, true, server) != CLI_OK) return CTL_INTERRUPTED;
+    if (snapshot_save(run->session, false, path, true, true, NULL, server) != CLI_OK) return CTL_INTERRUPTED;
     printf("Snapshot saved at %s\n", path);
     if (server[0] != '\0') printf("Server version %s\n", server);
     return CTL_OK;

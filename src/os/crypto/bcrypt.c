@@ -140,26 +140,40 @@ static void wipe_and_free_job(struct password_job *job)
     mem_free(job);
 }
 
+/* `setting` has the method, the cost and the salt. A hash is a setting, too. */
+static enum error compute_hash(const char *password, const char *setting, char out[static PASSWORD_HASH_BYTES])
+{
+    struct crypt_data *data = mem_alloc_zero(sizeof *data);
+    const char *result = crypt_rn(password, setting, data, (int)sizeof *data);
+    if (result != NULL) text_format(out, PASSWORD_HASH_BYTES, "%s", result);
+    explicit_bzero(data, sizeof *data);
+    mem_free(data);
+    return result != NULL ? ERR_OK : ERR_INTERNAL;
+}
+
 static enum error run_bcrypt(struct password_job *job, unsigned cost)
 {
     char setting[CRYPT_GENSALT_OUTPUT_SIZE];
     bool is_unknown_user = strcmp(job->hash, "*") == 0, compares = job->compares && !is_unknown_user;
     if (job->has_nul) return ERR_BAD_PASSWORD;
     if (!compares && crypt_gensalt_rn("$2b$", cost, NULL, 0, setting, (int)sizeof setting) == NULL) return ERR_INTERNAL;
-    enum error error = ERR_INTERNAL;
-    struct crypt_data *data = mem_alloc_zero(sizeof *data);
-    const char *result = crypt_rn(job->password, compares ? job->hash : setting, data, (int)sizeof *data);
-    if (result != NULL && compares) {
-        /* A constant-time comparison isn't needed: both strings are hashes, so timing doesn't reveal the password. */
-        error = strcmp(result, job->hash) == 0 ? ERR_OK : ERR_BAD_PASSWORD;
-    } else if (result != NULL) {
-        CHECK(strlen(result) < sizeof job->hash);
-        memcpy(job->hash, result, strlen(result) + 1);
-        error = is_unknown_user ? ERR_BAD_PASSWORD : ERR_OK;
-    }
-    explicit_bzero(data, sizeof *data);
-    mem_free(data);
-    return error;
+
+    char hash[PASSWORD_HASH_BYTES];
+    enum error error = compute_hash(job->password, compares ? job->hash : setting, hash);
+    if (error != ERR_OK) return error;
+    /* A constant-time comparison isn't needed: both strings are hashes, so timing doesn't reveal the password. */
+    if (compares) return strcmp(hash, job->hash) == 0 ? ERR_OK : ERR_BAD_PASSWORD;
+    memcpy(job->hash, hash, strlen(hash) + 1);
+    return is_unknown_user ? ERR_BAD_PASSWORD : ERR_OK;
+}
+
+enum error os_password_hash(const char *password, unsigned cost, const uint8_t salt[static PASSWORDS_SALT_BYTES],
+                            char out[static PASSWORD_HASH_BYTES])
+{
+    char setting[CRYPT_GENSALT_OUTPUT_SIZE];
+    if (crypt_gensalt_rn("$2b$", cost, (const char *)salt, PASSWORDS_SALT_BYTES, setting, (int)sizeof setting) == NULL)
+        return ERR_INTERNAL;
+    return compute_hash(password, setting, out);
 }
 
 static void compute_cache_digest(const struct os_passwords *passwords, const struct password_job *job,

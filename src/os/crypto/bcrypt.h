@@ -23,6 +23,12 @@
 #define PASSWORDS_COST_MIN 4u
 #define PASSWORDS_COST_MAX 31u
 
+#define PASSWORDS_SALT_BYTES 16u
+
+/* Hashes a password on the calling thread, with a salt of the caller's choice. Returns ERR_INTERNAL if libcrypt fails. */
+enum error os_password_hash(const char *password, unsigned cost, const uint8_t salt[static PASSWORDS_SALT_BYTES],
+                            char out[static PASSWORD_HASH_BYTES]);
+
 struct os_passwords;
 
 /* Starts the threads. Returns NULL if they can't be created. `loop` is borrowed. */

@@ -73,15 +73,6 @@ void snapshot_write_end(struct snapshot_writer *writer, struct buffer *out)
     encode_snapshot_chunk(writer, SNAPSHOT_CHUNK_END, writer->snapshot_id, bytes_of(payload, sizeof payload), out);
 }
 
-void snapshot_write_copy(struct snapshot_writer *writer, const struct snapshot_chunk *chunk, struct buffer *out)
-{
-    const uint8_t *bytes = chunk->payload.data - SNAPSHOT_CHUNK_HEADER_BYTES;
-    CHECK(get_u32(bytes + 8) == writer->chunk_count);
-    buffer_append(out, bytes, SNAPSHOT_CHUNK_HEADER_BYTES + chunk->payload.size);
-    writer->digest = crc32c(writer->digest, bytes, 4);
-    writer->chunk_count++;
-}
-
 /* ---- Reading ---- */
 
 struct snapshot_reader {

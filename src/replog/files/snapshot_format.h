@@ -93,10 +93,6 @@ struct snapshot_writer {
 void snapshot_write_header(struct snapshot_writer *writer, const struct snapshot_header *header, struct buffer *out);
 void snapshot_write_chunk(struct snapshot_writer *writer, uint8_t type, struct bytes payload, struct buffer *out);
 void snapshot_write_end(struct snapshot_writer *writer, struct buffer *out);
-struct snapshot_chunk;
-/* Appends, unchanged, a chunk that snapshot_reader_next returned. The chunk must come from a snapshot with the same ID
-   as writer->snapshot_id, and its number must equal writer->chunk_count. */
-void snapshot_write_copy(struct snapshot_writer *writer, const struct snapshot_chunk *chunk, struct buffer *out);
 
 /* A streaming decoder that verifies each chunk. The bytes passed to snapshot_reader_feed are borrowed until
    snapshot_reader_next returns something other than ERR_OK. Only then may more bytes be fed. */

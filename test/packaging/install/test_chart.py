@@ -450,6 +450,16 @@ class PodsTest(e2e.TestCase):
             source = mounted_files(objects, pod, container)["/etc/podinfo/had-data"]["configMap"]
             self.assertEqual(source, {"name": "coracle-had-data", "optional": True, "items": [{"key": "had-data", "path": "had-data"}]})
 
+    def test_a_restore_gets_roots_password_only_with_authentication(self):
+        """Data without users then comes back with authentication, or needs restore.withoutUsers."""
+        for enabled in True, False:
+            objects = render({"restore": {"from": "s3://b/old"}, "auth": {"enabled": enabled}})
+            pod = pods(objects)["coracle"]
+            restore = containers(pod)[0]
+            self.assertEqual("--root-password-file=/etc/coracle/root-password" in restore["args"], enabled)
+            self.assertEqual("/etc/coracle/root-password" in mounted_files(objects, pod, restore), enabled)
+            self.assertNotIn("--without-users", restore["args"])
+
     def test_without_persistence_a_release_may_start_empty(self):
         objects = render({"persistence": {"enabled": False}})
         self.assertNotIn(("ConfigMap", "coracle-had-data"), objects)

@@ -17,7 +17,7 @@
 #include "backup/restore/snapshot_file.h"
 #include "base/digest.h"
 #include "base/mem.h"
-#include "cli/backup/new_file.h"
+#include "cli/backup/backup_file.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "kv/kv_snapshot.h"
@@ -182,24 +182,6 @@ static struct buffer make_snapshot(uint8_t secret)
     return file;
 }
 
-static void make_snapshot_directory(const char *path)
-{
-    char name[128];
-    uint8_t slot[SLOT_BYTES];
-    struct buffer file = make_snapshot('s');
-    struct snapshot_metadata metadata = {
-        .epoch = 3, .index = 40, .term = 6, .size_bytes = file.size, .snapshot_id = 0x1111};
-    struct os_disk disk;
-    os_disk_init(&disk);
-    assert_int_equal(disk_make_directories(&disk.port, path), ERR_OK);
-    snprintf(name, sizeof name, "%s/snapshot-0000000000000003.snap", path);
-    write_file(name, file.data, file.size);
-    snprintf(name, sizeof name, "%s/metadata", path);
-    snapshot_metadata_encode(&metadata, 1, slot);
-    assert_int_equal(slots_file_create(&disk.port, name, slot), ERR_OK);
-    buffer_free(&file);
-}
-
 static enum error summarize(const char *path, struct snapshot_summary *summary)
 {
     char text[ERROR_TEXT_BYTES];
@@ -210,23 +192,18 @@ static enum error summarize(const char *path, struct snapshot_summary *summary)
 
 /* ---- backup ---- */
 
-/* A backup equals the newest snapshot, except for the secret that signs auth tokens. */
-TEST(a_backup_is_the_newest_snapshot)
+TEST(a_backup_is_summarized)
 {
     struct snapshot_summary summary;
-    make_snapshot_directory("n1/member/snapshot");
-    assert_int_equal(run(backup_command, "b1.snap --snapshot-path=n1/member/snapshot --json"), CLI_OK);
-    struct buffer expected = make_snapshot(0);
-    struct buffer found = read_file("b1.snap");
-    assert_true(bytes_equal(buffer_bytes(&expected), buffer_bytes(&found)));
+    struct buffer file = make_snapshot(0);
+    write_file("b1.snap", file.data, file.size);
     assert_int_equal(summarize("b1.snap", &summary), ERR_OK);
     assert_int_equal(summary.key_count, 3);
     assert_int_equal(summary.chunk_count, 6);
-    assert_int_equal(summary.size_bytes, expected.size);
+    assert_int_equal(summary.size_bytes, file.size);
     assert_int_equal(summary.header.index, 40);
     assert_int_equal(run(backup_command, "b1.snap --check"), CLI_OK);
-    buffer_free(&expected);
-    buffer_free(&found);
+    buffer_free(&file);
 }
 
 TEST(backup_reports_a_missing_snapshot)
@@ -243,20 +220,75 @@ TEST(backup_reports_a_missing_snapshot)
     assert_int_not_equal(access("b2.snap.tmp", F_OK), 0);
 }
 
+static int write_content(void *user, struct new_file *file)
+{
+    return new_file_append(file, buffer_bytes(user)) ? CLI_OK : CLI_FAILED;
+}
+
+static int save(const char *path, struct buffer *content)
+{
+    struct snapshot_summary summary;
+    silence(true);
+    int exit_code = backup_file_save(
+        &(struct backup_file){.path = path, .write = write_content, .user = content, .summary = &summary});
+    silence(false);
+    return exit_code;
+}
+
+static void assert_content(const char *path, struct bytes expected)
+{
+    struct buffer found = read_file(path);
+    assert_true(bytes_equal(buffer_bytes(&found), expected));
+    buffer_free(&found);
+}
+
+TEST(a_bad_backup_replaces_nothing)
+{
+    struct buffer good = make_snapshot(0), bad = make_snapshot(0);
+    bad.data[bad.size - 40] ^= 1;
+    assert_int_equal(mkdir("bad", 0700), 0);
+    assert_int_equal(save("bad/b.snap", &good), CLI_OK);
+    assert_int_equal(save("bad/b.snap", &bad), CLI_FAILED);
+    assert_content("bad/b.snap", buffer_bytes(&good));
+    assert_int_equal(unlink("bad/b.snap"), 0);
+    assert_int_equal(rmdir("bad"), 0); /* works only if the directory is empty */
+    buffer_free(&good);
+    buffer_free(&bad);
+}
+
+TEST(a_kept_file_replaces_no_other)
+{
+    static const char *const contents[] = {"first", "second", "third"};
+    struct buffer file = make_snapshot(0);
+    for (size_t i = 0; i < ARRAY_COUNT(contents); i++) {
+        write_file("Monday.snap", contents[i], strlen(contents[i]));
+        assert_int_equal(utimensat(AT_FDCWD, "Monday.snap", (struct timespec[2]){{0}, {.tv_sec = 86400}}, 0), 0);
+        assert_int_equal(save("Monday.snap", &file), CLI_OK);
+        assert_content("Monday.snap", buffer_bytes(&file));
+    }
+    assert_content("Monday.kept-19700102T000000Z.snap", bytes_of_string("first"));
+    assert_content("Monday.kept-19700102T000000Z-2.snap", bytes_of_string("second"));
+    assert_content("Monday.kept-19700102T000000Z-3.snap", bytes_of_string("third"));
+
+    char longest[NAME_MAX + 1] = "";
+    memset(longest, 'n', NAME_MAX);
+    write_file(longest, "old", 3);
+    assert_int_equal(save(longest, &file), CLI_OK);
+    buffer_free(&file);
+}
+
 /* A backup replaces only regular files. */
 TEST(only_regular_files_are_replaced)
 {
     struct stat status;
-    make_snapshot_directory("n4/member/snapshot");
+    struct buffer file = make_snapshot(0);
     assert_int_equal(mkfifo("pipe", 0600), 0);
     assert_int_equal(mkdir("directory", 0700), 0);
     assert_int_equal(symlink("pipe", "to-pipe"), 0);
     assert_int_equal(symlink("nowhere/b", "to-nowhere"), 0);
     static const char *const rejected[] = {"pipe", "directory", "to-pipe", "to-nowhere"};
     for (size_t i = 0; i < ARRAY_COUNT(rejected); i++) {
-        char line[64];
-        snprintf(line, sizeof line, "%s --snapshot-path=n4/member/snapshot", rejected[i]);
-        assert_int_equal(run(backup_command, line), CLI_FAILED);
+        assert_int_equal(save(rejected[i], &file), CLI_FAILED);
         assert_int_equal(lstat(rejected[i], &status), 0);
         assert_false(S_ISREG(status.st_mode));
     }
@@ -265,10 +297,11 @@ TEST(only_regular_files_are_replaced)
 
     write_file("directory/old.snap", "old", 3);
     assert_int_equal(symlink("directory/old.snap", "newest.snap"), 0);
-    assert_int_equal(run(backup_command, "newest.snap --snapshot-path=n4/member/snapshot"), CLI_OK);
+    assert_int_equal(save("newest.snap", &file), CLI_OK);
     assert_int_equal(lstat("newest.snap", &status), 0);
     assert_true(S_ISLNK(status.st_mode));
     assert_int_equal(run(backup_command, "directory/old.snap --check"), CLI_OK);
+    buffer_free(&file);
 }
 
 static int write_until_interrupted(void *user, struct new_file *file)
@@ -294,11 +327,9 @@ TEST(an_interrupted_command_leaves_no_file)
 TEST(a_corrupt_snapshot_is_no_backup)
 {
     struct buffer file = make_snapshot(0);
-    make_snapshot_directory("n3/member/snapshot");
     for (size_t at = 0; at < file.size; at++) {
         file.data[at] ^= 0x10;
-        write_file("n3/member/snapshot/snapshot-0000000000000003.snap", file.data, file.size);
-        assert_int_equal(run(backup_command, "b3.snap --snapshot-path=n3/member/snapshot"), CLI_FAILED);
+        assert_int_equal(save("b3.snap", &file), CLI_FAILED);
         assert_int_not_equal(access("b3.snap", F_OK), 0);
         assert_int_not_equal(access("b3.snap.tmp", F_OK), 0);
         file.data[at] ^= 0x10;

@@ -114,6 +114,9 @@ spec:
             {{- if .withoutUsers }}
             - --without-users
             {{- end }}
+            {{- if $.Values.auth.enabled }}
+            - --root-password-file=/etc/coracle/root-password
+            {{- end }}
             {{- if .keySecret }}
             - --archive-key-file=/etc/coracle/archive.key
             {{- end }}
@@ -312,6 +315,10 @@ spec:
             defaultMode: 0440
             sources:
               {{- include "coracle.secretFile" $clusterSecret | nindent 14 }}
+              {{- if $.Values.auth.enabled }}
+              {{- $root := include "coracle.rootSecret" $ | fromYaml }}
+              {{- include "coracle.secretFile" (list $root.name $root.key "root-password" false) | nindent 14 }}
+              {{- end }}
               {{- include "coracle.archiveFiles" . | trim | nindent 14 }}
         {{- with .existingClaim }}
         - name: restore

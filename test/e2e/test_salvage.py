@@ -474,7 +474,7 @@ class MemberTest(e2e.TestCase):
         self.assert_intact(member)
         shutil.copytree(member.data.rename(member.directory / "old"), member.data)
         self.assertIn("its end is unknown", e2e.coracle("debug", "log", member.data_dir).stderr)
-        self.assertEqual(self.backup(member).returncode, 0)
+        self.assertIn("from a copy of a running or crashed node", self.backup(member).stdout)
         self.assertEqual(self.saved_keys(), ["key0", "key1"])
 
     def test_a_snapshot_that_the_node_has_quarantined_is_read(self):

@@ -567,7 +567,7 @@ static bool worker_load_and_compare(struct worker *worker)
     struct drill_result *result = &worker->result;
     const struct drill_stats *tally = &result->tally;
     const struct observer loading = {.progress = worker_send_loading_progress, .user = worker};
-    struct node_data_report report;
+    struct salvage_report report;
     char text[ERROR_TEXT_BYTES];
     result->tally = (struct drill_stats){0};
     worker->comparison = (struct drill_comparison){

@@ -23,7 +23,7 @@ struct log_remains {
     const struct member_files *files;
     const struct raft_state *identity;
     const struct observer *observer;
-    struct node_data_report *report;
+    struct salvage_report *report;
     uint64_t log_id; /* 0 until it is known */
     struct segment_file *segments;
     size_t segment_count, segment_capacity;
@@ -119,7 +119,8 @@ static bool load_found_snapshot(struct log_remains *remains, struct found_snapsh
     open_offline_log(remains, &snapshot->header);
     enum error error = ERR_OK;
     if (snapshot->path != NULL)
-        error = found_snapshot_load(remains->files->disk, snapshot, remains->log->replog, remains->observer, &missing, &remains->has_lost_users);
+        error = found_snapshot_load(remains->files->disk, snapshot, remains->log->replog, remains->observer, &missing,
+                                    &remains->has_lost_users);
     if (error == ERR_OK) {
         buffer_append(&remains->report->missing, missing.data, missing.size);
         remains->report->snapshot_index = snapshot->header.index;
@@ -144,7 +145,7 @@ static void load_node_state(struct log_remains *remains)
     found_snapshot_search(remains->files->disk, remains->files->snapshot_directory, remains->identity->cluster_id,
                           remains->observer, &intact, &corrupt);
     salvage_log(remains, intact.header.index);
-    const struct node_data_report *report = remains->report;
+    const struct salvage_report *report = remains->report;
     bool is_covered = report->first_index == intact.header.index + 1 && report->last_index >= corrupt.header.index;
     bool loaded = false;
     if (corrupt.path != NULL && !is_covered) {
@@ -268,7 +269,7 @@ static void replay_entry(struct log_remains *remains, const struct entry *entry)
 
 static void replay_log(struct log_remains *remains)
 {
-    struct node_data_report *report = remains->report;
+    struct salvage_report *report = remains->report;
     if (report->first_index > report->snapshot_index + 1 && report->first_index <= report->last_index) {
         report_lost_entries(remains, report->snapshot_index + 1, report->first_index - 1, NULL);
     }
@@ -316,7 +317,7 @@ static void remove_placeholders(struct log_remains *remains)
 }
 
 void log_remains_load(const struct member_files *files, const struct raft_state *identity,
-                      const struct observer *observer, struct offline_log *log, struct node_data_report *report)
+                      const struct observer *observer, struct offline_log *log, struct salvage_report *report)
 {
     struct log_remains remains = {.files = files,
                                   .identity = identity,

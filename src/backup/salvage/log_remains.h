@@ -21,6 +21,6 @@
 /* Opens `log`, which the caller closes, and fills it. `identity` is all zero if it is unknown. Sets the report's indexes,
    and adds a line for each gap. What may be missing after the last entry is left to the caller. */
 void log_remains_load(const struct member_files *files, const struct raft_state *identity,
-                      const struct observer *observer, struct offline_log *log, struct node_data_report *report);
+                      const struct observer *observer, struct offline_log *log, struct salvage_report *report);
 
 #endif

@@ -13,7 +13,7 @@ static struct member_files files_of(const struct config *config, struct os_disk 
 }
 
 enum error node_data_read(const struct config *config, snapshot_chunk_consumer *consume, void *user,
-                          const struct observer *observer, struct node_data_report *report,
+                          const struct observer *observer, struct salvage_report *report,
                           char text[static ERROR_TEXT_BYTES])
 {
     struct os_disk disk;

@@ -9,7 +9,7 @@
 
 /* Like salvage_read. */
 enum error node_data_read(const struct config *config, snapshot_chunk_consumer *consume, void *user,
-                          const struct observer *observer, struct node_data_report *report,
+                          const struct observer *observer, struct salvage_report *report,
                           char text[static ERROR_TEXT_BYTES]);
 
 /* Like salvage_log_end, but returns ERR_LOCKED if the node is running. */

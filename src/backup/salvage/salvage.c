@@ -18,6 +18,8 @@ struct salvage {
     snapshot_chunk_consumer *consume;
     void *user;
     uint64_t emitted_bytes;
+    /* Chunks that have yet to be added to those of the state. */
+    bool adds_missing_users, adds_jump;
 };
 
 /* ---- the inspection ---- */
@@ -163,7 +165,7 @@ static bool is_log_complete(const struct log_verdict *verdict)
     return (verdict->losses & (LOSS_IN_WAL | LOSS_WITH_SNAPSHOT)) == 0 && verdict->scan.gap.segment_number == 0;
 }
 
-static void keep_inspected_state(struct salvage *salvage, struct node_data_report *report)
+static void keep_inspected_state(struct salvage *salvage, struct salvage_report *report)
 {
     struct raft_status status = replog_consensus(salvage->log.replog);
     report->snapshot_index = salvage->verdict.snapshot.loaded.index;
@@ -174,7 +176,7 @@ static void keep_inspected_state(struct salvage *salvage, struct node_data_repor
 }
 
 /* `failure` says why there is no verdict, and is NULL if there is one. Adds at least one line to the report. */
-static void load_remains(struct salvage *salvage, const char *failure, struct node_data_report *report)
+static void load_remains(struct salvage *salvage, const char *failure, struct salvage_report *report)
 {
     const struct log_verdict *verdict = &salvage->verdict;
     offline_log_close(&salvage->log);
@@ -195,14 +197,13 @@ static void load_remains(struct salvage *salvage, const char *failure, struct no
 
 /* Returns true if the node was a witness that dropped log entries without a snapshot of them. Replaying the remaining
    entries produces a state that never existed. */
-static bool lacks_state(const struct raft_state *identity, const struct node_data_report *report)
+static bool lacks_state(const struct raft_state *identity, const struct salvage_report *report)
 {
     bool reaches_base = report->last_index >= identity->base.index || report->snapshot_index >= identity->base.index;
     return is_witness(identity) && (report->first_index > report->snapshot_index + 1 || !reaches_base);
 }
 
-static enum error load_state(struct salvage *salvage, struct node_data_report *report,
-                             char text[static ERROR_TEXT_BYTES])
+static enum error load_state(struct salvage *salvage, struct salvage_report *report, char text[static ERROR_TEXT_BYTES])
 {
     const struct member_files *files = &salvage->inspection.files;
     const struct raft_state *identity = &salvage->identity;
@@ -245,7 +246,12 @@ static bool forward_chunk(void *user, const struct snapshot_header *header, cons
     struct salvage *salvage = user;
     salvage->emitted_bytes += chunk->payload.size;
     observer_progress(salvage->observer, "saving", PROGRESS_BYTES, salvage->emitted_bytes, 0);
-    if (chunk->type == SNAPSHOT_CHUNK_END && salvage->verdict.is_fork_interrupted && !kv_awaits_jump(salvage->log.kv)) {
+    if (salvage->adds_missing_users && chunk->type >= KV_CHUNK_USERS) {
+        salvage->adds_missing_users = false;
+        if (!salvage->consume(salvage->user, header, &(struct snapshot_chunk){.type = KV_CHUNK_USERS})) return false;
+    }
+    if (salvage->adds_jump && chunk->type >= KV_CHUNK_JUMP) {
+        salvage->adds_jump = false;
         uint8_t distance[8];
         put_u64(distance, STORE_RECOVERY_DISTANCE);
         struct snapshot_chunk jump = {.type = KV_CHUNK_JUMP, .payload = bytes_of(distance, sizeof distance)};
@@ -254,28 +260,29 @@ static bool forward_chunk(void *user, const struct snapshot_header *header, cons
     return salvage->consume(salvage->user, header, chunk);
 }
 
-static enum error write_state(struct salvage *salvage, char text[static ERROR_TEXT_BYTES])
+static enum error write_state(struct salvage *salvage)
 {
     /* `coracle restore` derives the new cluster's id from this snapshot id. */
     struct offline_log *log = &salvage->log;
     uint64_t id = random_mix(log->chain ^ random_mix(salvage->identity.log_id ^ log->next_index)) | 1;
-    enum error error = offline_log_write(log, id, forward_chunk, salvage);
-    return error == ERR_OK || error == ERR_IO ? error : error_format(text, error, "%s", error_text(error));
+    return offline_log_write(log, id, forward_chunk, salvage);
 }
 
 enum error salvage_read(const struct member_files *files, snapshot_chunk_consumer *consume, void *user,
-                        const struct observer *observer, struct node_data_report *report,
+                        const struct observer *observer, struct salvage_report *report,
                         char text[static ERROR_TEXT_BYTES])
 {
     struct salvage *salvage = salvage_new(files, observer);
     salvage->consume = consume;
     salvage->user = user;
-    *report = (struct node_data_report){0};
+    *report = (struct salvage_report){0};
 
     enum error error = load_state(salvage, report, text);
     if (error == ERR_OK) {
         report->revision = offline_log_revision(&salvage->log);
-        error = write_state(salvage, text);
+        salvage->adds_missing_users = report->may_lack_auth;
+        salvage->adds_jump = salvage->verdict.is_fork_interrupted && !kv_awaits_jump(salvage->log.kv);
+        error = write_state(salvage);
     }
     observer_progress_end(observer);
     salvage_free(salvage);

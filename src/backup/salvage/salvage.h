@@ -20,13 +20,13 @@
 /*
  * Reads the files, and passes the resulting snapshot to `consume`. Fills in `report`; the caller frees report->missing,
  * also after an error. `observer` may be NULL. If the member was stopped in the middle of a fork, the snapshot awaits the
- * jump of the revision (kv_awaits_jump).
+ * jump of the revision (kv_awaits_jump). If report->may_lack_auth is set, it has the marker for missing users.
  *
  * Errors, described in `text`: ERR_NO_FILE if nothing can be read, ERR_WITNESS if a witness has dropped entries since its
  * snapshot, ERR_BAD_VERSION and ERR_NO_PERMISSION. If `consume` returns false, returns ERR_IO with an empty message.
  */
 enum error salvage_read(const struct member_files *files, snapshot_chunk_consumer *consume, void *user,
-                        const struct observer *observer, struct node_data_report *report,
+                        const struct observer *observer, struct salvage_report *report,
                         char text[static ERROR_TEXT_BYTES]);
 
 /* Finds the end of the member's log. Errors, described in `text`: ERR_NO_FILE if there is no identity, ERR_CORRUPT_FILE if

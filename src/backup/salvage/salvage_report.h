@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "replog/entry/entry.h"
 
-struct node_data_report {
+struct salvage_report {
     uint64_t cluster_id;       /* 0 if the member's identity can't be read */
     raft_index snapshot_index; /* the index of the snapshot that was loaded; 0 if there was none */
     raft_index first_index;    /* first WAL entry after the snapshot; above last_index if there is none */

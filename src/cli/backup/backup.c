@@ -116,8 +116,7 @@ struct backup {
     struct backup_archive_flags archive;
     struct archive_state *archived;
     struct config config; /* the settings of the node whose files are read */
-    struct node_data_report report;
-    bool has_marked_users;           /* the chunk that says that users may be missing was written */
+    struct salvage_report report;
     struct snapshot_summary summary; /* of the file, once it is verified */
     struct new_file *file;
     struct snapshot_writer writer;
@@ -129,7 +128,7 @@ struct backup {
 static void print_backup_json(const struct backup *backup, const struct snapshot_summary *summary)
 {
     const struct snapshot_header *header = &summary->header;
-    const struct node_data_report *report = &backup->report;
+    const struct salvage_report *report = &backup->report;
     char cluster_id[17], snapshot_id[17];
     snprintf(cluster_id, sizeof cluster_id, "%016" PRIx64, header->cluster_id);
     snprintf(snapshot_id, sizeof snapshot_id, "%016" PRIx64, header->snapshot_id);
@@ -151,7 +150,7 @@ static void print_backup_json(const struct backup *backup, const struct snapshot
     cli_print_and_free(&out);
 }
 
-static void print_losses(const struct node_data_report *report)
+static void print_losses(const struct salvage_report *report)
 {
     uint64_t entry_count = report->last_index + 1 - report->first_index;
     if (report->snapshot_index > 0) printf("  from a snapshot of index %" PRIu64 "\n", report->snapshot_index);
@@ -181,6 +180,8 @@ static void print_summary(const struct backup *backup)
            summary->header.position, summary->header.index, summary->header.term);
     if (summary->lacks_users)
         puts("  without users and roles, so a restore needs --root-password-file or --without-users");
+    if (backup->report.is_live_copy)
+        puts("  from a copy of a running or crashed node, so without any writes from after the copying began");
     if (backup->report.commit_index < backup->report.last_index) {
         printf("  possibly uncommitted: entries after index %" PRIu64
                " may be writes that were never acknowledged, or that the other nodes have overwritten\n",
@@ -281,16 +282,6 @@ static int save_in_format(struct backup *backup, new_file_writer *write, bool as
 
 /* ---- from a node's files ---- */
 
-static bool append_node_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
-{
-    struct backup *backup = user;
-    if (backup->report.may_lack_auth && !backup->has_marked_users && chunk->type >= KV_CHUNK_USERS) {
-        backup->has_marked_users = true;
-        if (!append_encoded_chunk(backup, header, &(struct snapshot_chunk){.type = KV_CHUNK_USERS})) return false;
-    }
-    return append_encoded_chunk(backup, header, chunk);
-}
-
 /* Prints the error and returns CLI_FAILED. The usual exit code for ERR_WITNESS, CLI_UNAVAILABLE, would suggest
    retrying, but reading the same witness's files again would fail again. */
 static int reject_witness(bool json, const char *text)
@@ -306,7 +297,7 @@ static int write_files(void *user, struct new_file *file)
     char text[ERROR_TEXT_BYTES];
     backup->file = file;
     enum error error =
-        node_data_read(&backup->config, append_node_chunk, backup, cli_observer(), &backup->report, text);
+        node_data_read(&backup->config, append_encoded_chunk, backup, cli_observer(), &backup->report, text);
     if (error == ERR_WITNESS) return reject_witness(file->json, text);
     if (error != ERR_OK) return text[0] == '\0' ? CLI_FAILED : cli_fail_with(file->json, error, "%s", text);
     if (missing->size == 0 || backup->allows_corrupt) return CLI_OK;

@@ -51,7 +51,7 @@ static void check_backup(const struct sim_stopped_node *node, const struct membe
     struct sim_checker *checker = node->checker;
     struct salvaged *salvaged = mem_alloc_zero(sizeof *salvaged);
     const struct snapshot_header *header = &salvaged->header;
-    struct node_data_report report;
+    struct salvage_report report;
     char text[ERROR_TEXT_BYTES];
     enum error error = salvage_read(files, load_chunk, salvaged, NULL, &report, text);
     bool is_complete = error == ERR_OK && report.missing.size == 0;

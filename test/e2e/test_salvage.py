@@ -513,7 +513,8 @@ class MemberTest(e2e.TestCase):
         self.assertEqual(self.backup(member).returncode, 0)
         restored = self.cluster(1).nodes[0]
         self.assertEqual(e2e.coracle("restore", self.saved, "--keep-revisions", *restored.command()[2:]).returncode, 0)
-        e2e.wait_until_writable(restored.start())
+        restored.start()
+        e2e.wait_until_writable(restored)
         self.assertGreater(int(restored.request("POST", "/v3/kv/range", {"key": text("key1")}).json()["header"]["revision"]), 10**9)
 
         member.start()

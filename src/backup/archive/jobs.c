@@ -438,15 +438,22 @@ static enum error maintain_archive(struct archive_job *job)
     bool is_good = job->maintenance.audit == AUDIT_LISTED || job->maintenance.audit == AUDIT_INTACT;
     if (!is_good || !job->maintenance.is_writer) return error;
 
-    error = find_verified_boundary(job);
+    /* If the boundary can't be read, as in cold storage, nothing more expires. The other phases don't depend on it. */
+    char boundary_text[ERROR_TEXT_BYTES];
+    enum error boundary_error = find_verified_boundary(job);
+    if (boundary_error == ERR_NETWORK) return boundary_error;
+    snprintf(boundary_text, sizeof boundary_text, "%s", job->archive->text);
+
     if (job->maintenance.frees_space) {
         retention_apply(&job->options->retention, job->maintenance.uptime_ms, job->maintenance.boundary, &job->catalog);
     }
     job->maintenance.missing_count = count_missing(job->archive, &job->catalog);
     job->maintenance.removal.failed_count = 0;
-    if (error == ERR_OK) sweep_obsolete(job);
-    if (error == ERR_OK && !job->maintenance.frees_space) error = merge_changes(job);
-    if (error != ERR_OK || job->maintenance.removal.failed_count == 0) return error;
+    sweep_obsolete(job);
+    if (!job->maintenance.frees_space && (error = merge_changes(job)) != ERR_OK) return error;
+
+    if (boundary_error != ERR_OK) return error_format(job->archive->text, boundary_error, "%s", boundary_text);
+    if (job->maintenance.removal.failed_count == 0) return ERR_OK;
     return error_format(job->archive->text, job->maintenance.removal.error, "%s", job->maintenance.removal.text);
 }
 

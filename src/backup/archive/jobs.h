@@ -2,13 +2,13 @@
  * jobs.h - the archiver's background jobs, which run while change files are being written: base backups and
  * maintenance.
  *
- * Maintenance has the following phases. Each runs only if the earlier ones succeeded. A standby archiver runs only
- * the first two.
+ * Maintenance has the following phases. The last three run only if the first two have succeeded, and never on a standby
+ * archiver. If one of them fails, the job fails, but the later ones still run.
  *
  *   audit    Scan the archive as a restore does. Check that the newest base backup and all later change files exist.
  *   scrub    Read those objects, and verify their checksums. Runs on request, or if the audit missed an object.
  *   expire   Find the retention boundary, and verify it: a corrupt base backup never lets older ones expire.
- *   sweep    Remove objects that the catalog doesn't retain. A failed removal fails the job, but stops no phase.
+ *   sweep    Remove objects that the catalog doesn't retain.
  *   merge    Combine consecutive change files into merged objects. Read those back before removing the originals.
  *
  * A job pins its target, and first checks that the target still contains the expected archive. Killing a job is safe

@@ -118,6 +118,26 @@ enum error archive_fail_missing(struct archive *archive, struct archive_object o
 
 /* ---- the listing ---- */
 
+static bool is_name_listed(const struct target_listing *listing, const char *name)
+{
+    for (size_t i = 0; i < listing->count; i++) {
+        if (strcmp(listing->files[i].name, name) == 0) return true;
+    }
+    return false;
+}
+
+enum error archive_interpret_denial(struct archive *archive, const char *name, enum error error)
+{
+    if (error != ERR_NO_PERMISSION) return error;
+
+    struct target_listing listing;
+    char ignored[ERROR_TEXT_BYTES];
+    bool is_missing =
+        target_list(archive->target, name, "", &listing, ignored) == ERR_OK && !is_name_listed(&listing, name);
+    mem_free(listing.files);
+    return is_missing ? ERR_NO_FILE : error;
+}
+
 /* Like target_list, but leaves out other people's files, such as "changes-000000000001.bak". */
 static enum error list_objects(struct archive *archive, const char *prefix, const char *after,
                                struct target_listing *out)
@@ -134,14 +154,16 @@ static enum error list_objects(struct archive *archive, const char *prefix, cons
 enum error archive_relist(struct archive *archive)
 {
     struct target_listing listing;
-    enum error error = list_objects(archive, "", "", &listing);
+    enum error error = target_list(archive->target, "", "", &listing, archive->text);
     if (error != ERR_OK) return error;
 
+    archive->lists_id_marker = is_name_listed(&listing, ARCHIVE_ID_NAME);
     archive_drop_read_ahead(archive->cache);
     archive->listing = mem_realloc(archive->listing, (listing.count + 1) * sizeof *archive->listing);
     archive->listing_count = 0;
     for (size_t i = 0; i < listing.count; i++) {
         struct listed_object listed = {archive_object_parse(listing.files[i].name), listing.files[i].size_bytes};
+        if (listed.object.kind == OBJECT_UNKNOWN) continue;
         /* Skip an empty merged-N-M object: readers would choose it over the individual change files N to M. */
         if (listed.object.kind == OBJECT_MERGED && listed.size_bytes == 0) continue;
         archive->listing[archive->listing_count++] = listed;
@@ -260,7 +282,8 @@ static enum error fetch_object(struct archive *archive, struct archive_object ob
     archive->read_bytes += out->size;
     archive->read_count++;
     archive->missing = (struct archive_object){0};
-    if (read->error == ERR_NO_FILE) return archive_fail_missing(archive, object);
+    if (archive_interpret_denial(archive, name, read->error) == ERR_NO_FILE)
+        return archive_fail_missing(archive, object);
     if (read->error != ERR_OK) snprintf(archive->text, sizeof archive->text, "%s", read->text);
     return read->error;
 }
@@ -382,13 +405,13 @@ static enum error archive_read_marker(struct archive *archive, const char *name,
         error = ERR_CORRUPT_FILE;
     }
     buffer_free(&content);
-    return error;
+    return archive_interpret_denial(archive, name, error);
 }
 
 static enum error archive_read_identity(struct archive *archive)
 {
-    struct archive_marker marker;
-    enum error error = archive_read_marker(archive, ARCHIVE_ID_NAME, &marker);
+    struct archive_marker marker = {0};
+    enum error error = archive->lists_id_marker ? archive_read_marker(archive, ARCHIVE_ID_NAME, &marker) : ERR_NO_FILE;
     if (error != ERR_OK && error != ERR_NO_FILE && error != ERR_CORRUPT_FILE && error != ERR_CONFIG) return error;
 
     bool is_intact = error == ERR_OK && marker.archive_id != 0 && marker.number == 0;

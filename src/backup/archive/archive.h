@@ -46,7 +46,8 @@ struct archive {
 
     struct listed_object *listing; /* sorted by name */
     size_t listing_count;
-    bool has_changed; /* an object has been removed or replaced since the scan */
+    bool lists_id_marker; /* the listing also had the archive-id object */
+    bool has_changed;     /* an object has been removed or replaced since the scan */
 
     uint64_t read_ahead_to;    /* archive_read prefetches files up to this number in parallel; 0 for none */
     uint64_t read_ahead_bytes; /* the limit for the total size of the prefetched objects */
@@ -101,6 +102,10 @@ enum error archive_read_object(struct archive *archive, struct archive_object ob
    ERR_CORRUPT_FILE. */
 enum error archive_fail_object(struct archive *archive, struct archive_object object, const char *problem);
 enum error archive_fail_missing(struct archive *archive, struct archive_object object);
+/* Call this with the result of reading the object `name`. Returns ERR_NO_FILE if access was denied, but a listing shows
+   that there is no such object; otherwise returns `error`. Some versions of Ceph deny access to a missing object if the
+   permission to list is limited to a prefix. */
+enum error archive_interpret_denial(struct archive *archive, const char *name, enum error error);
 /* Call this after ERR_CORRUPT_FILE. Returns true if archive->missing was removed by the retention policy since the
    scan, and so isn't corruption. Each call rescans the whole archive, so avoid calling it for many files. */
 bool archive_has_expired(const struct archive *archive);

@@ -99,6 +99,7 @@ static enum error download_base_backup(struct archive *archive, const struct bas
     digest_free(download.sha);
     ZSTD_freeDCtx(download.decompressor);
 
+    error = archive_interpret_denial(archive, name, error);
     archive->read_bytes += download.size_bytes;
     archive->has_changed |= error == ERR_NO_FILE;
     if (error != ERR_OK) return error == ERR_NO_FILE ? archive_fail_missing(archive, object) : error;

@@ -58,6 +58,7 @@ if unit_tests
             'archive_resources',
             'archive_s3',
             'archive_safety',
+            'archive_users',
             'as_etcd',
             'audit',
             'auth',

@@ -155,6 +155,15 @@ class ArchiveTest(archiver.TestCase):
         self.assertRegex(self.failed_restore(self.target, f"--revision={lost}"), rf"(?s)has a gap.* revision {seen}\n")
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
 
+        # Without a base backup after the gap, the newest state that can be restored isn't the newest one.
+        for file in self.files("changes")[::-1]:
+            if archiver.base_backup_count(file) == 1:
+                break
+            file.unlink()
+        for file in self.files("end"):
+            file.unlink()
+        self.assertRegex(self.failed_restore(self.target), rf"(?s)no intact base backup.* revision {seen}\n")
+
     def test_a_cluster_with_the_same_id_and_another_history(self):
         self.start()
         self.node.stop()
@@ -176,6 +185,31 @@ class ArchiveTest(archiver.TestCase):
         self.assertIn("was restored", self.check(self.target)["spans"][1]["gap_before"])
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
         self.assertIn("state of timeline 1", self.restore_stderr(f"--revision={revision}"))
+
+    def test_a_revision_of_two_timelines_is_ambiguous_for_each_reader(self):
+        self.start()
+        writer = self.archiver().wait_for_base_backups(1)
+        fork = put(self.node, "key", "common")
+        revision = put(self.node, "key", "first")
+        writer.wait_until_safe().stop()
+        self.node = self.restored(self.target, f"--revision={fork}", "--keep-revisions")
+        self.endpoints = self.node.endpoint()
+        writer = self.archiver("--new-timeline=2").wait_for_base_backups(1)
+        self.assertEqual(put(self.node, "key", "second"), revision)
+        writer.wait_until_safe().stop()
+
+        archive, place = f"--archive={self.target}", self.directory()
+        for command in (
+            ("restore", self.target, f"--revision={revision}", "--id=one", f"--data-dir={place}/data"),
+            ("backup", place / "point", archive, f"--revision={revision}"),
+            ("get", "key", archive, f"--rev={revision}"),
+            ("undo", "key", archive, f"--rev={revision}", "--yes", f"--endpoints={self.endpoints}"),
+        ):
+            done = e2e.coracle(*command)
+            self.assertEqual((done.returncode, list(place.iterdir())), (1, []), done)
+            self.assertRegex(done.stderr, "(?s)is ambiguous.*--timeline=2.*--timeline=1")
+        values = [self.succeeds("get", "key", archive, f"--rev={revision}", f"--timeline={timeline}") for timeline in (1, 2)]
+        self.assertEqual(values, ["first\n", "second\n"])
 
     def test_a_change_of_users_causes_a_base_backup(self):
         self.start()
@@ -327,38 +361,74 @@ class ArchiveTest(archiver.TestCase):
         self.start()
         self.archiver().wait_for_base_backups(1).stop()
         self.files("copy")[0].unlink()
+        self.archiver().wait_for_base_backups(1).wait_until_safe().stop()
+        self.assertEqual(contents(self.restored(self.target)), contents(self.node))
+
+    def wait_at_empty_target(self, writer):
+        """Returns the arguments of the command with which the archiver offers to start a new archive."""
+        writer.wait_until(lambda: put(self.node, "busy") and writer.metric("target_empty"), "it notices that the archive is gone")
+        writer.wait_until(lambda: "is empty or missing" in self.command("archive", "list"), "the cluster knows")
+        self.assertEqual((writer.metric("safe_revision"), writer.metric("writing"), list(self.target.glob("*"))), (0, 0, []))
+        return re.search(r"`coracle (archive forget \S+)`", writer.log())[1].split()
+
+    def test_an_archiver_waits_for_a_directory_that_is_missing_or_empty(self):
+        self.start()
         writer = self.archiver().wait_for_base_backups(1)
-        shutil.rmtree(self.target, ignore_errors=True)
-        self.target.mkdir(exist_ok=True)
-        writer.wait_until(lambda: put(self.node, "key") and writer.log().count("base backup completed") > 1, "a new copy is made")
-        writer.wait_until_safe().stop()
+        writer.wait_until(lambda: "safe" in self.command("archive", "list"), "the cluster has a record").stop()
+        share = self.target.rename(self.target.with_name("share"))
+
+        writer = self.archiver()
+        self.wait_at_empty_target(writer)
+        self.assertFalse(self.target.exists())
+        share.rename(self.target)
+        writer.wait_until_safe()
+
+        self.target.rename(share)
+        self.target.mkdir()
+        self.wait_at_empty_target(writer)
+        share.rename(self.target)
+        last = put(self.node, "last")
+        writer.wait_until_safe()
+        self.assertEqual(writer.metric("target_empty"), 0)
+        self.assertEqual([span["last_revision"] for span in self.check(self.target)["spans"]], [last])
+
+    def test_a_new_archive_begins_once_the_lost_one_is_forgotten(self):
+        self.start()
+        writer = self.archiver().wait_for_base_backups(1)
+        writer.wait_until(lambda: "safe" in self.command("archive", "list"), "the cluster has a record")
+        self.target.rename(self.target.with_name("lost"))
+        forget = self.wait_at_empty_target(writer)
+        writer.wait_until(lambda: "unrestorable" in self.command("archive", "list"), "the cluster no longer calls it safe")
+
+        self.command(*forget)
+        writer.wait_for_base_backups(2).wait_until_safe().stop()
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
 
     def test_an_archiver_that_found_the_target_empty_long_ago_stands_by(self):
         self.start()
-        self.node.stop()
-        late = self.archiver()
+
+        def await_archive(*_):
+            return e2e.wait_until(lambda: self.files("copy"), "the other archiver has begun")
+
+        proxies = [e2e.Interceptor(self.node, "Watch/Watch", await_archive).endpoint for _ in range(4)]
+        late = Archiver(self, self.target, ",".join([*proxies, self.endpoints]))
         late.wait_until(lambda: "starting a new chain, which needs a base backup" in late.log(), "it has listed the target").process.send_signal(signal.SIGSTOP)
-        self.node.start()
         writer = self.archiver("--keep=1s", "--copy-every=1s")
         writer.wait_until(lambda: "removed expired files" in writer.log(), "the first file is removed")
         late.process.send_signal(signal.SIGCONT)
         late.wait_until(lambda: "standing by" in late.log(), "it stands by")
         self.assertNotIn("writing the archive", late.log().split("standing by")[0])
 
-    def test_a_restore_names_the_users_and_leases_that_it_lacks(self):
+    def test_a_restore_names_the_leases_that_it_lacks(self):
         self.start()
         self.archiver().wait_for_base_backups(1).stop()
         self.assertEqual(self.restore_stderr(), "")
         lease = call(self.node, "lease/grant", {"TTL": 777})["ID"]
         revision = put(self.node, "leased", lease=lease)
         call(self.node, "lease/revoke", {"ID": lease})
-        self.command("role", "add", "reader")
-        self.archiver().wait_for_base_backups(1).wait_until_safe().stop()
+        self.archiver().wait_until_safe().stop()
         self.assertEqual(self.restore_stderr(), "")
         self.assertIn("lacks the TTL of 1 lease", self.restore_stderr(f"--revision={revision}"))
-        self.files("copy")[-1].unlink()
-        self.assertIn("users, roles or quotas changed after the base backup", self.restore_stderr())
 
     def test_a_lease_of_the_base_backup_outlives_its_keys(self):
         """As that of a session which has taken a lock, and released it."""
@@ -398,6 +468,7 @@ class ArchiveTest(archiver.TestCase):
     def test_wrong_flags(self):
         for flag in ("--keep=7", "--keep=0d", "--keep=7d,", "--keep=4w,7d", "--keep=6m", "--copy-every=1d,2d", "--interval=2h"):
             self.assertEqual(e2e.coracle("archive", self.target, flag).returncode, 2)
+        self.assertIn("mutually exclusive", e2e.coracle("archive", self.target, "--key-file=key", "--no-encryption").stderr)
         self.assertIn("has no archive", e2e.coracle("archive", "check", self.directory()).stderr)
 
 

@@ -21,6 +21,7 @@ import time
 
 from support import cluster as e2e
 from support import s3_servers
+from support.archiver import Archiver, append_idle_files
 from support.foreign_files import ARCHIVE_NAMES, ForeignFiles
 
 TARGET = "s3://backups/prod"
@@ -77,7 +78,7 @@ class ArchiveTest(e2e.TestCase):
         self.key = self.work_dir / "key"
         self.key.write_text(random.randbytes(32).hex() + "\n")
         self.ports = e2e.free_ports(2)  # of restored nodes
-        self.log = self.work_dir / "archiver.log"
+        self.archiver, self.log = None, self.work_dir / "archiver.log"
 
     def start_cluster(self, size):
         self.source = self.cluster(size).start()
@@ -95,6 +96,8 @@ class ArchiveTest(e2e.TestCase):
         self.archiver.wait()
 
     def tearDown(self):
+        if self.archiver is None:
+            return
         self.archiver.kill()
         self.archiver.wait()
         self.assertNotRegex(self.log.read_text(), f"Sanitizer|runtime error|{re.escape(s3_servers.SECRET)}")
@@ -186,6 +189,44 @@ class ArchiveTest(e2e.TestCase):
         self.kill_archiver()
         self.assertIn("legal hold", self.log.read_text())
         self.assertIn("key", self.assert_restores(revision, through=self.front))
+
+    def test_files_are_merged_although_the_retention_boundary_is_cold(self):
+        self.start_cluster(1)
+        prefix, endpoints = self.server.bucket / "prod", self.source.endpoints()
+        Archiver(self, prefix, endpoints, "--copy-every=1s").wait_for_base_backups(3).stop()
+        append_idle_files(prefix, 300)
+        cold = sorted(prefix.glob("copy-*"))[1].name
+        self.front.choose = lambda method, path: (403, "InvalidObjectState", "cold") if method == "GET" and path.endswith(cold) else None
+
+        # The boundary stays there for as long as the third base backup is younger than --keep.
+        writer = Archiver(self, TARGET, endpoints, "--keep=1s", environment=self.front.environment)
+        writer.wait_until(lambda: "maintenance failed" in writer.log(), "the boundary can't be verified")
+        self.assertGreater(len(list(prefix.glob("merged-*"))), 0, writer.log())
+        self.assertEqual(len(list(prefix.glob("copy-*"))), 3)
+
+    def test_a_new_archive_needs_a_key_or_a_flag_and_an_emptied_bucket_is_noticed(self):
+        """The server denies access to missing objects, as older Ceph does with a policy for one prefix."""
+        self.start_cluster(1)
+        prefix, endpoints = self.server.bucket / "prod", self.source.endpoints()
+
+        def deny_missing(method, path):
+            is_missing = method == "GET" and path.startswith("/backups/prod/") and not (prefix / path.split("/")[-1]).exists()
+            return (403, "AccessDenied", "denied") if is_missing else None
+
+        def start(*flags):
+            return Archiver(self, TARGET, endpoints, *flags, environment=self.front.environment)
+
+        self.front.choose = deny_missing
+        self.assertRegex(start().wait_for_failure(), "needs a key.*--key-file.*--no-encryption")
+        self.assertEqual(list(prefix.glob("*")), [])
+        start("--no-encryption").wait_until_safe().stop()
+
+        writer = start().wait_until_safe()
+        writer.wait_until(lambda: "safe" in e2e.coracle("archive", "list", f"--endpoints={endpoints}").stdout, "the cluster has a record")
+        prefix.rename(self.work_dir / "emptied")
+        writer.wait_until(lambda: self.put("key", "value") and writer.metric("target_empty"), "it waits")
+        self.assertEqual(e2e.coracle("archive", "forget", TARGET, f"--endpoints={endpoints}").returncode, 0)
+        self.assertIn("needs a key", writer.wait_for_failure())
 
     def test_a_full_bucket_loses_nothing(self):
         self.start_cluster(1)

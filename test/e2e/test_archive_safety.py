@@ -118,14 +118,17 @@ class SafetyTest(archiver.TestCase):
         mount(share)
         writer = self.archiver()
         first = self.save(writer, "before the reboot")
+        writer.wait_until(lambda: "safe" in self.succeeds("archive", "list", f"--endpoints={self.node.endpoint()}"), "the cluster has a record")
         writer.stop()
         mount(below)
         writer = self.archiver()
-        self.save(writer, "booted")
+        put(self.node, "booted")
+        writer.wait_until(lambda: writer.metric("target_empty"), "it waits")
         mount(share)
         last = self.save(writer, "mounted")
         writer.stop()
         self.assert_restores_the_cluster()
+        self.assertEqual(list(below.iterdir()), [])
         (span,) = self.check(self.target)["spans"]
         self.assertTrue(span["first_revision"] <= first and span["last_revision"] == last, span)
 
@@ -169,7 +172,7 @@ class SafetyTest(archiver.TestCase):
     def test_wrong_clocks_remove_nothing_and_give_no_wrong_state(self):
         clock = Clock(self)
         writer = self.archiver(environment=clock.environment).wait_for_base_backups(1)
-        self.save(writer, "key", "first")
+        first = self.save(writer, "key", "first")
         right = next_second()
         time.sleep(1)
         self.save(writer, "other")
@@ -187,8 +190,7 @@ class SafetyTest(archiver.TestCase):
         writer.wait_until_safe().stop()
 
         self.assertEqual([file for file in files if not file.exists()], [])
-        self.assertEqual(self.read("key", f"--at={right}").stdout, "first\n")
-        self.assertIn("clock was stepped", self.read("key", f"--at={right}").stderr)
+        self.assertRegex(self.failed_restore(self.target, f"--at={right}"), rf"(?s)ambiguous.*clock was stepped.* --revision={first}\n")
         self.assertIn("has a gap", self.read("key", f"--at={before_the_mistake}").stderr)
         self.assertEqual(self.read("key", f"--rev={mistake - 1}").stdout, "first\n")
         self.assertIn("clock was stepped", self.check(self.target)["spans"][1]["gap_before"])
@@ -204,7 +206,8 @@ class SafetyTest(archiver.TestCase):
         self.save(writer, "key")
         clock.set(int(started - time.time()) - 3)
         writer.wait_for_base_backups(2)
-        writer.wait_until(lambda: "ambiguous" in self.read("key", f"--at={twice}").stderr, "the time has come again")
+        writer.wait_until(lambda: "more than once" in self.read("key", f"--at={twice}").stderr, "the time has come again")
+        self.assertRegex(self.failed_restore(self.target, f"--at={twice}"), r"(?s)more than once.* --revision=1\n.* --revision=2\n")
 
     @unittest.skipIf(e2e.SANITIZED, "libfaketime doesn't work with sanitizers")
     def test_an_archiver_with_a_wrong_clock_doesnt_displace_a_working_one(self):

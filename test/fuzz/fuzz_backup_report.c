@@ -34,7 +34,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct buffer first = {0}, second = {0};
     if (backup_registry_decode(&registry, bytes_of(data, size)) != ERR_OK) memset(&registry, 0, sizeof registry);
     read_report(&registry, &points, bytes_of(data, size), now);
-    backup_quota_revision_decode(bytes_of(data, size));
+    backup_response_decode(bytes_of(data, size));
 
     struct reader reader = reader_of(bytes_of(data, size));
     while (reader_left(&reader) >= 2 && !reader.failed) {

@@ -83,6 +83,11 @@ def unpack(stored):
     return files
 
 
+def base_backup_count(path):
+    """Returns the size of the catalog in an object changes-N."""
+    return struct.unpack_from("<I", unpack(path.read_bytes())[0], 168)[0]
+
+
 def append_idle_files(target, count):
     """Appends empty change files to a stopped, unencrypted archive, as if a long time had passed."""
     file = unpack(max(target.glob("changes-*")).read_bytes())[0]

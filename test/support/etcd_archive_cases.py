@@ -69,7 +69,7 @@ class ArchiveTest(archiver.TestCase):
         self.etcd.end()
         self.etcd.start()
         self.both("auth/role/add", {"name": "later"})
-        self.writers[1].wait_for_base_backups(2)  # only Coracle tells of changes to its users
+        self.writers[1].wait_for_base_backups(2)  # the etcd is asked only once a minute
         revisions += [self.change() for _ in range(REQUESTS // 4)]
         for writer in self.writers:
             writer.wait_until_safe().stop()
@@ -82,13 +82,14 @@ class ArchiveTest(archiver.TestCase):
             for lease in {kv["lease"] for kv in expected if "lease" in kv}:
                 ttls = {call(node, "lease/timetolive", {"ID": lease})["grantedTTL"] for node in nodes}
                 self.assertEqual([int(ttl) >= 1000 for ttl in ttls], [True])
-        self.assertEqual([call(node, "auth/role/list", {})["roles"] for node in nodes], [["before"], ["before", "later"]])
+        roles = [call(node, "auth/role/list", {})["roles"] for node in nodes]
+        self.assertEqual((roles[0][0], roles[1]), ("before", ["before", "later"]))
         for target in targets:
             self.assertEqual(len(self.check(target)["spans"]), 1)
         for target, endpoint in zip(targets, (self.etcd.endpoint, self.node.endpoint())):
             self.assertIn("restore drill passed", self.succeeds("archive", "check", target, "--restore", f"--endpoints={endpoint}"))
 
-    def test_an_archiver_a_drill_and_a_backup_add_nothing_to_etcds_log(self):
+    def test_only_the_archivers_query_about_users_enters_etcds_log(self):
         """Each entry costs every member an fsync, and one of a kind that an older member doesn't know would crash that member."""
         target, endpoints = self.directory() / "archive", f"--endpoints={self.etcd.endpoint}"
         put(self.etcd, "leased", lease=call(self.etcd, "lease/grant", {"ID": 7, "TTL": 1000})["ID"])
@@ -98,11 +99,34 @@ class ArchiveTest(archiver.TestCase):
 
         e2e.wait_until(lambda: b"not_decided" not in e2e.Client(self.etcd.api_host, self.etcd.api_port).request("GET", "/version").body, "etcd has started")
         before = log_index()
-        writer = Archiver(self, target, self.etcd.endpoint).wait_until_safe()
+        Archiver(self, target, self.etcd.endpoint).wait_until_safe().stop()
         self.assertIn("restore drill passed", self.succeeds("archive", "check", target, "--restore", endpoints))
         self.succeeds("backup", self.directory() / "backup", endpoints)
+        self.assertEqual(int(log_index()), int(before) + 1)
+
+    def test_a_deleted_user_stays_deleted(self):
+        target, etcd = self.directory() / "archive", self.etcd
+        for name in "deleted", "kept":
+            call(etcd, "auth/user/add", {"name": name, "options": {"no_password": True}})
+        writer = Archiver(self, target, etcd.endpoint).wait_for_base_backups(1)
+        call(etcd, "auth/user/delete", {"name": "deleted"})
+        revision, at = put(etcd, "secret"), next_second()
+        put(etcd, "later")
+        e2e.wait_until(lambda: writer.log().count("base backup completed") > 1, "the archiver notices", 60 + e2e.WAIT_S, 1)
         writer.stop()
-        self.assertEqual(log_index(), before)
+
+        for flags in [], [f"--revision={revision}"], [f"--at={at}"]:
+            self.take_etcd_back(target, *flags)
+            self.assertEqual(call(etcd, "auth/user/list", {})["users"], ["kept"], flags)
+
+    def test_a_running_archiver_waits_at_an_empty_target_although_etcd_keeps_no_record(self):
+        target = self.directory() / "archive"
+        writer = Archiver(self, target, self.etcd.endpoint).wait_until_safe()
+        target.rename(target.with_name("share"))
+        target.mkdir()
+        writer.wait_until(lambda: put(self.etcd, "busy") and "restart the archiver" in writer.log(), "it waits").stop()
+        self.assertEqual(list(target.iterdir()), [])
+        Archiver(self, target, self.etcd.endpoint).wait_until_safe().stop()
 
     def test_an_undo_notices_that_the_etcd_was_wiped_although_it_has_the_same_id(self):
         target, etcd = self.directory() / "archive", self.etcd

@@ -237,6 +237,8 @@ archive:
   keep: 7d,4w
   # -- A Secret whose key `key` encrypts the archive. Keep a copy of it outside the cluster.
   keySecret: ""
+  # -- Allows a new archive in S3 without `keySecret`. Everyone who can read the bucket can then read all data.
+  noEncryption: false
   s3:
     # -- The URL of a server other than Amazon's.
     endpoint: ""

@@ -233,7 +233,7 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
  * An archiver repeats its report, and needs a response even if the cluster can't accept writes. A restore drill reports
  * only once, so its call succeeds only if the report is committed.
  */
-static bool record_backup_report(struct etcd_call *call, enum error proposal_error)
+static bool record_backup_report(struct etcd_call *call, enum error proposal_error, bool *has_archive)
 {
     struct api *api = call->api;
     struct backup_report report;
@@ -243,6 +243,10 @@ static bool record_backup_report(struct etcd_call *call, enum error proposal_err
         etcd_fail_with(call, GRPC_INVALID_ARGUMENT, "coracle: the backup report is malformed");
         return false;
     }
+
+    /* Also for a caller that may not report. An archiver that lacks its permissions for a while would otherwise conclude
+       that the record was removed. */
+    *has_archive = backup_registry_has_archive(kv_backups(api->kv), report.target);
 
     bool is_drill = report.kind == BACKUP_REPORT_DRILL_PASSED || report.kind == BACKUP_REPORT_DRILL_FAILED;
     struct caller caller = call->awaited_request.caller;
@@ -267,26 +271,30 @@ static bool record_backup_report(struct etcd_call *call, enum error proposal_err
     return false;
 }
 
-static void auth_status_finish(struct etcd_call *call, const struct kv_result *result)
+static void respond_with_auth_status(struct etcd_call *call, bool has_archive)
 {
-    (void)result;
-    /* Anonymous callers are allowed, but invalid credentials aren't. */
-    if (etcd_fail_if(call, call->awaited_request.caller.problem)) return;
-
     const struct users *users = kv_users(call->api->kv);
     Etcdserverpb__AuthStatusResponse response = ETCDSERVERPB__AUTH_STATUS_RESPONSE__INIT;
     response.enabled = users->enabled;
     response.authrevision = users->revision;
     etcd_append_header_now(call);
     protobuf_pack(&response.base, call->out);
-    backup_quota_revision_encode(kv_prefix_quotas(call->api->kv)->revision, call->out);
+    backup_response_encode((struct backup_response){kv_prefix_quotas(call->api->kv)->revision, has_archive}, call->out);
+}
+
+static void auth_status_finish(struct etcd_call *call, const struct kv_result *result)
+{
+    (void)result;
+    /* Anonymous callers are allowed, but invalid credentials aren't. */
+    if (!etcd_fail_if(call, call->awaited_request.caller.problem)) respond_with_auth_status(call, false);
 }
 
 /* The response is that of AuthStatus, from which an archiver learns that users or quotas have changed. */
 static void backup_report_finish(struct etcd_call *call, const struct kv_result *result)
 {
     if (etcd_fail_if(call, call->awaited_request.caller.problem)) return;
-    if (record_backup_report(call, result->error)) auth_status_finish(call, result);
+    bool has_archive = false;
+    if (record_backup_report(call, result->error, &has_archive)) respond_with_auth_status(call, has_archive);
 }
 
 static void respond_with_names(struct etcd_call *call, const struct users_names *names)

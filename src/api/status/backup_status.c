@@ -250,22 +250,30 @@ enum error backup_report_decode(struct bytes request, struct backup_report *out)
     return error;
 }
 
-void backup_quota_revision_encode(uint64_t revision, struct buffer *response)
+void backup_response_encode(struct backup_response fields, struct buffer *response)
 {
     Coracle__AuthStatusResponseExtension extension = CORACLE__AUTH_STATUS_RESPONSE_EXTENSION__INIT;
-    extension.quota_revision = revision;
-    if (revision != 0) protobuf_pack(&extension.base, response);
+    extension.quota_revision = fields.quota_revision;
+    extension.has_archive = fields.has_archive;
+    if (fields.quota_revision != 0 || fields.has_archive) protobuf_pack(&extension.base, response);
 }
 
-uint64_t backup_quota_revision_decode(struct bytes response)
+struct backup_response backup_response_decode(struct bytes response)
 {
     struct arena arena = {0};
     ProtobufCMessage *unpacked;
-    uint64_t revision = 0;
+    struct backup_response fields = {0};
     if (protobuf_unpack(&coracle__auth_status_response_extension__descriptor, response, PROTOBUF_MEMORY_BYTES_MAX,
                         &arena, &unpacked, NULL) == PROTOBUF_OK) {
-        revision = ((const Coracle__AuthStatusResponseExtension *)unpacked)->quota_revision;
+        const Coracle__AuthStatusResponseExtension *extension = (const Coracle__AuthStatusResponseExtension *)unpacked;
+        fields = (struct backup_response){extension->quota_revision, extension->has_archive != 0};
     }
     arena_free(&arena);
-    return revision;
+    return fields;
+}
+
+bool backup_registry_has_archive(const struct backup_registry *registry, const char *target)
+{
+    const struct archive_record *record = backup_registry_find(registry, bytes_of_string(target));
+    return record != NULL && record->size_bytes > 0;
 }

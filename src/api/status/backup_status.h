@@ -66,10 +66,20 @@ void backup_report_encode(const struct backup_report *report, struct buffer *req
  */
 enum error backup_report_decode(struct bytes request, struct backup_report *out);
 
-/* An AuthStatusResponse carries prefix_quotas.revision, so that an archiver notices changes of quotas. A revision of 0
-   adds no bytes. Decoding returns 0 if the response has none, as with etcd, or if it is malformed. */
-void backup_quota_revision_encode(uint64_t revision, struct buffer *response);
-uint64_t backup_quota_revision_decode(struct bytes response);
+/* What an AuthStatusResponse tells an archiver in addition to etcd's fields. */
+struct backup_response {
+    uint64_t quota_revision; /* prefix_quotas.revision, so that an archiver notices changes of quotas */
+    bool has_archive;        /* see backup_registry_has_archive; false unless the request had a report */
+};
+
+/* Appends the fields to an encoded AuthStatusResponse. Zeros add no bytes. */
+void backup_response_encode(struct backup_response fields, struct buffer *response);
+/* Returns zeros if the response has no such fields, as with etcd, or if it is malformed. */
+struct backup_response backup_response_decode(struct bytes response);
+
+/* Returns true if an archiver has reported files in `target`, and the record hasn't been forgotten since. A record alone
+   doesn't show that: each archiver creates one as soon as it starts. */
+bool backup_registry_has_archive(const struct backup_registry *registry, const char *target);
 
 /* Copies as much of a text as fits, with %XX for each byte that isn't printable ASCII. */
 void backup_report_escape(struct bytes text, char out[static BACKUP_TARGET_BYTES]);

@@ -33,9 +33,14 @@ struct archive_cache {
     struct buffer stray_numbers; /* the numbers (u64 each) of stray changes-N objects, whose N is above last_number */
 };
 
+bool archive_is_in_bucket(const char *location)
+{
+    return strncmp(location, "s3://", 5) == 0;
+}
+
 bool archive_exists_at(const char *location)
 {
-    bool found = strncmp(location, "s3://", 5) == 0;
+    bool found = archive_is_in_bucket(location);
     DIR *directory = opendir(location);
     if (directory == NULL) return found;
     for (const struct dirent *entry; !found && (entry = readdir(directory)) != NULL;) {

@@ -69,6 +69,7 @@ static inline bool archive_lacks_id_marker(const struct archive *archive)
     return archive->id_marker == ID_MARKER_MISSING || archive->id_marker == ID_MARKER_CORRUPT;
 }
 
+bool archive_is_in_bucket(const char *location);
 /* Returns true if `location` is an S3 URL, or a directory that contains archive objects. */
 bool archive_exists_at(const char *location);
 

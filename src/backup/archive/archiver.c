@@ -21,6 +21,66 @@
 /* If no archiver ran for longer than this, the gap in the timestamps can't be distinguished from a forward step of the
    clock. */
 #define DOWNTIME_MS_MAX 300000u
+/* How long an archiver without a key waits for the cluster's record, which may show that the archive isn't a new one. */
+#define RECORD_WAIT_MS 5000u
+
+/* ---- an empty target ---- */
+
+static void track_target_past(struct archiver *archiver, const struct feed_status *feed)
+{
+    if (feed->target_record == TARGET_RECORD_HAS_ARCHIVE) {
+        archiver->target_past = PAST_ARCHIVE_RECORDED;
+    } else if (archiver->target_past == PAST_ARCHIVE_RECORDED) {
+        archiver->target_past = PAST_UNKNOWN; /* the operator has run `coracle archive forget` */
+    } else if (archiver->archive->newest.number != 0) {
+        archiver->target_past = PAST_ARCHIVE_SEEN;
+    }
+}
+
+static void await_archive(struct archiver *archiver)
+{
+    char *text = archiver->archive->text, remedy[BACKUP_TARGET_BYTES + 32] = "restart the archiver";
+    if (archiver->target_past == PAST_ARCHIVE_RECORDED)
+        snprintf(remedy, sizeof remedy, "run `coracle archive forget %s`", archiver->options->recorded_name);
+    snprintf(text, ERROR_TEXT_BYTES,
+             "the target had an archive, but is empty or missing; mount it, or put the files back. To start a new "
+             "archive there, %s",
+             remedy);
+
+    archiver->status.awaits_archive = true;
+    archiver->status.size_bytes = 0; /* or the next report would bring back a record that the operator has removed */
+    archiver_clear_safe_point(archiver, BACKUP_REPORT_UNRESTORABLE);
+    archiver_record_target_failure(archiver, "waiting for the archive", ERR_IO);
+}
+
+/* Returns true if a new archive may begin in the target, which is empty or missing. Otherwise the archiver waits, or
+   has failed. */
+static bool may_begin_archive(struct archiver *archiver, const struct feed_status *feed)
+{
+    const struct archiver_options *options = archiver->options;
+    if (archiver->target_past != PAST_UNKNOWN) {
+        await_archive(archiver);
+        return false;
+    }
+
+    bool has_record = feed->target_record != TARGET_RECORD_UNKNOWN;
+    if (options->needs_key && (has_record || archiver->uptime_ms >= RECORD_WAIT_MS)) {
+        archiver_fail(archiver,
+                      "%.200s has no archive yet, and a new archive in S3 needs a key. Create one with `(umask 077; "
+                      "openssl rand -hex 32 >archive.key)`, keep a copy elsewhere, and pass --key-file=archive.key. To "
+                      "let everyone who can read the bucket read all data, pass --no-encryption",
+                      options->location);
+        return false;
+    }
+    if (!has_record) return false;
+
+    struct archive *archive = archiver->archive;
+    if (target_lacks_directory(archive->target) && target_create_directory(archive->target, archive->text) != ERR_OK) {
+        archiver_fail(archiver, "%s", archive->text);
+        return false;
+    }
+    return true;
+}
 
 /* ---- opening and verifying ---- */
 
@@ -124,27 +184,44 @@ static bool takes_over_at_once(const struct archiver *archiver)
            !(is_clock_behind_head(archiver) || is_clock_far_after_head(archiver));
 }
 
-static void step_opening(struct archiver *archiver)
+/* Returns true if the target has an archive, or may get a new one. */
+static bool scan_target(struct archiver *archiver, const struct feed_status *feed)
+{
+    /* Without the cluster's record, another scan of an empty target would decide nothing. */
+    if (archiver->has_found_empty_target && feed->target_record == TARGET_RECORD_UNKNOWN)
+        return may_begin_archive(archiver, feed);
+
+    struct archive *archive = archiver->archive;
+    enum error error = archive_scan(archive);
+    if (error == ERR_CORRUPT_FILE) error = ERR_CONFIG;
+    if (error != ERR_OK) archive->newest.number = 0;
+    archiver->has_found_empty_target =
+        error == ERR_OK ? archive->newest.number == 0 : target_lacks_directory(archive->target);
+    if (archiver->has_found_empty_target) return may_begin_archive(archiver, feed) && error == ERR_OK;
+
+    if (archiver->generation == 0 && archiver_error_is_permanent(error)) {
+        archiver_fail(archiver, "%s", archive->text);
+    } else if (error != ERR_OK) {
+        archiver_record_target_failure(archiver, "the archive can't be read", error);
+    }
+    return error == ERR_OK;
+}
+
+static void step_opening(struct archiver *archiver, const struct feed_status *feed)
 {
     struct archive *archive = archiver->archive;
     const struct change_header before = archiver->verified;
     const struct retention *retention = &archiver->options->retention;
     uint64_t started_ms = archiver->now.monotonic_ms;
-    archiver->intact_backup = archiver->broken_backup = archiver->boundary = 0;
+    archiver->intact_backup = archiver->broken_backup = archiver->own_backup.first_file = archiver->boundary = 0;
     archiver->has_backup = archiver->may_expire = false;
     archiver_clear_safe_point(archiver, BACKUP_REPORT_VERIFYING);
 
-    enum error error = archive_scan(archive);
-    if (error == ERR_CORRUPT_FILE) error = ERR_CONFIG;
-    if (error != ERR_OK) {
-        archive->newest.number = 0;
-        if (archiver->generation == 0 && archiver_error_is_permanent(error)) {
-            archiver_fail(archiver, "%s", archive->text);
-        } else {
-            archiver_record_target_failure(archiver, "the archive can't be read", error);
-        }
-        return;
-    }
+    if (!scan_target(archiver, feed)) return;
+    if (archiver->status.awaits_archive && archive->newest.number != 0)
+        logger_info(archiver->logger, "the archive is back", "target=%s", archiver->options->location);
+    archiver->status.awaits_archive = false;
+
     if (retention->released_timeline >= MAX(MAX(archive->newest.timeline, 1), archiver->options->new_timeline) &&
         archiver->generation == 0) {
         archiver_fail(archiver,
@@ -393,6 +470,13 @@ static bool add_backup_to_catalog(struct archiver *archiver, const struct change
     return true;
 }
 
+static void append_users_span(const struct archiver *archiver, struct users_span span, struct buffer *records)
+{
+    span.from_ms = (uint64_t)MAX((int64_t)span.from_ms + archiver->clock_offset_ms, 0);
+    span.until_ms = (uint64_t)MAX((int64_t)span.until_ms + archiver->clock_offset_ms, 0);
+    change_append_users(records, span);
+}
+
 static void build_change_file(struct archiver *archiver)
 {
     const struct archive *archive = archiver->archive;
@@ -437,6 +521,9 @@ static void build_change_file(struct archiver *archiver)
     archiver->write.lists_backup = add_backup_to_catalog(archiver, head, &catalog);
     archiver->write.built_ms = now_ms;
     archiver->write.built_uptime_ms = archiver->uptime_ms;
+
+    append_users_span(archiver, feed.previous_users, &records);
+    append_users_span(archiver, feed.users, &records);
 
     /* Without a nonce, two archivers could build identical files, and each would conclude that it had won the race to
        create the file. */
@@ -563,6 +650,8 @@ static void write_change_file(struct archiver *archiver)
     if (archiver->write.lists_backup) {
         archiver->intact_backup = archiver->backup_slot.job.backup.first_file;
         archiver->has_backup = false;
+        archiver->own_backup.first_file = archiver->intact_backup;
+        archiver->own_backup.started_ms = archiver->backup_slot.started_ms;
     }
     archiver_mark_verified(archiver);
     record_written_file(archiver);
@@ -607,15 +696,22 @@ const struct archiver_status *archiver_step(struct archiver *archiver)
     archiver_reap_jobs(archiver);
     /* Before the writing archiver stops, it must find out whether its last change file was stored. */
     bool has_work = archiver_state_writes(status->state) || (status->is_writer && status->state != ARCHIVER_DIVERGED);
-    if (archiver->is_stopping && !has_work && !archiver_state_is_final(status->state))
+    if (archiver->is_stopping && (!has_work || status->awaits_archive) && !archiver_state_is_final(status->state))
         archiver_state_change(&status->state, ARCHIVER_STOPPED);
 
     struct feed_status feed = archiver->port->read_feed(archiver->port, NULL);
     archiver_record_poll(archiver, &feed, archiver->options->interval_ms / 2);
+    track_target_past(archiver, &feed);
+
+    /* A directory that has vanished is treated like an empty one. */
+    bool is_open = status->state != ARCHIVER_OPENING && !archiver_state_is_final(status->state);
+    if (is_open && archiver->retry.error != ERR_OK && target_lacks_directory(archiver->archive->target))
+        archiver_reopen(archiver);
+
     if (archiver->now.monotonic_ms >= archiver->retry.at_ms) {
         switch (status->state) {
         case ARCHIVER_OPENING:
-            step_opening(archiver);
+            step_opening(archiver, &feed);
             break;
         case ARCHIVER_VERIFYING:
         case ARCHIVER_TAKING_OVER:

@@ -13,9 +13,13 @@
  *   3. Since the last OPENING, a base backup of the same chain and every later change file have been read, and the
  *      periodic audits and scrubs (jobs.h) have found nothing missing or corrupt.
  *   4. Its age is known: one of this archiver's own polls has found the cluster at that revision or a lower one.
+ *   5. No change of the users that the archiver knows of is missing from the base backups (restored_users.h).
  *
  * The archiver never writes to an archive that it hasn't verified. It pins the target, rereads the previous change
  * file, and only then creates the next one.
+ *
+ * An empty target may be a share that isn't mounted. So the archiver begins no archive there if the cluster has a
+ * record of one, or if it has seen one itself. It waits until the archive is back, or the operator removes the record.
  *
  * An archive belongs to the cluster of its newest timeline. An archiver of any other cluster fails, unless
  * options.new_timeline names the next timeline and no archiver is writing the current one. The option takes a timeline

@@ -52,6 +52,10 @@ struct archiver {
     struct retry reopen_retry;
     uint32_t reopen_count; /* rescans of the target since a change file was last read back */
 
+    /* What is known about the target's past; see may_begin_archive. */
+    enum { PAST_UNKNOWN, PAST_ARCHIVE_SEEN, PAST_ARCHIVE_RECORDED } target_past;
+    bool has_found_empty_target; /* by the last scan */
+
     struct archiver_clocks now;
     int64_t clock_offset_ms; /* wall time minus monotonic time; the change feed uses it for timestamps */
     bool has_clock_step;     /* the wall clock was stepped, so the current chain of change files must end */
@@ -73,6 +77,10 @@ struct archiver {
     /* The base backup that the maintenance job last found restorable, and the one that it last found broken. Each is
        identified by its first_file; 0 for none. */
     uint64_t intact_backup, broken_backup;
+    /* The last base backup that this archiver has added to the catalog. */
+    struct {
+        uint64_t first_file, started_ms;
+    } own_backup;
 
     /* Used while the archiver doesn't write. */
     uint64_t due_since_ms;

@@ -145,7 +145,7 @@ void archiver_record_target_success(struct archiver *archiver)
 
 bool archive_position_covers(const struct archive_position *position, uint64_t revision, uint64_t users)
 {
-    return position->revision >= revision && (position->users == users || users == 0);
+    return position->revision >= revision && position->users >= users;
 }
 
 void archiver_record_poll(struct archiver *archiver, const struct feed_status *feed, uint64_t spacing_ms)
@@ -199,12 +199,21 @@ void archiver_update_safe_point(struct archiver *archiver, const struct feed_sta
     uint64_t trusted_until_ms =
         archiver->read_back_ms + archiver_intervals_ms(archiver, READ_BACK_INTERVALS + ARCHIVER_STANDBY_INTERVALS);
     if (is_current) safe_ms = MAX(safe_ms, (int64_t)MIN(feed->cluster.monotonic_ms, trusted_until_ms));
+
+    /* After a change of the users, only the time up to the last base backup can be restored, until there is a new one. */
+    uint64_t safe_revision = verified->position.revision;
+    if (backup->users != verified->position.users) {
+        bool is_own = backup->first_file == archiver->own_backup.first_file;
+        safe_ms = is_own ? MIN(safe_ms, (int64_t)archiver->own_backup.started_ms) : 0;
+        safe_revision = backup->revision;
+        if (status->safety == BACKUP_REPORT_SAFE && safe_revision < status->safe_revision) return;
+    }
     if (safe_ms == 0) return;
 
     if (status->safe_timeline != verified->timeline || safe_ms > status->safe_monotonic_ms)
         status->safe_monotonic_ms = safe_ms;
     status->safety = BACKUP_REPORT_SAFE;
-    status->safe_revision = verified->position.revision;
+    status->safe_revision = safe_revision;
     status->safe_timeline = verified->timeline;
     status->backup_ms = backup->finished_ms;
 }

@@ -31,8 +31,8 @@ void archiver_reset_retry(struct retry *retry);
    urgent then, because no revision is reported as restorable until the job has audited the archive. */
 void archiver_record_target_success(struct archiver *archiver);
 
-/* Returns true if `position` is at or after `revision`, and its version of the users and roles equals `users`. If
-   `users` is 0 (unknown), only the revision is compared. */
+/* Returns true if `position` is at or after `revision`, and likewise for the version of the users and roles, which
+   is 0 if it is unknown. An archiver of an etcd may know an older version than another one for a minute. */
 bool archive_position_covers(const struct archive_position *position, uint64_t revision, uint64_t users);
 
 /* Remembers the result of the latest poll, which is a periodic read of the cluster's revision. If the poll found a

@@ -17,7 +17,9 @@
 struct archive_job;
 
 struct archiver_options {
-    const char *location; /* the target's path or URL, for messages */
+    const char *location;                    /* the target's path or URL, for messages */
+    char recorded_name[BACKUP_TARGET_BYTES]; /* the target's name in the cluster's records (backup_target_name) */
+    bool needs_key; /* a new archive must be encrypted, but there is no key; an existing one may go on */
     struct retention retention;
     uint64_t copy_interval_ms;
     uint64_t interval_ms; /* from 1 s to ARCHIVE_INTERVAL_MS_MAX */
@@ -66,6 +68,7 @@ struct archiver_status {
     enum archiver_state state;
     enum backup_report_kind safety; /* VERIFYING, SAFE or UNRESTORABLE */
     bool is_writer;
+    bool awaits_archive; /* the target is empty, although it has held an archive */
 
     /* The safe point: the newest revision that is known to be restorable, and its timeline (layout.h). Both are 0 if
        there is none. After a gap in the archive, they keep their old values until the next base backup is complete. */

@@ -43,7 +43,6 @@ struct archiver_service {
     struct feed_client *feed_client;
     struct archiver *archiver;
     struct job_thread jobs[JOB_MAINTENANCE + 1];
-    char target_name[BACKUP_TARGET_BYTES];
 
     atomic_bool must_stop, has_ended;
     pthread_mutex_t status_lock;
@@ -230,7 +229,7 @@ static struct backup_report build_backup_report(const struct archiver_service *s
         .size_bytes = coarse_archive_bytes(status),
         .error_count = status->error_count,
     };
-    memcpy(report.target, service->target_name, sizeof report.target);
+    memcpy(report.target, service->options->archiver.recorded_name, sizeof report.target);
     snprintf(report.problem, sizeof report.problem, "%.*s", (int)sizeof report.problem - 1, status->problem);
     return report;
 }
@@ -255,7 +254,10 @@ static void write_archive_metrics(struct archiver_service *service, const struct
          (double)status->backup_ms / 1000},
         {"size_bytes", "Total size of the archive's files, rounded up to whole MiB.",
          (double)coarse_archive_bytes(status)},
-        {"writing", "1 if this archiver is the writer, 0 if it is a standby.", status->is_writer},
+        {"writing", "1 if this archiver is the writer, 0 if it is a standby.",
+         status->is_writer && !status->awaits_archive},
+        {"target_empty", "1 while the archiver waits, because the target had an archive, but is empty or missing.",
+         status->awaits_archive},
         {"errors_total", "Failed requests to the cluster and to the archive's storage.", (double)status->error_count},
     };
     const char *path = service->options->metrics_file;
@@ -352,7 +354,7 @@ static void run_threads(struct archiver_service *service, struct archiver_outcom
 
 static bool open_targets(const struct archiver_service_options *options, struct archiver_targets *out, char *text)
 {
-    const struct target_options target = {.key_file = options->key_file, .writes = true};
+    const struct target_options target = {.key_file = options->key_file, .writes = true, .defers_creation = true};
     const char *location = options->archiver.location;
     *out = (struct archiver_targets){0};
     if (target_open(location, &target, &out->changes, text) == ERR_OK &&
@@ -384,7 +386,6 @@ void archiver_service_run(const struct archiver_service_options *options, struct
         .status_lock = PTHREAD_MUTEX_INITIALIZER,
         .status.safety = BACKUP_REPORT_VERIFYING,
     };
-    backup_target_name(options->archiver.location, service->target_name);
     if (service->session != NULL) service->backup_session = session_new(options->cluster, false, out->text);
 
     struct archiver_targets targets;

@@ -1,7 +1,7 @@
 /*
  * archiver_state.h - the archiver's states, and the transitions between them. The *head* is the newest change file.
  *
- *   OPENING      --> NEW_CHAIN      the target is empty
+ *   OPENING      --> NEW_CHAIN      the target is empty, and a new archive may begin there (archiver.h)
  *                --> TAKING_OVER    no other archiver seems to be writing, or this one has just started
  *                --> VERIFYING      otherwise
  *

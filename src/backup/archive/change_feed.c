@@ -124,6 +124,16 @@ void change_feed_end_poll(struct change_feed *feed, struct feed_poll poll, uint6
     if (has_waited && revision == position->revision) status->state = FEED_FOLLOWING;
 }
 
+void change_feed_note_users(struct change_feed *feed, uint64_t version, uint64_t asked_ms, uint64_t received_ms)
+{
+    struct feed_status *status = &feed->status;
+    if (version != status->users.version) {
+        status->previous_users = version > status->users.version ? status->users : (struct users_span){0};
+        status->users = (struct users_span){.version = version, .from_ms = received_ms};
+    }
+    status->users.until_ms = asked_ms;
+}
+
 /* ---- the watch ---- */
 
 /* Returns the failures at the feed's current position. Any progress makes older ones obsolete. */

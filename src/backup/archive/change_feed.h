@@ -54,6 +54,13 @@ struct feed_limits {
 /* Returns the limits for a process that may use this much memory. */
 struct feed_limits feed_limits_for_memory(uint64_t memory_bytes);
 
+/* What the cluster has recorded about the archiver's target (kv/backup_registry.h). */
+enum target_record {
+    TARGET_RECORD_UNKNOWN,    /* the cluster hasn't responded yet */
+    TARGET_RECORD_NO_ARCHIVE, /* also from an etcd, which keeps no records */
+    TARGET_RECORD_HAS_ARCHIVE,
+};
+
 struct feed_status {
     enum feed_state state;
     struct archive_position position; /* the position after the last record */
@@ -64,11 +71,14 @@ struct feed_status {
         uint64_t id, revision, users;
         uint64_t monotonic_ms; /* when the poll was sent */
     } cluster;
+    /* The last two versions of the users that were seen, in monotonic time. */
+    struct users_span previous_users, users;
     /* A lower bound for the revision at which the cluster's Raft log began; 0 if unknown. After FEED_COMPACTED, the
        caller computes it as the cluster's revision minus its log index. That is a lower bound because each log entry
        creates at most one revision. */
     uint64_t log_start_revision;
     bool awaits_log_start;
+    enum target_record target_record; /* set by the caller, from the last response to a report */
 };
 
 /* The revision whose events are arriving. */
@@ -124,6 +134,9 @@ struct feed_poll change_feed_begin_poll(struct change_feed *feed, uint64_t monot
 /* Processes the response to a poll. `users` is a version of the users and roles, or 0 if unknown. */
 void change_feed_end_poll(struct change_feed *feed, struct feed_poll poll, uint64_t cluster_id, uint64_t revision,
                           uint64_t users);
+
+/* Records that the cluster had this version of the users at some time between the two monotonic ones. */
+void change_feed_note_users(struct change_feed *feed, uint64_t version, uint64_t asked_ms, uint64_t received_ms);
 
 /* Returns the start revision for a new watch, and sets `has_fragments`. Requires `may_watch`. */
 uint64_t change_feed_begin_watch(struct change_feed *feed);

@@ -26,7 +26,7 @@
 
 const char change_file_unknown_format[] = "its format is too new for this version of Coracle; upgrade Coracle";
 
-enum { RECORD_TIMES = 1, RECORD_EVENT = 2, RECORD_LEASE = 3, RECORD_NONCE = 4 };
+enum { RECORD_TIMES = 1, RECORD_EVENT = 2, RECORD_LEASE = 3, RECORD_NONCE = 4, RECORD_USERS = 5 };
 
 /* Describes a u64 field of a struct, and its maximum valid value. The tables below list the fields in file order. Files
    written by release 0.4 have only the first NUMBER_COUNT_0_4 fields of each table. */
@@ -139,6 +139,17 @@ void change_append_lease(struct buffer *records, uint64_t id, uint64_t ttl_s)
     append_record_pair(records, RECORD_LEASE, id, ttl_s);
 }
 
+void change_append_users(struct buffer *records, struct users_span span)
+{
+    struct buffer fields = {0};
+    protobuf_append_number(&fields, 1, span.version);
+    protobuf_append_number(&fields, 2, span.from_ms);
+    protobuf_append_number(&fields, 3, span.until_ms);
+    protobuf_append_message_header(records, RECORD_USERS, fields.size);
+    buffer_append(records, fields.data, fields.size);
+    buffer_free(&fields);
+}
+
 void change_append_nonce(struct buffer *records, uint64_t nonce)
 {
     protobuf_append_number(records, RECORD_NONCE, nonce);
@@ -176,6 +187,18 @@ bool change_next_lease(struct reader *records, uint64_t *id, uint64_t *ttl_s)
         *id = protobuf_number_in(field.bytes, 1);
         *ttl_s = protobuf_number_in(field.bytes, 2);
         if (*id != 0 && *ttl_s > 0 && *ttl_s <= LEASE_TTL_S_MAX) return true;
+    }
+    return false;
+}
+
+bool change_next_users(struct reader *records, struct users_span *span)
+{
+    struct protobuf_field field;
+    while (next_change_record(records, &field)) {
+        if (field.tag != PROTOBUF_TAG(RECORD_USERS, PROTOBUF_BYTES)) continue;
+        *span = (struct users_span){protobuf_number_in(field.bytes, 1), protobuf_number_in(field.bytes, 2),
+                                    protobuf_number_in(field.bytes, 3)};
+        if (span->from_ms <= TIME_MS_MAX && span->until_ms <= TIME_MS_MAX) return true;
     }
     return false;
 }

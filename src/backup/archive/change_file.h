@@ -14,6 +14,7 @@
  *              2  an mvccpb.Event, as received from the watch
  *              3  a lease: {1: id, 2: granted TTL in seconds}
  *              4  a nonce, which readers ignore
+ *              5  a struct users_span: {1: version, 2: from, 3: until}. Files of releases up to 0.10 have none
  *     32   SHA-256 of all preceding bytes
  *
  * A file is valid if and only if its checksum matches, its fields are within their limits, and its events cover every
@@ -60,9 +61,23 @@ struct archive_position {
     uint64_t cluster_id;
     uint64_t revision;
     uint64_t digest; /* CRC-32C of the puts at `revision`, or of its deletions if it has no puts; 0 if unknown */
-    uint64_t users;  /* a version of the users, roles and prefix quotas; 0 if unknown */
+    uint64_t users;  /* the last archive_users_version that was seen; 0 if unknown */
     uint64_t complete_until_ms; /* every change from before this time has a revision of at most `revision` */
     uint64_t cutoff_ms;         /* revisions above `revision` were observed at or after this time */
+};
+
+/* Returns a number that grows with each change of the users, roles or prefix quotas. Turning authentication on doesn't
+   change the auth revision, so that flag counts, too. */
+static inline uint64_t archive_users_version(bool is_enabled, uint64_t auth_revision, uint64_t quota_revision)
+{
+    return 2 * (auth_revision + quota_revision) + is_enabled;
+}
+
+/* When an archiver has seen one archive_users_version. The cluster had reached it by from_ms, and had no later one before
+   until_ms. After a single request, until_ms is the earlier of the two. */
+struct users_span {
+    uint64_t version; /* 0 if none was seen */
+    uint64_t from_ms, until_ms;
 };
 
 struct change_header {
@@ -124,6 +139,7 @@ bool change_read_event(struct bytes event, struct archive_change *out);
 void change_append_times(struct buffer *records, uint64_t after_ms, uint64_t seen_ms);
 void change_append_event(struct buffer *records, struct bytes event);
 void change_append_lease(struct buffer *records, uint64_t id, uint64_t ttl_s);
+void change_append_users(struct buffer *records, struct users_span span);
 void change_append_nonce(struct buffer *records, uint64_t nonce);
 
 /*
@@ -150,9 +166,10 @@ const char *change_pack_decode(struct bytes pack, size_t bytes_max, struct buffe
 void archive_marker_encode(const struct archive_marker *marker, struct buffer *out);
 const char *archive_marker_decode(struct bytes data, struct archive_marker *out);
 
-/* These functions iterate over the changes or the leases of a decoded file. Each loop needs its own reader. Pass the
-   same `change` throughout a loop, since it carries the current timestamps. */
+/* These functions iterate over the changes, leases or users spans of a decoded file. Each loop needs its own reader.
+   Pass the same `change` throughout a loop, since it carries the current timestamps. */
 bool change_next(struct reader *records, struct archive_change *change);
 bool change_next_lease(struct reader *records, uint64_t *id, uint64_t *ttl_s);
+bool change_next_users(struct reader *records, struct users_span *span);
 
 #endif

@@ -5,6 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "backup/archive/users_query.h"
 #include "base/mem.h"
 #include "kv/lessor.h"
 #include "os/limits.h"
@@ -23,9 +24,7 @@
 #define TICK_INTERVAL (50 * TIME_NS_PER_MS)
 #define POLL_INTERVAL (500 * TIME_NS_PER_MS)
 #define REOPEN_PAUSE (100 * TIME_NS_PER_MS)
-/* How often the archiver sends its report. Coracle's response reveals changes to users and roles. etcd has no way to
-   tell of those without a write to its Raft log. */
-#define USERS_INTERVAL (2 * TIME_NS_PER_S)
+#define REPORT_INTERVAL (2 * TIME_NS_PER_S)
 #define STATUS_INTERVAL (60 * TIME_NS_PER_S)
 #define REQUEST_TIMEOUT (10 * TIME_NS_PER_S)
 /* How long a node may stay silent while a response is expected. The limit doubles after each timeout, and is reset by a
@@ -34,6 +33,7 @@
 #define SILENCE_LIMIT_MAX (64 * TIME_NS_PER_S)
 #define LEASE_REQUESTS_MAX 64u
 #define LEASE_WAIT_MS 100u
+#define USERS_WAIT_MS 200u
 /* The cache of known leases is cleared regularly, to bound its memory and because clients may reuse lease ids. */
 #define KNOWN_LEASES_MAX 100000u
 #define KNOWN_LEASES_TIME (600 * TIME_NS_PER_S)
@@ -54,9 +54,15 @@ struct feed_client {
     pthread_mutex_t lock;
     struct change_feed feed;
     bool was_reset;                /* the feed was reset, so the watch and the poll in flight are out of date */
-    struct buffer report;          /* the archiver's encoded status report, appended to each users_request */
+    struct buffer report;          /* the archiver's encoded status report, appended to each report_request */
     struct buffer leases_to_query; /* u64 ids */
     uint32_t lease_requests;       /* LeaseTimeToLive requests in flight */
+    bool reports_files;            /* the report's size isn't 0 */
+    time_ns report_at;
+    struct feed_poll sent_poll;
+    bool wants_poll; /* the next poll is due at once */
+    bool is_etcd;    /* the cluster doesn't know the method for reports */
+    enum target_record target_record;
     uint64_t error_count;
     uint64_t log_start_revision; /* see struct feed_status */
     bool has_queried_log_start;  /* log_start_request has completed since the feed was last reset */
@@ -65,12 +71,10 @@ struct feed_client {
     struct arena unpacked;      /* holds the last decoded response */
     struct store *known_leases; /* used as a set of lease ids */
     time_ns known_leases_until;
-    struct client_call *watch, *poll, *users_request, *status_request, *log_start_request;
-    time_ns watch_at, poll_at, users_at, status_at; /* earliest time of the next request */
-    struct feed_poll sent_poll;
-    uint64_t users;
-    bool has_queried_users; /* a users_request has completed */
-    bool is_etcd;           /* the cluster doesn't know the method for reports */
+    struct client_call *watch, *poll, *report_request, *status_request, *log_start_request;
+    time_ns watch_at, poll_at, status_at; /* earliest time of the next request */
+    struct users_query users_query;
+    bool poll_awaits_users; /* sent_poll has begun, and is sent once users_query has ended */
     bool is_at_leader;
     bool watch_is_over; /* further messages of the watch are ignored */
     bool watch_has_responded;
@@ -139,6 +143,14 @@ static const void *feed_client_unpack(struct feed_client *feed_client, enum clie
 
 /* ---- the poll ---- */
 
+static void end_poll(struct feed_client *feed_client, uint64_t cluster_id, uint64_t revision)
+{
+    const struct users_reading *users = &feed_client->users_query.reading;
+    if (users->version != 0 && users->cluster_id != cluster_id) users_query_forget(&feed_client->users_query);
+    change_feed_note_users(&feed_client->feed, users->version, users->asked_ms, users->received_ms);
+    change_feed_end_poll(&feed_client->feed, feed_client->sent_poll, cluster_id, revision, users->version);
+}
+
 static void feed_client_poll_message(void *user, struct bytes message)
 {
     struct feed_client *feed_client = user;
@@ -149,9 +161,8 @@ static void feed_client_poll_message(void *user, struct bytes message)
     if (revision == 0 || revision > ARCHIVE_REVISION_MAX) {
         feed_client_log_failure(feed_client, "the cluster can't be read",
                                 bytes_of_string("the response has an invalid revision"));
-    } else if (!feed_client->was_reset && feed_client->has_queried_users) {
-        change_feed_end_poll(&feed_client->feed, feed_client->sent_poll, response->header->cluster_id, revision,
-                             feed_client->users);
+    } else if (!feed_client->was_reset) {
+        end_poll(feed_client, response->header->cluster_id, revision);
     }
     if (feed_client->feed.goal_revision == 0) {
         feed_client->waits_since = 0;
@@ -173,17 +184,31 @@ static void feed_client_poll_closed(void *user, const struct client_outcome *out
     pthread_mutex_unlock(&feed_client->lock);
 }
 
-static void send_poll(struct feed_client *feed_client, time_ns now)
+/* A poll first asks for the version of the users, so that its result covers all changes of them before its time, too. */
+static void begin_poll(struct feed_client *feed_client, time_ns now)
+{
+    feed_client->poll_at = now + POLL_INTERVAL;
+    feed_client->wants_poll = false;
+    feed_client->poll_awaits_users = true;
+    feed_client->sent_poll = change_feed_begin_poll(&feed_client->feed, feed_client_monotonic_ms());
+    users_query_start(&feed_client->users_query, feed_client->is_etcd);
+    if (feed_client->waits_since == 0) feed_client->waits_since = now;
+}
+
+static bool is_polling(const struct feed_client *feed_client)
+{
+    return feed_client->poll_awaits_users || feed_client->poll != NULL;
+}
+
+static void send_poll(struct feed_client *feed_client)
 {
     static const struct client_handler handler = {.message = feed_client_poll_message,
                                                   .closed = feed_client_poll_closed};
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = proto_binary(bytes_of_string("any"));
     request.count_only = true;
-    feed_client->poll_at = now + POLL_INTERVAL;
-    feed_client->sent_poll = change_feed_begin_poll(&feed_client->feed, feed_client_monotonic_ms());
+    feed_client->poll_awaits_users = false;
     feed_client->poll = feed_client_send(feed_client, ETCD_RANGE, &request.base, &handler);
-    if (feed_client->waits_since == 0) feed_client->waits_since = now;
 }
 
 /* ---- choosing an endpoint ---- */
@@ -261,41 +286,45 @@ static void request_log_start(struct feed_client *feed_client)
     feed_client->log_start_request = feed_client_send(feed_client, ETCD_STATUS, &request.base, &handler);
 }
 
-/* ---- users and leases ---- */
+/* ---- the report ---- */
 
-static void feed_client_users_message(void *user, struct bytes message)
+static void feed_client_report_message(void *user, struct bytes message)
 {
     struct feed_client *feed_client = user;
-    const Etcdserverpb__AuthStatusResponse *response = feed_client_unpack(feed_client, ETCD_BACKUP_REPORT, message);
-    /* Turning authentication on doesn't change the auth revision, so combine the revision with the `enabled`
-       flag. */
-    feed_client->users = response != NULL ? 2 * response->authrevision + (response->enabled != 0) : 0;
-
-    /* Like users, prefix quotas are only in base backups. Both revisions only grow, so their sum shows any change. */
-    if (response != NULL) feed_client->users += 2 * backup_quota_revision_decode(message);
+    bool has_archive = backup_response_decode(message).has_archive;
+    pthread_mutex_lock(&feed_client->lock);
+    feed_client->target_record = has_archive ? TARGET_RECORD_HAS_ARCHIVE : TARGET_RECORD_NO_ARCHIVE;
+    pthread_mutex_unlock(&feed_client->lock);
 }
 
-static void feed_client_users_closed(void *user, const struct client_outcome *outcome)
+static void feed_client_report_closed(void *user, const struct client_outcome *outcome)
 {
     struct feed_client *feed_client = user;
     pthread_mutex_lock(&feed_client->lock);
-    feed_client->users_request = NULL;
-    if (!feed_client->has_queried_users) feed_client->poll_at = 0;
-    feed_client->has_queried_users = true;
+    feed_client->report_request = NULL;
     if (outcome->error == ERR_OK || outcome->error == ERR_UNSUPPORTED) feed_client->is_etcd = outcome->error != ERR_OK;
     if (outcome->error == ERR_DENIED)
         feed_client_log_failure(feed_client, "can't detect changes of users and roles", outcome->text);
+
+    /* If reports never reach the cluster, it has no record. */
+    bool takes_no_reports = outcome->error == ERR_UNSUPPORTED || outcome->error == ERR_DENIED;
+    if (takes_no_reports && feed_client->target_record == TARGET_RECORD_UNKNOWN)
+        feed_client->target_record = TARGET_RECORD_NO_ARCHIVE;
+    if (feed_client->target_record == TARGET_RECORD_UNKNOWN)
+        feed_client_log_failure(feed_client, "the cluster's record of the archive can't be read", outcome->text);
     pthread_mutex_unlock(&feed_client->lock);
 }
 
 static void send_report(struct feed_client *feed_client, time_ns now)
 {
-    static const struct client_handler handler = {.message = feed_client_users_message,
-                                                  .closed = feed_client_users_closed};
+    static const struct client_handler handler = {.message = feed_client_report_message,
+                                                  .closed = feed_client_report_closed};
     Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
-    feed_client->users_at = now + USERS_INTERVAL;
-    feed_client->users_request = feed_client_send(feed_client, ETCD_BACKUP_REPORT, &request.base, &handler);
+    feed_client->report_at = now + REPORT_INTERVAL;
+    feed_client->report_request = feed_client_send(feed_client, ETCD_BACKUP_REPORT, &request.base, &handler);
 }
+
+/* ---- leases ---- */
 
 static void feed_client_lease_message(void *user, struct bytes message)
 {
@@ -383,7 +412,7 @@ static void feed_client_watch_message(void *user, struct bytes message)
     struct feed_client *feed_client = user;
     pthread_mutex_lock(&feed_client->lock);
     if (!feed_client->was_reset && !feed_client->watch_is_over) handle_watch_message(feed_client, message);
-    bool awaits_response = feed_client->poll != NULL || feed_client->feed.goal_revision != 0;
+    bool awaits_response = is_polling(feed_client) || feed_client->feed.goal_revision != 0;
     feed_client->waits_since = awaits_response ? session_now(feed_client->session) : 0;
     pthread_mutex_unlock(&feed_client->lock);
 }
@@ -453,6 +482,10 @@ static void feed_client_close_watch(struct feed_client *feed_client)
     cancel_call(&feed_client->log_start_request);
     change_feed_end_watch(&feed_client->feed);
     if (feed_client->was_reset) feed_client->known_leases_until = 0;
+    /* Another archiver may have seen a newer version. */
+    if (feed_client->was_reset && feed_client->feed.status.position.users > feed_client->users_query.reading.version)
+        users_query_forget(&feed_client->users_query);
+    feed_client->poll_awaits_users = false;
     feed_client->was_reset = feed_client->watch_is_over = feed_client->watch_has_responded = false;
     feed_client->waits_since = feed_client->watch_paused_since = 0;
     feed_client->poll_at = feed_client->watch_at;
@@ -483,15 +516,18 @@ static time_ns feed_client_tick(void *user)
         if (feed_client->silence_limit < SILENCE_LIMIT_MAX) feed_client->silence_limit *= 2;
         if (is_catching_up(feed_client) && !feed_client->was_reset) handle_stalled_backlog(feed_client);
         client_next_endpoint(feed_client->client);
-        cancel_call(&feed_client->users_request);
+        cancel_call(&feed_client->report_request);
+        users_query_cancel(&feed_client->users_query);
         feed_client->watch_is_over = true;
     }
     avoid_leader(feed_client, now);
     bool has_ended = feed_client->feed.may_watch && feed_state_has_ended(feed_client->feed.status.state);
     if (feed_client->was_reset || feed_client->watch_is_over || has_ended) feed_client_close_watch(feed_client);
 
-    if (feed_client->users_request == NULL && now >= feed_client->users_at) send_report(feed_client, now);
-    if (feed_client->poll == NULL && now >= feed_client->poll_at) send_poll(feed_client, now);
+    if (feed_client->report_request == NULL && now >= feed_client->report_at) send_report(feed_client, now);
+    if (!is_polling(feed_client) && (now >= feed_client->poll_at || feed_client->wants_poll))
+        begin_poll(feed_client, now);
+    if (feed_client->poll_awaits_users && !users_query_is_running(&feed_client->users_query)) send_poll(feed_client);
     if (feed_client->feed.may_watch && feed_client->watch == NULL && !is_backlogged(feed_client))
         feed_client_open_watch(feed_client);
     if (feed_client->log_start_request == NULL && awaits_log_start(feed_client)) request_log_start(feed_client);
@@ -517,6 +553,8 @@ struct feed_client *feed_client_new(struct session *session, struct logger *logg
         .known_leases = store_new(),
         .silence_limit = SILENCE_LIMIT_MIN,
     };
+    feed_client->users_query =
+        (struct users_query){.client = feed_client->client, .read_clock_ms = feed_client_monotonic_ms};
     pthread_mutex_init(&feed_client->lock, NULL);
     session_set_background_work(session, feed_client_tick, feed_client);
     return feed_client;
@@ -553,18 +591,42 @@ void feed_client_set_clock_offset(struct feed_client *feed_client, int64_t offse
     pthread_mutex_unlock(&feed_client->lock);
 }
 
+static void sleep_unlocked(struct feed_client *feed_client)
+{
+    pthread_mutex_unlock(&feed_client->lock);
+    usleep(1000);
+    pthread_mutex_lock(&feed_client->lock);
+}
+
+/* Updates the version of the users in `status` to one from after its changes. Otherwise the newest change file could have
+   a new secret, but not show that a user was deleted just before it was written. */
+static void refresh_users(struct feed_client *feed_client, struct feed_status *status)
+{
+    const struct feed_status *current = &feed_client->feed.status;
+    uint64_t taken_ms = feed_client_monotonic_ms();
+    for (uint32_t waited_ms = 0; waited_ms < USERS_WAIT_MS && current->users.until_ms <= taken_ms; waited_ms++) {
+        feed_client->wants_poll = feed_client->sent_poll.monotonic_ms <= taken_ms;
+        sleep_unlocked(feed_client);
+    }
+    if (current->state != FEED_FOLLOWING) return;
+
+    status->position.users = current->position.users;
+    status->previous_users = current->previous_users;
+    status->users = current->users;
+}
+
 struct feed_status feed_client_read(struct feed_client *feed_client, struct buffer *records)
 {
     pthread_mutex_lock(&feed_client->lock);
     for (uint32_t waited_ms = 0; records != NULL && waited_ms < LEASE_WAIT_MS; waited_ms++) {
         if (feed_client->lease_requests == 0 && feed_client->leases_to_query.size == 0) break;
-        pthread_mutex_unlock(&feed_client->lock);
-        usleep(1000);
-        pthread_mutex_lock(&feed_client->lock);
+        sleep_unlocked(feed_client);
     }
     struct feed_status status = change_feed_take(&feed_client->feed, records, feed_client_monotonic_ms());
+    if (records != NULL && records->size > 0 && !feed_client->is_etcd) refresh_users(feed_client, &status);
     status.log_start_revision = feed_client->log_start_revision;
     status.awaits_log_start = awaits_log_start(feed_client);
+    status.target_record = feed_client->target_record;
     pthread_mutex_unlock(&feed_client->lock);
     return status;
 }
@@ -582,6 +644,10 @@ void feed_client_report(struct feed_client *feed_client, const struct backup_rep
     pthread_mutex_lock(&feed_client->lock);
     buffer_clear(&feed_client->report);
     backup_report_encode(report, &feed_client->report);
+
+    /* The cluster's record protects an archive only once it has a size, so that news doesn't wait. */
+    if (report->size_bytes > 0 && !feed_client->reports_files) feed_client->report_at = 0;
+    feed_client->reports_files = report->size_bytes > 0;
     pthread_mutex_unlock(&feed_client->lock);
 }
 
@@ -590,9 +656,9 @@ void feed_client_report_now(struct feed_client *feed_client, const struct backup
     time_ns until = session_now(feed_client->session) + timeout;
     feed_client_reset(feed_client, FEED_IDLE, NULL);
     feed_client_report(feed_client, report);
-    cancel_call(&feed_client->users_request);
-    feed_client->users_at = 0;
-    while ((feed_client->users_at == 0 || feed_client->users_request != NULL) &&
+    cancel_call(&feed_client->report_request);
+    feed_client->report_at = 0;
+    while ((feed_client->report_at == 0 || feed_client->report_request != NULL) &&
            session_now(feed_client->session) < until && session_signal(feed_client->session) == 0) {
         session_wait(feed_client->session, session_now(feed_client->session) + TICK_INTERVAL);
     }

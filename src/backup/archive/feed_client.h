@@ -2,8 +2,8 @@
  * feed_client.h - supplies a change feed (change_feed.h) from a real cluster.
  *
  * The client watches all keys, sends two polls (linearizable reads) per second, and queries the TTLs of leases. It
- * switches to another endpoint if a node stops responding. Apart from its login, it sends nothing that enters etcd's
- * Raft log.
+ * switches to another endpoint if a node stops responding. Apart from its login and a rare query about users
+ * (users_query.h), it sends nothing that enters etcd's Raft log.
  *
  * It runs as background work of a client session (session.h), so it makes progress only while that session waits. Any
  * thread may call its functions, except feed_client_new, feed_client_free and feed_client_report_now, which belong to
@@ -33,7 +33,7 @@ void feed_client_reset(struct feed_client *feed_client, enum feed_mode mode, con
 void feed_client_set_clock_offset(struct feed_client *feed_client, int64_t offset_ms);
 
 /* Returns the feed's status, as change_feed_take does. If `records` isn't NULL, it must be empty, and the buffered
-   records are moved to it, after a short wait for the TTLs of their leases. */
+   records are moved to it, after a short wait for the TTLs of their leases and the version of the users. */
 struct feed_status feed_client_read(struct feed_client *feed_client, struct buffer *records);
 
 /* Returns how many requests to the cluster have failed. */

@@ -5,8 +5,10 @@
 #include <sys/param.h>
 
 #include "backup/archive/base_backup.h"
+#include "backup/archive/restored_users.h"
 #include "backup/etcd_import/etcd_data.h"
 #include "backup/timestamp.h"
+#include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "kv/kv_snapshot.h"
@@ -31,9 +33,8 @@ struct archive_state {
     struct store *archived_ttls;
     struct store *later_leases; /* those that aren't in the base backup, but that a replayed change refers to */
     struct buffer dedup;        /* the payload of SNAPSHOT_CHUNK_DEDUP */
-    struct buffer others; /* the snapshot chunks between the leases and the keys, each as u8 type, u32 size, payload */
-    bool lacks_users;
-    bool has_old_users;           /* users, roles or quotas changed after the base backup */
+    struct buffer scrub;        /* the payload of KV_CHUNK_CONTENT_SCRUB */
+    struct restored_users users;
     uint64_t guessed_lease_count; /* leases that have keys, and whose TTL is unknown */
     uint64_t complete_until_ms;   /* the store has all changes from before this time */
     struct arena response;        /* holds the last range response */
@@ -57,7 +58,10 @@ struct replay {
     uint64_t revision;
     uint64_t next_ms; /* when the first unapplied change was observed; 0 if unknown */
     enum replay_end end;
-    bool has_skipped_backup; /* a newer base backup is corrupt or missing */
+    const struct base_backup *backup; /* the one from which the replay has started */
+    uint64_t file;                    /* the last change file that was replayed; 0 if there is none */
+    uint64_t after_ms, seen_ms;       /* `revision` was committed between these times, if it was replayed */
+    bool has_skipped_backup;          /* a newer base backup is corrupt or missing */
 };
 
 /* ---- loading the base backup ---- */
@@ -80,11 +84,10 @@ static bool load_base_backup_chunk(void *user, const struct snapshot_header *hea
         return store_loader_feed(state->loader, chunk->payload) == ERR_OK;
     case KV_CHUNK_USERS:
     case KV_CHUNK_PREFIX_QUOTAS:
+        restored_users_load_chunk(&state->users, chunk);
+        return true;
     case KV_CHUNK_CONTENT_SCRUB:
-        state->lacks_users |= chunk->type == KV_CHUNK_USERS && chunk->payload.size == 0;
-        buffer_append_byte(&state->others, chunk->type);
-        buffer_append_u32(&state->others, (uint32_t)chunk->payload.size);
-        buffer_append(&state->others, chunk->payload.data, chunk->payload.size);
+        buffer_set(&state->scrub, chunk->payload);
         return true;
     case SNAPSHOT_CHUNK_END: {
         struct store_loader *loader = state->loader;
@@ -104,7 +107,8 @@ void archive_state_free(struct archive_state *state)
     store_free(state->archived_ttls);
     store_free(state->later_leases);
     buffer_free(&state->dedup);
-    buffer_free(&state->others);
+    buffer_free(&state->scrub);
+    restored_users_free(&state->users);
     arena_free(&state->response);
     mem_free(state);
 }
@@ -151,6 +155,8 @@ static bool replay_change_file(struct replay *replay)
     while (more && change.revision <= replay->revision) more = change_next(&reader, &change);
     while (fits && more && change.revision <= replay->revision_max && change.seen_ms < replay->before_ms) {
         replay->revision++;
+        replay->after_ms = change.after_ms;
+        replay->seen_ms = change.seen_ms;
         store_begin(store);
         for (; fits && more && change.revision == replay->revision; more = change_next(&reader, &change)) {
             fits = replay_change(replay->state, &change);
@@ -249,9 +255,7 @@ static enum error replay_changes(struct replay *replay, const struct base_backup
             return archive_fail_object(archive, archive_object_of(OBJECT_CHANGES, number), problem);
         }
         replay->state->cluster_id = head->position.cluster_id;
-        if (replay->next_ms == 0 && head->position.cutoff_ms < replay->before_ms) {
-            replay->state->has_old_users = backup->users != 0 && head->position.users != backup->users;
-        }
+        replay->file = number;
     }
     return ERR_OK;
 }
@@ -284,7 +288,8 @@ static enum error replay_from(struct replay *replay, const struct base_backup *b
     if (error != ERR_OK) return error;
 
     replay->revision = (uint64_t)store_current_revision(state->store);
-    replay->next_ms = 0;
+    replay->backup = backup;
+    replay->next_ms = replay->file = 0;
     if ((error = replay_changes(replay, backup)) != ERR_OK) return error;
 
     if (replay->revision == replay->revision_max) replay->end = REPLAY_REACHED;
@@ -326,83 +331,79 @@ static uint64_t chain_end_ms(const struct archive *archive, const struct base_ba
     return backup->chain == archive->newest.chain ? archive->newest.position.cutoff_ms : backup->until_ms;
 }
 
-/* Chooses the chain of change files that covers the requested time. Timestamps aren't ordered across chains: after a
-   clock step, two chains may cover the same time, and a later chain may have earlier times. So each chain is checked
-   separately. Returns false, with a message in `problem`, if several chains cover the requested time. */
-static bool choose_chain_by_time(struct replay *replay, struct buffer *problem)
+/* Returns true if the replay may start from this base backup, but from no later one of the same chain. */
+static bool is_best_of_chain(const struct replay *replay, size_t index)
 {
-    const struct archive *archive = replay->archive;
-    const struct base_backup *backups = archive->catalog.backups, *chosen = NULL, *nearest = NULL;
-    struct buffer others = {0};
-    for (size_t i = archive->catalog.count, tried_chain = 0; i > 0; i--) {
-        const struct base_backup *backup = &backups[i - 1];
-        if (backup->chain == tried_chain || !can_start_from_backup(replay, i - 1)) continue;
-        tried_chain = backup->chain;
-
-        uint64_t end_ms = chain_end_ms(archive, backup);
-        if (end_ms < replay->before_ms) {
-            if (nearest == NULL || end_ms > chain_end_ms(archive, nearest)) nearest = backup;
-        } else if (chosen == NULL) {
-            chosen = backup;
-        } else {
-            buffer_append_format(&others, ", and after revision %" PRIu64 " of timeline %" PRIu64, backup->revision,
-                                 backup->timeline);
-        }
+    const struct catalog *catalog = &replay->archive->catalog;
+    for (size_t i = index + 1; i < catalog->count && catalog->backups[i].chain == catalog->backups[index].chain; i++) {
+        if (can_start_from_backup(replay, i)) return false;
     }
-
-    bool is_ambiguous = others.size > 0;
-    if (is_ambiguous) {
-        buffer_append_format(
-            problem,
-            "that time is ambiguous, since the archiver's clock was stepped back: it is after revision %" PRIu64
-            " of timeline %" PRIu64 "%.*s. Choose a revision; `coracle history --archive` lists them\n",
-            chosen->revision, chosen->timeline, (int)others.size, (const char *)others.data);
-    }
-    buffer_free(&others);
-    if (chosen == NULL) chosen = nearest;
-    if (chosen == NULL || is_ambiguous) return !is_ambiguous;
-
-    replay->chain = chosen->chain;
-    if (chosen->ends_with_clock_step) {
-        char step[CALENDAR_TEXT_BYTES];
-        observer_warn(archive->observer,
-                      "the archiver's clock was stepped at %s. If it was wrong before the step, the restored state is "
-                      "from a different time; check the result, or choose a revision",
-                      format_time_ms(chosen->until_ms, step));
-        return true;
-    }
-    for (const struct base_backup *earlier = backups; earlier->chain != chosen->chain; earlier++) {
-        if (earlier->until_ms <= replay->before_ms + ARCHIVE_UNOBSERVED_MS_MAX) continue;
-        observer_warn(archive->observer,
-                      "older change files have later timestamps, so the archiver's clock was wrong at some point; "
-                      "check the result, or choose a revision");
-        break;
-    }
-    return true;
+    return can_start_from_backup(replay, index);
 }
 
-/* Returns the newest timeline (the history of one cluster, see layout.h) that contains the requested revision. Warns if
-   an older timeline contains it too. */
-static uint64_t choose_timeline_by_revision(const struct replay *replay)
+/* Returns true if the archiver's clock was wrong at some point, and may have been so during this backup's chain. */
+static bool has_doubtful_clock(const struct replay *replay, const struct base_backup *backup)
+{
+    for (const struct base_backup *earlier = replay->archive->catalog.backups; earlier->chain != backup->chain;
+         earlier++) {
+        bool is_considered = replay->timeline == 0 || earlier->timeline == replay->timeline;
+        if (is_considered && earlier->until_ms > replay->before_ms + ARCHIVE_UNOBSERVED_MS_MAX) return true;
+    }
+    return backup->ends_with_clock_step;
+}
+
+/* Chooses the chain of change files that covers the requested time, or else the one that ends closest before it.
+   Timestamps aren't ordered across chains: after a clock step, two chains may cover the same time, and a later chain may
+   have earlier times. So each chain is checked separately. Returns how many cover the time. */
+static size_t choose_chain_by_time(struct replay *replay)
+{
+    const struct archive *archive = replay->archive;
+    uint64_t chosen = 0, chosen_end_ms = 0;
+    size_t count = 0;
+    for (size_t i = 0; i < archive->catalog.count; i++) {
+        const struct base_backup *backup = &archive->catalog.backups[i];
+        uint64_t end_ms = chain_end_ms(archive, backup);
+        if (!is_best_of_chain(replay, i)) continue;
+
+        count += end_ms >= replay->before_ms;
+        if (end_ms < chosen_end_ms) continue;
+        chosen = backup->chain;
+        chosen_end_ms = end_ms;
+    }
+    replay->chain = count <= 1 ? chosen : 0;
+    return count;
+}
+
+/* Chooses the timeline (the history of one cluster, see layout.h) that contains the requested revision. Returns false,
+   with the choices in `problem`, if several do. */
+static bool choose_timeline_by_revision(struct replay *replay, struct buffer *problem)
 {
     const struct archive *archive = replay->archive;
     uint64_t chosen = 0, timeline = archive->newest.timeline, last_revision = archive->newest.position.revision;
+    struct buffer choices = {0};
+    size_t count = 0;
     for (size_t i = archive->catalog.count; i > 0; i--) {
         const struct base_backup *backup = &archive->catalog.backups[i - 1];
         if (backup->timeline != timeline) last_revision = backup->until_revision;
         timeline = backup->timeline;
         if (timeline == chosen || replay->revision_max > last_revision || !can_start_from_backup(replay, i - 1))
             continue;
-        if (chosen != 0) {
-            observer_warn(archive->observer,
-                          "timelines %" PRIu64 " and %" PRIu64 " both have that revision; using timeline %" PRIu64
-                          " (select one with --timeline)",
-                          timeline, chosen, chosen);
-            break;
-        }
+
+        char time[CALENDAR_TEXT_BYTES];
+        buffer_append_format(&choices, "  --timeline=%" PRIu64 ", in which it follows the base backup of %s\n",
+                             timeline, format_time_ms(backup->finished_ms, time));
         chosen = timeline;
+        count++;
     }
-    return chosen != 0 ? chosen : archive->newest.timeline;
+    if (count > 1) {
+        buffer_append_format(problem,
+                             "revision %" PRIu64 " is ambiguous, since the cluster was restored or replaced, and has "
+                             "used it again. Add one of these flags:\n%s",
+                             replay->revision_max, buffer_string(&choices));
+    }
+    buffer_free(&choices);
+    replay->timeline = chosen != 0 ? chosen : archive->newest.timeline;
+    return count <= 1;
 }
 
 /* Returns true if the replay has reached the recovery target. Otherwise appends the reason to `problem`. */
@@ -429,7 +430,7 @@ static bool check_target_reached(const struct replay *replay, struct buffer *pro
         buffer_append_format(
             problem, "%s has a gap at the recovery target; `coracle archive check` lists the restorable ranges\n",
             archive->location);
-    } else if (!by_time && replay->end == REPLAY_GAP && replay->has_skipped_backup) {
+    } else if (!by_time && replay->end == REPLAY_GAP) {
         buffer_append_format(problem,
                              "the newest changes in %s can't be restored, since they have no intact base backup\n",
                              archive->location);
@@ -437,10 +438,6 @@ static bool check_target_reached(const struct replay *replay, struct buffer *pro
         if (by_time && unobserved_ms > ARCHIVE_EXACT_MS) {
             observer_warn(archive->observer,
                           "no archiver was connected to the cluster after %s, so later changes may be missing", good);
-        } else if (!by_time && replay->end == REPLAY_GAP) {
-            observer_warn(archive->observer,
-                          "the changes after %s can't be restored, since their base backup hasn't been taken yet",
-                          good);
         }
         return true;
     }
@@ -461,8 +458,7 @@ static bool replay_best_backup(struct replay *replay, struct buffer *problem)
             return buffer_fail(problem, "%s\n", archive->text);
         }
         replay->has_skipped_backup = true;
-        observer_warn(archive->observer, "%s; looking for an older base backup, whose users and roles may differ",
-                      archive->text);
+        observer_warn(archive->observer, "%s; looking for an older base backup", archive->text);
     }
 
     const struct base_backup *oldest = archive->catalog.count > 0 ? &archive->catalog.backups[0] : NULL;
@@ -476,6 +472,76 @@ static bool replay_best_backup(struct replay *replay, struct buffer *problem)
                              archive->location);
     }
     return buffer_fail(problem, "; `coracle archive check` lists the restorable ranges\n");
+}
+
+/* Appends a line with the flags that select the state of a finished replay. */
+static void append_choice(const struct replay *replay, struct buffer *problem)
+{
+    buffer_append_format(problem, "  --revision=%" PRIu64, replay->revision);
+    if (replay->archive->newest.timeline > 1)
+        buffer_append_format(problem, " --timeline=%" PRIu64, replay->state->timeline);
+    buffer_append_byte(problem, '\n');
+}
+
+/* Replays each chain that covers the requested time, to name its revision. */
+static void reject_repeated_time(const struct replay *request, struct buffer *problem)
+{
+    const struct archive *archive = request->archive;
+    buffer_append_string(problem, "that time is ambiguous, since the archiver's clock has shown it more than once. "
+                                  "Instead of the time, pass one of these:\n");
+    for (size_t i = 0; i < archive->catalog.count; i++) {
+        const struct base_backup *backup = &archive->catalog.backups[i];
+        if (chain_end_ms(archive, backup) < request->before_ms || !is_best_of_chain(request, i)) continue;
+
+        struct replay replay = *request;
+        replay.chain = backup->chain;
+        if (replay_best_backup(&replay, problem)) append_choice(&replay, problem);
+        archive_state_free(replay.state);
+    }
+}
+
+/* Returns false with the reason in `problem`. */
+static bool replay_to_time(struct replay *replay, struct buffer *problem)
+{
+    if (choose_chain_by_time(replay) > 1) {
+        reject_repeated_time(replay, problem);
+        return false;
+    }
+    if (!replay_best_backup(replay, problem)) return false;
+    if (!has_doubtful_clock(replay, replay->backup)) return true;
+
+    buffer_append_string(problem,
+                         "that time is ambiguous, since the archiver's clock was stepped, and was wrong either "
+                         "before or after the step. If it was right at that time, pass this instead:\n");
+    append_choice(replay, problem);
+    return buffer_fail(problem, "otherwise choose a revision from `coracle history --archive`\n");
+}
+
+/* Gives the state the users of the recovery target. Returns false with the reason in `problem`. */
+static bool choose_users(const struct replay *replay, struct buffer *problem)
+{
+    struct archive_state *state = replay->state;
+    if (replay->file == 0) return true; /* only the base backup is left, and it is the target */
+
+    struct users_target target = {.backup = replay->backup, .revision = replay->revision, .file = replay->file};
+    if (replay->revision_max != UINT64_MAX) {
+        target.is_revision = true;
+        target.from_ms = replay->after_ms;
+        target.to_ms = replay->seen_ms;
+    } else if (replay->before_ms != UINT64_MAX) {
+        target.from_ms = target.to_ms = replay->before_ms;
+    } else {
+        target.from_ms = state->complete_until_ms;
+        target.to_ms = UINT64_MAX / 2; /* after everything that the archive has */
+    }
+
+    /* As with the leases in replay_from, restores with different users must not form one cluster. */
+    const struct buffer *users = &state->users.users, *quotas = &state->users.quotas;
+    uint32_t before = crc32c(crc32c(0, users->data, users->size), quotas->data, quotas->size);
+    if (!restored_users_choose(replay->archive, &target, &state->users, problem)) return false;
+    uint32_t after = crc32c(crc32c(0, users->data, users->size), quotas->data, quotas->size);
+    if (after != before) state->header.snapshot_id = random_mix(state->header.snapshot_id ^ after) | 1;
+    return true;
 }
 
 static struct replay replay_of(struct archive *archive, struct recovery_target target_point,
@@ -509,11 +575,12 @@ static struct archive_state *load_state_once(struct archive *archive, struct rec
                              archive->location, target_point.timeline, archive->newest.timeline);
         return NULL;
     }
-    if (target_point.has_time && !choose_chain_by_time(&replay, problem)) return NULL;
     if (!target_point.has_time && target_point.timeline == 0) {
-        replay.timeline = target_point.revision > 0 ? choose_timeline_by_revision(&replay) : archive->newest.timeline;
+        if (target_point.revision > 0 && !choose_timeline_by_revision(&replay, problem)) return NULL;
+        if (target_point.revision <= 0) replay.timeline = archive->newest.timeline;
     }
-    if (!replay_best_backup(&replay, problem)) {
+    bool has_state = target_point.has_time ? replay_to_time(&replay, problem) : replay_best_backup(&replay, problem);
+    if (!has_state || (!target_point.allows_old_users && !choose_users(&replay, problem))) {
         archive_state_free(replay.state);
         return NULL;
     }
@@ -631,9 +698,6 @@ const struct store *archive_state_store(const struct archive_state *state)
 
 void archive_state_warn(const struct archive_state *state, const struct observer *observer)
 {
-    if (state->has_old_users) {
-        observer_warn(observer, "users, roles or quotas changed after the base backup; those changes aren't restored");
-    }
     if (state->guessed_lease_count > 0) {
         observer_warn(observer, "the archive lacks the TTL of %" PRIu64 " lease%s with keys, so it is set to %d s",
                       state->guessed_lease_count, state->guessed_lease_count == 1 ? "" : "s", LEASE_TTL_S_UNKNOWN);
@@ -714,6 +778,18 @@ void archive_state_visit(struct archive_state *state, void (*visit)(void *user, 
     store_snapshot_end(state->store, &writer);
 }
 
+/* Passes a payload to `consume` in chunks of at most `step_bytes`; in none if it is empty. */
+static bool emit_in_steps(snapshot_chunk_consumer *consume, void *user, const struct snapshot_header *header,
+                          uint8_t type, const struct buffer *payload, size_t step_bytes)
+{
+    for (size_t at = 0; at < payload->size; at += step_bytes) {
+        struct snapshot_chunk chunk = {.type = type,
+                                       .payload = bytes_of(payload->data + at, MIN(payload->size - at, step_bytes))};
+        if (!consume(user, header, &chunk)) return false;
+    }
+    return true;
+}
+
 enum error archive_state_write(struct archive_state *state, snapshot_chunk_consumer *consume, void *user,
                                struct snapshot_summary *out)
 {
@@ -721,21 +797,20 @@ enum error archive_state_write(struct archive_state *state, snapshot_chunk_consu
     header->position = store_current_revision(state->store);
     header->floor = store_compacted_revision(state->store);
     *out = (struct snapshot_summary){
-        .header = *header, .key_count = store_key_count(state->store), .lacks_users = state->lacks_users};
+        .header = *header, .key_count = store_key_count(state->store), .lacks_users = state->users.lacks_users};
 #define EMIT(kind, content) consume(user, header, &(struct snapshot_chunk){.type = (kind), .payload = (content)})
     bool accepted =
         EMIT(SNAPSHOT_CHUNK_HEADER, bytes_of("", 0)) && EMIT(SNAPSHOT_CHUNK_DEDUP, buffer_bytes(&state->dedup));
     struct buffer payload = {0};
     store_leases_encode(state->store, &payload);
-    const size_t step = SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET / STORE_LEASE_ITEM_BYTES * STORE_LEASE_ITEM_BYTES;
-    for (size_t at = 0; accepted && at < payload.size; at += step) {
-        accepted =
-            EMIT(KV_CHUNK_LEASES, bytes_of(payload.data + at, payload.size - at < step ? payload.size - at : step));
-    }
-    for (struct reader others = reader_of(buffer_bytes(&state->others)); accepted && reader_left(&others) > 0;) {
-        uint8_t type = reader_u8(&others);
-        accepted = EMIT(type, reader_bytes(&others, reader_u32(&others)));
-    }
+    const size_t step = SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET;
+    const size_t lease_step = step / STORE_LEASE_ITEM_BYTES * STORE_LEASE_ITEM_BYTES;
+    accepted = accepted && emit_in_steps(consume, user, header, KV_CHUNK_LEASES, &payload, lease_step) &&
+               (!state->users.lacks_users || EMIT(KV_CHUNK_USERS, bytes_of("", 0))) &&
+               emit_in_steps(consume, user, header, KV_CHUNK_USERS, &state->users.users, step) &&
+               emit_in_steps(consume, user, header, KV_CHUNK_PREFIX_QUOTAS, &state->users.quotas, step) &&
+               emit_in_steps(consume, user, header, KV_CHUNK_CONTENT_SCRUB, &state->scrub, step);
+
     struct store_snapshot_writer writer = {0};
     store_snapshot_begin(state->store, &writer);
     writer.is_backup = true;

@@ -18,13 +18,16 @@ struct recovery_target {
     store_revision revision;
     int64_t time_s;
     bool has_time;
-    uint64_t timeline; /* 0 selects the newest timeline that contains the revision or time */
+    uint64_t timeline; /* 0 selects the timeline that contains the revision or time, or else the newest one */
+    /* Take the users of the base backup, even if they changed before the target (restored_users.h). For callers that need
+       only the keys, and for --allow-old-users. */
+    bool allows_old_users;
 };
 
 struct archive_state;
 
 /* Rebuilds the state at the recovery target. On failure, returns NULL and appends lines to `problem` with the reason
-   and the nearest restorable point. Progress and warnings go to the archive's observer. The caller frees the state,
+   and the nearest restorable point, or the choices if the target is ambiguous. Progress and warnings go to the archive's observer. The caller frees the state,
    which may outlive the archive. */
 struct archive_state *archive_state_load(struct archive *archive, struct recovery_target target_point,
                                          struct buffer *problem);
@@ -47,7 +50,7 @@ struct archive_point {
     uint64_t time_ms; /* the state includes every change from before this Unix time */
 };
 struct archive_point archive_state_point(const struct archive_state *state);
-/* Warns if the state's users or leases might differ from those at the recovery target. */
+/* Warns if the state's leases might differ from those at the recovery target. */
 void archive_state_warn(const struct archive_state *state, const struct observer *observer);
 /* Serves a range request at the request's revision, or at the state's if the request has none. Returns NULL if that
    revision is after the state's, or the state's history doesn't reach back to it. A snapshot keeps its history, but a

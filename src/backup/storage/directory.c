@@ -195,7 +195,7 @@ static enum error prepare_for_writes(struct directory *directory, char *text)
     return error;
 }
 
-enum error directory_open(const char *path, bool writes, struct storage **out, char *text)
+enum error directory_open(const char *path, bool writes, bool defers_creation, struct storage **out, char *text)
 {
     struct directory directory = {.storage = {.list = directory_list,
                                               .read = directory_read,
@@ -212,6 +212,7 @@ enum error directory_open(const char *path, bool writes, struct storage **out, c
     if (stat(path, &status) != 0) {
         if (errno != ENOENT) return storage_fail_system(text, "stat");
         if (!writes) return error_format(text, ERR_NO_FILE, "there is no such directory; check the path");
+        if (defers_creation) writes = false;
     } else if (!S_ISDIR(status.st_mode)) {
         return error_format(text, ERR_CONFIG, "this isn't a directory; specify a directory or s3://BUCKET/PREFIX");
     }

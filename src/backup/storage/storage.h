@@ -76,8 +76,8 @@ void storage_add_parameter(struct buffer *query, const char *name, const char *v
 
 /* ---- the backends ---- */
 
-/* Opens the directory backend (directory.c). With `writes`, creates a missing directory. */
-enum error directory_open(const char *path, bool writes, struct storage **out, char *text);
+/* Opens the directory backend (directory.c). `writes` and `defers_creation` are those of struct target_options. */
+enum error directory_open(const char *path, bool writes, bool defers_creation, struct storage **out, char *text);
 
 /* Opens the S3 backend (bucket.c). `path` is the part after "s3://". */
 enum error bucket_open(const char *path, struct storage **out, char *text);

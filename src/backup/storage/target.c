@@ -20,7 +20,7 @@
 struct target {
     char *location;
     struct storage *storage;
-    bool has_key;
+    bool has_key, is_directory;
 };
 
 /* Prefixes the error message with the operation, the file and the location. `name` may be NULL. */
@@ -47,7 +47,8 @@ enum error target_open(const char *location, const struct target_options *option
         error = error_format(text, ERR_CONFIG,
                              "this kind of target isn't supported; specify a directory or s3://BUCKET/PREFIX");
     } else {
-        error = directory_open(location, options->writes, &target->storage, text);
+        target->is_directory = true;
+        error = directory_open(location, options->writes, options->defers_creation, &target->storage, text);
     }
     target->has_key = options->key_file != NULL;
     if (error == ERR_OK && target->has_key) error = encrypted_open(options->key_file, &target->storage, text);
@@ -61,6 +62,19 @@ struct target *target_of_storage(const char *location, struct storage *storage)
     struct target *target = mem_alloc(sizeof *target);
     *target = (struct target){.location = mem_copy_string(location), .storage = storage};
     return target;
+}
+
+bool target_lacks_directory(const struct target *target)
+{
+    return target->is_directory && access(target->location, F_OK) != 0 && errno == ENOENT;
+}
+
+enum error target_create_directory(struct target *target, char text[static ERROR_TEXT_BYTES])
+{
+    struct target *created;
+    enum error error = target_open(target->location, &(struct target_options){.writes = true}, &created, text);
+    target_close(created);
+    return error;
 }
 
 enum error target_pin(struct target *target, char text[static ERROR_TEXT_BYTES])

@@ -38,6 +38,7 @@ struct target;
 struct target_options {
     const char *key_file; /* the file with the encryption key; NULL if the archive isn't encrypted */
     bool writes; /* the caller will write to the target, so target_open creates the directory if it is missing */
+    bool defers_creation; /* with `writes`: a missing directory is accepted, and left to target_create_directory */
 };
 
 /* Opens a target without using the network. Borrows the arguments for the call. The caller closes *out. Returns
@@ -48,6 +49,11 @@ enum error target_open(const char *location, const struct target_options *option
 struct target *target_of_storage(const char *location, struct storage *storage);
 /* Accepts NULL. */
 void target_close(struct target *target);
+
+/* Returns true if the target is a directory that doesn't exist. */
+bool target_lacks_directory(const struct target *target);
+/* Creates that directory, and its parents. */
+enum error target_create_directory(struct target *target, char text[static ERROR_TEXT_BYTES]);
 
 /*
  * Pins the archive's directory: until target_unpin, all operations use the same directory, even if another file system

@@ -113,6 +113,13 @@ static void print_check_text(const struct archive *archive, const struct archive
     if (check->untimed.count > 0) puts("These can be restored only by revision, since their times are unknown:");
     print_spans(archive, &check->untimed);
 
+    const struct base_backup *backup = catalog_newest(&archive->catalog);
+    if (backup != NULL && backup->users != 0 && backup->users != newest->position.users) {
+        printf("Users, roles or quotas changed after revision %" PRIu64
+               ". Until the next base backup, a later point may need --allow-old-users.\n",
+               backup->revision);
+    }
+
     char last[CALENDAR_TEXT_BYTES];
     uint64_t now_ms = (uint64_t)time(NULL) * 1000;
     timestamp_format((int64_t)(newest->position.cutoff_ms / 1000), last);
@@ -395,7 +402,9 @@ static int archive_forget_command(int argument_count, char **arguments)
             "Removes the cluster's record of an archive that is no longer in use, which stops its warnings and\n"
             "alerts. No file is deleted. TARGET is a name from `coracle archive list`, or a local directory. Stop\n"
             "the archiver first, or it will register the archive again. With authentication, this needs the root\n"
-            "role. Prints the remaining records.\n",
+            "role. Prints the remaining records.\n\n"
+            "An archiver that is waiting because its target is empty needn't be stopped. It starts a new archive\n"
+            "as soon as the record is removed.\n",
         .examples = "  coracle archive forget s3://backups/coracle\n"
                     "  coracle archive forget --last-backup\n",
         OPTION_ROWS(rows),
@@ -501,6 +510,7 @@ int archive_command(int argument_count, char **arguments)
     struct archiver_service_options options = {.archiver.merge_file_count = ARCHIVE_MERGED_FILES_MAX};
     struct archiver_options *archiver = &options.archiver;
     struct remote_options remote = remote_options_default();
+    bool is_unencrypted = false;
     const char *keep = "7d,4w", *copy_every = "1d", *interval = "1s";
     const struct option_row rows[] = {
         OPT_TEXT(
@@ -525,6 +535,8 @@ int archive_command(int argument_count, char **arguments)
             "expire.",
             .low = 1, .high = ARCHIVE_NUMBER_MAX),
         ARCHIVE_KEY_ROW(&options.key_file),
+        OPT_SWITCH("no-encryption", &is_unencrypted,
+                   "Allow a new archive in S3 without a key. Everyone who can read the bucket can then read all data."),
         OPT_TEXT("metrics-file", &options.metrics_file, "PATH",
                  "Write metrics to this file each second, for the textfile collector of Prometheus's node exporter."),
         REMOTE_ENDPOINTS_ROW(&remote),
@@ -542,13 +554,17 @@ int archive_command(int argument_count, char **arguments)
             "cluster. After an error that retrying can't fix, the exit code is 1. With authentication, the user\n"
             "needs the root role. Base backups are staged in $TMPDIR or /var/tmp.\n\n"
             "To encrypt a new archive, create a key with `(umask 077; openssl rand -hex 32 >archive.key)`, and\n"
-            "pass --key-file=archive.key. Keep a copy of the key elsewhere: without it, nothing can be restored.\n\n"
+            "pass --key-file=archive.key. Keep a copy of the key elsewhere: without it, nothing can be restored.\n"
+            "A new archive in S3 needs either a key or --no-encryption.\n\n"
+            "If TARGET had an archive but is empty, as when a share isn't mounted, the archiver waits for it.\n"
+            "To start a new archive there instead, run `coracle archive forget`.\n\n"
             "`coracle restore TARGET` restores an archive. Subcommands, each with its own --help:\n"
             "  check   show what can be restored, or run a restore drill\n"
             "  list    show the archives and the last backup that the cluster has recorded\n"
             "  forget  remove one of these records, which stops its alerts\n",
         .examples = "  coracle archive /backup/coracle\n"
-                    "  coracle archive s3://backups/coracle --keep=2d,14d,8w --endpoints=10.0.0.1:7777,10.0.0.2:7777\n",
+                    "  coracle archive s3://backups/coracle --key-file=archive.key --keep=2d,14d,8w "
+                    "--endpoints=10.0.0.1:7777\n",
         OPTION_ROWS(rows),
         .positional_min = 1,
         .positional_max = 1,
@@ -567,6 +583,11 @@ int archive_command(int argument_count, char **arguments)
     }
     if (!retention_parse(keep, archiver->copy_interval_ms, &archiver->retention, problem))
         return cli_fail(CLI_USAGE, "--keep: %s", problem);
+    if (is_unencrypted && options.key_file != NULL)
+        return cli_fail(CLI_USAGE, "--key-file and --no-encryption are mutually exclusive");
+
+    archiver->needs_key = archive_is_in_bucket(archiver->location) && options.key_file == NULL && !is_unencrypted;
+    backup_target_name(archiver->location, archiver->recorded_name);
     remote_choose_endpoints(&remote);
     return run_archiver(&options, &remote);
 }

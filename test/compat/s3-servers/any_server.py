@@ -72,7 +72,7 @@ class Checks:
         cluster, place = self.cluster(1).start(), self.directory()
         cluster.wait_until_writable()
         with open(place / "log", "wb") as log:
-            command = [e2e.BINARY, "archive", target, f"--endpoints={cluster.endpoints()}"]
+            command = [e2e.BINARY, "archive", target, "--no-encryption", f"--endpoints={cluster.endpoints()}"]
             archiver = subprocess.Popen(command, stderr=log, env=e2e.clean_environment() | self.environment)
         e2e.kill_at_exit(archiver)
         self.addCleanup(archiver.wait)

@@ -54,7 +54,7 @@ class RequestsTest(archiver.TestCase):
     def test_a_longer_interval_takes_fewer_requests(self):
         writes = {}
         for interval_s in (1, 10):
-            flags = (f"{TARGET}{interval_s}", self.node.endpoint(), f"--interval={interval_s}s")
+            flags = (f"{TARGET}{interval_s}", self.node.endpoint(), f"--interval={interval_s}s", "--no-encryption")
             writer = Archiver(self, *flags, environment=self.front.environment).wait_for_base_backups(1)
             self.requests.clear()
             started = time.monotonic()

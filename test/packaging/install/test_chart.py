@@ -281,6 +281,7 @@ class ValuesTest(e2e.TestCase):
             ({"tls": {"enabled": True}}, "needs either tls.existingSecret or"),
             ({"tls": {"existingSecret": "own", "clientCertAuth": True}}, "needs tls.enabled"),
             ({"archive": {"url": "/backup"}}, "url"),
+            ({"archive": {"keySecret": "own-key", "noEncryption": True}}, "noEncryption"),
             ({"restore": {"from": "last.db"}}, "a path within restore.existingClaim"),
             ({"restore": {"existingClaim": "own"}}, "would start empty"),
             ({"metrics": {"prometheusRule": {"enabled": True}}}, "needs metrics.serviceMonitor.enabled"),
@@ -327,6 +328,11 @@ class ValuesTest(e2e.TestCase):
     def test_a_repository_may_already_name_the_global_registry(self):
         objects = render({"global": {"imageRegistry": "example.org/proxy"}, "image": {"repository": "example.org/proxy/coracle", "tag": "1"}})
         self.assertEqual({container["image"] for pod in pods(objects).values() for container in containers(pod)}, {"example.org/proxy/coracle:1"})
+
+    def test_an_archive_in_s3_is_unencrypted_only_on_request(self):
+        for value in False, True:
+            deployment = render({"archive": {"enabled": True, "url": "s3://b/new", "noEncryption": value}})["Deployment", "coracle-archiver"]
+            self.assertEqual("--no-encryption" in deployment["spec"]["template"]["spec"]["containers"][0]["args"], value)
 
     def test_argo_cd_keeps_the_volume_of_the_archive(self):
         claim = render({"archive": {"enabled": True}})["PersistentVolumeClaim", "coracle-archive"]

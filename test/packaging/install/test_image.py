@@ -120,7 +120,7 @@ class ImageTest(e2e.TestCase):
         (certificates / "ca.crt").chmod(0o644)
         server = s3_servers.Server(self, [f"--cert={certificates}/node-1.crt", f"--key={certificates}/node-1.key"], "https")
         s3 = {"environment": server.environment, "mounts": {CA_BUNDLE: certificates / "ca.crt", "/var/tmp": self.volume("/var/tmp")}}
-        archiver = Container(self, "coracle", "archive", "s3://backups/prod", endpoints, **s3)
+        archiver = Container(self, "coracle", "archive", "s3://backups/prod", "--no-encryption", endpoints, **s3)
         self.wait_for_output(archiver, "wicker", "coracle", "get", "boat", "--archive=s3://backups/prod", **s3)
         node.stop()
 

@@ -155,7 +155,7 @@ class StaticTest(e2e.TestCase):
         cluster.start()
         cluster.wait_until_writable()
         environment = {**e2e.clean_environment(), **server.environment}
-        archiver = subprocess.Popen([self.program, "archive", "s3://backups/prod", f"--endpoints={cluster.endpoints()}"], env=environment)
+        archiver = subprocess.Popen([self.program, "archive", "s3://backups/prod", "--no-encryption", f"--endpoints={cluster.endpoints()}"], env=environment)
         self.addCleanup(archiver.wait)
         self.addCleanup(archiver.kill)
         check = [self.program, "archive", "check", "s3://backups/prod"]

@@ -1,12 +1,15 @@
 #include "cluster.h"
 
 #include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/protobuf_wire.h"
 #include "kv/kv_snapshot.h"
+#include "kv/users.h"
 #include "store/store_snapshot.h"
 #include "world.h"
 
@@ -52,6 +55,7 @@ static void append_revision(struct cluster *cluster, const struct revision *next
     cluster->revision++;
     MEM_GROW(cluster->revisions, cluster->revision, cluster->capacity);
     cluster->revisions[cluster->revision] = *next;
+    cluster->revisions[cluster->revision].users = cluster->users;
     if (cluster->revision == 1) return;
 
     const struct store_record *previous;
@@ -132,6 +136,22 @@ static bool is_large(const struct cluster *cluster, uint64_t revision)
     return true;
 }
 
+static void write_users_chunk(const struct cluster *cluster, struct snapshot_writer *writer, struct buffer *out)
+{
+    if (cluster->users == archive_users_version(false, 1, 0)) return;
+
+    char name[24];
+    struct buffer payload = {0};
+    struct users *users = users_new();
+    snprintf(name, sizeof name, "%" PRIu64, cluster->users);
+    users_change(users, &(struct users_change){.kind = USER_ADD, .name = bytes_of_string(name), .no_password = true});
+    users->revision = cluster->users / 2;
+    users_encode(users, &payload);
+    snapshot_write_chunk(writer, KV_CHUNK_USERS, buffer_bytes(&payload), out);
+    users_free(users);
+    buffer_free(&payload);
+}
+
 void cluster_encode_snapshot(struct cluster *cluster, struct buffer *out)
 {
     store_compact(cluster->store, (store_revision)cluster->revision);
@@ -150,6 +170,7 @@ void cluster_encode_snapshot(struct cluster *cluster, struct buffer *out)
     struct snapshot_writer writer = {.snapshot_id = header.snapshot_id};
     snapshot_write_header(&writer, &header, out);
     snapshot_write_chunk(&writer, SNAPSHOT_CHUNK_DEDUP, bytes_of("", 0), out);
+    write_users_chunk(cluster, &writer, out);
     if (keys.size > 0) snapshot_write_chunk(&writer, KV_CHUNK_KEYS, buffer_bytes(&keys), out);
     snapshot_write_end(&writer, out);
     buffer_free(&keys);
@@ -186,6 +207,25 @@ bool cluster_had_state(const struct cluster *cluster, struct archive_state *stat
         }
     }
     return count == response->n_kvs;
+}
+
+static bool find_user(void *version, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+{
+    (void)header;
+    if (chunk->type != KV_CHUNK_USERS) return true;
+
+    struct users *users;
+    CHECK(users_decode(chunk->payload, &users) == ERR_OK);
+    if (users->users.count > 0) *(uint64_t *)version = strtoull(buffer_string(users->users.items[0]), NULL, 10);
+    users_free(users);
+    return true;
+}
+
+uint64_t cluster_users_of_state(struct archive_state *state)
+{
+    uint64_t version = UINT64_MAX;
+    archive_state_write(state, find_user, &version, &(struct snapshot_summary){0});
+    return version;
 }
 
 uint64_t cluster_revision_before(const struct cluster *cluster, uint64_t time_ms)
@@ -326,6 +366,9 @@ static void exchange_poll(struct model_feed_client *feed_client, uint64_t monoto
     }
     if (!feed_client->has_response || (lags && world_chance(200))) return;
     feed_client->has_response = false;
+    feed_client->feed.status.target_record =
+        cluster->has_archive ? TARGET_RECORD_HAS_ARCHIVE : TARGET_RECORD_NO_ARCHIVE;
+    change_feed_note_users(&feed_client->feed, feed_client->polled_users, feed_client->poll.monotonic_ms, monotonic_ms);
     change_feed_end_poll(&feed_client->feed, feed_client->poll, cluster->id, feed_client->polled_revision,
                          feed_client->polled_users);
 }

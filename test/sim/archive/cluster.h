@@ -24,13 +24,16 @@ struct key_state {
 struct revision {
     struct key_state keys[CLUSTER_KEY_COUNT];
     uint64_t finished_ms;
+    uint64_t users; /* their version at the commit */
 };
 
 struct cluster {
     uint64_t id;
     enum site_name site;
     uint64_t started_at_ms, ended_ms; /* the period in which it served the site */
-    uint64_t revision, compacted, users;
+    uint64_t revision, compacted;
+    uint64_t users;             /* their version. Each change replaces the only user, whose name is that number */
+    bool has_archive;           /* according to its record of the target */
     struct revision *revisions; /* indexed by revision */
     size_t capacity;
     struct store *store; /* used only to generate snapshots */
@@ -64,6 +67,8 @@ void cluster_encode_snapshot(struct cluster *cluster, struct buffer *out);
 bool cluster_shares_revision(const struct cluster *a, const struct cluster *b, uint64_t revision);
 /* Returns true if the cluster had exactly this id, and these keys, values, revisions and versions. */
 bool cluster_had_state(const struct cluster *cluster, struct archive_state *state);
+/* Returns the version of the users in which the state's user existed, or UINT64_MAX if it has no user. */
+uint64_t cluster_users_of_state(struct archive_state *state);
 /* Returns the newest revision that was committed before this time. */
 uint64_t cluster_revision_before(const struct cluster *cluster, uint64_t time_ms);
 /* Returns when the next revision was committed, or WORLD_NEVER. */

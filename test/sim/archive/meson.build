@@ -22,7 +22,15 @@ archive_sim = executable(
 if not get_option('simulation')
     planted_inputs = []
     planted_outputs = []
-    foreach name : ['archiver.c', 'archiver_monitor.c', 'change_feed.c', 'base_backup.c', 'jobs.c', 'retention.c']
+    foreach name : [
+        'archiver.c',
+        'archiver_monitor.c',
+        'base_backup.c',
+        'change_feed.c',
+        'jobs.c',
+        'restored_users.c',
+        'retention.c',
+    ]
         planted_inputs += files('../../../src/backup/archive' / name)
         planted_outputs += 'planted_' + name
     endforeach

@@ -40,6 +40,7 @@ struct ledger {
 struct restored {
     bool has_state;
     uint64_t timeline, revision;
+    uint64_t users;       /* see cluster_users_of_state */
     uint32_t cluster_set; /* a bit for each cluster that had the state */
     uint32_t warning_count;
     char problem[400];
@@ -86,6 +87,7 @@ static void load_state(struct archive *archive, struct recovery_target target_po
     out->revision = (uint64_t)archive_state_point(state).revision;
     for (size_t i = 0; i < cluster_count; i++)
         out->cluster_set |= (uint32_t)cluster_had_state(&clusters[i], state) << i;
+    if (!target_point.allows_old_users) out->users = cluster_users_of_state(state);
     archive_state_free(state);
 
     if (out->cluster_set == 0) {
@@ -118,7 +120,8 @@ static struct restored restore(struct volume *volume, struct volume_client *clie
 
 static struct recovery_target recovery_target_of(const struct claim *claim)
 {
-    return (struct recovery_target){.revision = (store_revision)claim->revision, .timeline = claim->timeline};
+    return (struct recovery_target){
+        .revision = (store_revision)claim->revision, .timeline = claim->timeline, .allows_old_users = true};
 }
 
 static bool is_state_of(const struct restored *restored, const struct cluster *cluster)
@@ -365,6 +368,33 @@ static bool has_aged_out(const struct process *process, struct claim claim)
     return false;
 }
 
+/* Returns true if an archiver has begun a chain that has no base backup yet. */
+static bool awaits_base_backup(struct volume *volume)
+{
+    struct archive *archive = oracle_scan(volume);
+    bool awaits = catalog_newest(&archive->catalog)->chain != archive->newest.chain;
+    archive_close(archive);
+    return awaits;
+}
+
+/* Restores a recent revision from before the safe time. Two clusters or clocks would make its users ambiguous. */
+static void check_users(const struct process *process)
+{
+    const struct cluster *cluster = process->checked_cluster;
+    if (cluster_count > 1 || clock_count > 1 || process->is_misled) return;
+
+    uint64_t safe_ms = process->machine->booted_ms + (uint64_t)process->status.safe_monotonic_ms;
+    uint64_t last = MIN(cluster_revision_before(cluster, safe_ms), process->checked_revision);
+    uint64_t revision = world_between(last - MIN(last - 1, 10), last), users = cluster->revisions[revision].users;
+    struct restored restored =
+        restore(volumes.mounted, &inspector, (struct recovery_target){.revision = (store_revision)revision});
+    if (!restored.has_state) return;
+
+    if (restored.users == users) PROBE(USERS_RESTORED);
+    if (restored.users < users)
+        world_fail("users", "revision %" PRIu64 " has the user %" PRIu64 ", who was deleted", revision, restored.users);
+}
+
 static void check_new_claim(struct process *process)
 {
     struct claim claim = {process->status.safe_timeline, process->status.safe_revision, NULL};
@@ -386,13 +416,15 @@ static void check_new_claim(struct process *process)
     /* Also check the common case: a restore without a recovery target. */
     bool is_newest_timeline = ledger_of(volumes.mounted)->head.timeline == claim.timeline;
     if (is_newest_timeline && !process->is_misled && !volumes.mounted->is_tampered && world_chance(200)) {
-        restored = restore(volumes.mounted, &inspector, (struct recovery_target){0});
-        if (restored.revision < claim.revision) {
+        restored = restore(volumes.mounted, &inspector, (struct recovery_target){.allows_old_users = true});
+        bool names_revision = strstr(restored.problem, "they have no intact base backup") != NULL;
+        if (restored.revision < claim.revision && !(names_revision && awaits_base_backup(volumes.mounted))) {
             world_fail("safe",
                        "%s reports revision %" PRIu64 " as safe, but the newest state is revision %" PRIu64 ": %s",
                        process->client.name, claim.revision, restored.revision, restored.problem);
         }
     }
+    if (clusters[0].users > clusters[0].revisions[1].users && world_chance(300)) check_users(process);
     PROBE(CLAIM_RESTORED);
     if (!process->status.is_writer) PROBE(STANDBY_CLAIM);
     struct ledger *ledger = ledger_of(volumes.mounted);
@@ -477,7 +509,8 @@ static void check_some_span(struct volume *volume, const struct archive_spans *s
     if (span->from_ms == span->to_ms) return;
 
     int64_t time_s = (int64_t)(world_between(span->from_ms, span->to_ms) / 1000);
-    struct recovery_target target_point = {.time_s = time_s, .has_time = true, .timeline = span->timeline};
+    struct recovery_target target_point = {
+        .time_s = time_s, .has_time = true, .timeline = span->timeline, .allows_old_users = true};
     struct restored restored = restore(volume, &inspector, target_point);
     check_time(&restored, time_s);
     if (restored.has_state || strstr(restored.problem, "ambiguous") != NULL ||

@@ -14,11 +14,13 @@
  *   one cluster A timeline has one history, and only an archiver with --new-timeline starts another one.
  *   exact       Every restored state is one that a cluster had. It has the requested revision, or is the state at the
  *               requested time according to the clock of one of the archivers.
+ *   users       A restored revision has no user who was deleted before its commit.
  *   checked     `archive check` lists each claim, and only restorable ranges. It reports no corruption that the
  *               simulator didn't cause.
  *
- * cluster.c and scenario.c check one more invariant:
+ * cluster.c, process.c and scenario.c check two more invariants:
  *
+ *   waits       An archiver begins no archive in an empty target while it knows that the cluster has a record.
  *   harmless    An archiver doesn't repeat a watch that failed for its size, unless it has to compare the histories
  *               again. It doesn't download a snapshot twice because the target has failed.
  */

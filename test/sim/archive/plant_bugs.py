@@ -34,6 +34,12 @@ BUGS = [
         "error = base_backup_verify(job->archive, backup);", "error = BUG ? ERR_OK : base_backup_verify(job->archive, backup);"),
     Bug("merge-not-verified", ["kept", "last copy", "safe"], "jobs.c",
         "error = archive_read_object(archive, merged);", "error = BUG ? ERR_OK : archive_read_object(archive, merged);"),
+    # An empty target may be a share that isn't mounted.
+    Bug("empty-target-accepted", ["waits"], "archiver.c",
+        "if (archiver->target_past != PAST_UNKNOWN) {", "if (!BUG && archiver->target_past != PAST_UNKNOWN) {"),
+    # A restore brings back no deleted user.
+    Bug("users-of-base-backup", ["users"], "restored_users.c",
+        "if (is_settled(&choice)) return true;", "if (BUG || is_settled(&choice)) return true;"),
     # The archiver doesn't burden the cluster, and recovers soon.
     Bug("fragment-ends-revision", ["exact", "safe", "recovers"], "change_feed.c",
         "if (!more && !is_fragment &&", "if (!more && (BUG || !is_fragment) &&"),

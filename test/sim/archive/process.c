@@ -160,12 +160,21 @@ static void trace_status(const struct process *process, const struct archiver_st
                 safeties[status->safety], status->safe_timeline, status->safe_revision, status->problem);
 }
 
+static void report_to_cluster(const struct process *process)
+{
+    const struct archiver_status *status = &process->status;
+    bool is_recorded = status->is_writer || status->safety == BACKUP_REPORT_SAFE;
+    if (process->feed_client.connected != NULL && is_recorded && status->size_bytes > 0)
+        sites[process->feed_client.site].cluster->has_archive = true;
+}
+
 bool process_step(struct process *process, bool has_faults)
 {
     if (!can_run(process)) return false;
     model_feed_client_tick(&process->feed_client, monotonic_ms(process), has_faults);
     if (process->is_stepping) return false;
 
+    bool knows_record = process->feed_client.feed.status.target_record == TARGET_RECORD_HAS_ARCHIVE;
     process->is_stepping = true;
     const struct archiver_status *status = archiver_step(process->archiver);
     process->is_stepping = false;
@@ -173,9 +182,13 @@ bool process_step(struct process *process, bool has_faults)
 
     if (status->is_writer && !process->status.is_writer && process->status.safety == BACKUP_REPORT_SAFE)
         PROBE(TAKEOVER);
+    if (knows_record && process->status.state == ARCHIVER_OPENING && status->state == ARCHIVER_NEW_CHAIN)
+        world_fail("waits", "%s begins a new archive, although the cluster has a record", process->client.name);
+    if (process->status.awaits_archive && archiver_state_verifies(status->state)) PROBE(ARCHIVE_BACK);
     trace_status(process, status);
     world_digest(status->safe_revision << 8 | status->state);
     process->status = *status;
+    report_to_cluster(process);
     process->client.is_dead = archiver_state_is_final(status->state);
     return true;
 }

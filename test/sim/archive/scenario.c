@@ -144,9 +144,23 @@ static void delay_start(struct host *host, uint64_t delay_ms)
     host->start_at_ms = MAX(host->start_at_ms, world.now_ms + delay_ms);
 }
 
+/* Acts as an operator who gives up on the archive that an archiver is waiting for. */
+static void start_new_archive(struct host *host)
+{
+    const char *problem = host->process->status.problem;
+    if (strstr(problem, "archive forget") != NULL) {
+        PROBE(ARCHIVE_FORGOTTEN);
+        sites[host->site].cluster->has_archive = false;
+    } else if (strstr(problem, "restart the archiver") != NULL) {
+        host->process->client.is_dead = true;
+    }
+}
+
 static void supervise(struct host *host)
 {
     struct process *process = host->process;
+    if (process != NULL && process->status.awaits_archive && world_chance(run.has_faults ? 30 : 300))
+        start_new_archive(host);
     if (process != NULL && process->client.is_dead && !process_is_busy(process)) {
         if (process->status.state == ARCHIVER_FAILED) follow_advice(host, process->status.problem);
         process_free(process);

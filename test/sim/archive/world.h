@@ -27,6 +27,9 @@
     X(ARCHIVE_CHECKED, "`archive check` was compared with the claims")                                                 \
     X(CLAIM_WITHDRAWN, "an archiver withdrew its claim on destroyed data")                                             \
     X(TAKEOVER, "a standby archiver took over")                                                                        \
+    X(ARCHIVE_BACK, "an archiver that had waited at an empty target found the archive again")                          \
+    X(ARCHIVE_FORGOTTEN, "an operator removed the record of a lost archive")                                           \
+    X(USERS_RESTORED, "a restore had the user of the chosen revision")                                                 \
     X(LOST_RACE, "two archivers tried to create the same change file")                                                 \
     X(STALE_FILE, "an archiver that was paused created a change file that was merged or expired")                      \
     X(LATE_WRITE, "a write that had failed took effect later")                                                         \

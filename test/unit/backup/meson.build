@@ -7,4 +7,5 @@ backup_tests = [
     'mirror_position',
     'timestamp',
     'target',
+    'users_restrict',
 ]

@@ -60,6 +60,9 @@ spec:
             {{- if .keySecret }}
             - --key-file=/etc/coracle/archive.key
             {{- end }}
+            {{- if .noEncryption }}
+            - --no-encryption
+            {{- end }}
             {{- range .extraArgs }}
             - {{ quote . }}
             {{- end }}

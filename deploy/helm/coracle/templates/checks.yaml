@@ -88,6 +88,10 @@
 {{- fail "volumePermissions.enabled needs root and a fixed user ID, so it doesn't work with OpenShift's assigned IDs" }}
 {{- end }}
 
+{{- if and .Values.archive.keySecret .Values.archive.noEncryption }}
+{{- fail "archive.keySecret and archive.noEncryption are mutually exclusive" }}
+{{- end }}
+
 {{- with .Values.restore }}
 {{- if and .from (eq (hasPrefix "s3://" .from) (not (empty .existingClaim))) }}
 {{- fail "restore.from must be either s3://BUCKET/PREFIX, or a path within restore.existingClaim" }}

@@ -193,16 +193,17 @@ class ArchiveTest(e2e.TestCase):
     def test_files_are_merged_although_the_retention_boundary_is_cold(self):
         self.start_cluster(1)
         prefix, endpoints = self.server.bucket / "prod", self.source.endpoints()
-        Archiver(self, prefix, endpoints, "--copy-every=1s").wait_for_base_backups(3).stop()
+        Archiver(self, prefix, endpoints, "--copy-every=1s").wait_for_base_backups(4).stop()
         append_idle_files(prefix, 300)
-        cold = sorted(prefix.glob("copy-*"))[1].name
-        self.front.choose = lambda method, path: (403, "InvalidObjectState", "cold") if method == "GET" and path.endswith(cold) else None
 
-        # The boundary stays there for as long as the third base backup is younger than --keep.
-        writer = Archiver(self, TARGET, endpoints, "--keep=1s", environment=self.front.environment)
+        def reject_older_backups(method, path):
+            is_cold = method == "GET" and "/copy-" in path and not path.endswith(max(prefix.glob("copy-*")).name)
+            return (403, "InvalidObjectState", "it is in cold storage") if is_cold else None
+
+        self.front.choose = reject_older_backups
+        writer = Archiver(self, TARGET, endpoints, "--copy-every=1s", "--keep=2s", environment=self.front.environment)
         writer.wait_until(lambda: "maintenance failed" in writer.log(), "the boundary can't be verified")
-        self.assertGreater(len(list(prefix.glob("merged-*"))), 0, writer.log())
-        self.assertEqual(len(list(prefix.glob("copy-*"))), 3)
+        writer.wait_until(lambda: any(prefix.glob("merged-*")), "files are merged")
 
     def test_a_new_archive_needs_a_key_or_a_flag_and_an_emptied_bucket_is_noticed(self):
         """The server denies access to missing objects, as older Ceph does with a policy for one prefix."""

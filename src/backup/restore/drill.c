@@ -468,7 +468,7 @@ static struct archive_state *worker_load_state(struct worker *worker, bool is_fi
     struct archive_state *state = NULL;
     if (!is_first_attempt || worker_claim_resources(worker, archive_state_input_bytes(archive))) {
         struct buffer problem = {0};
-        state = archive_state_load(archive, (struct recovery_target){0}, &problem);
+        state = archive_state_load(archive, (struct recovery_target){.allows_old_users = true}, &problem);
         const char *lines = buffer_string(&problem);
         if (state == NULL)
             drill_stop(&worker->result, DRILL_FAILED, ERR_CORRUPT_FILE, "%.*s", (int)strcspn(lines, "\n"), lines);

@@ -105,7 +105,7 @@ static const char *const path_flag_names[NODE_PATH_COUNT] = {"data-dir",        
 struct backup_archive_flags {
     const char *location, *key_file, *at;
     uint64_t revision, timeline;
-    bool keeps_revisions;
+    bool keeps_revisions, allows_old_users;
 };
 
 struct backup {
@@ -433,8 +433,10 @@ static int save_archived(struct backup *backup, bool as_etcd)
 {
     const struct backup_archive_flags *flags = &backup->archive;
     struct call_run *run = backup->run;
-    struct recovery_target target = {
-        .revision = (store_revision)flags->revision, .has_time = flags->at != NULL, .timeline = flags->timeline};
+    struct recovery_target target = {.revision = (store_revision)flags->revision,
+                                     .has_time = flags->at != NULL,
+                                     .timeline = flags->timeline,
+                                     .allows_old_users = flags->allows_old_users};
     if (target.has_time && !timestamp_parse(flags->at, time(NULL), &target.time_s, &run->problem))
         return cli_fail(CLI_USAGE, "--at: %s", buffer_string(&run->problem));
 
@@ -457,6 +459,7 @@ static const char *archive_flags_problem(const struct backup *backup, bool from_
     const struct backup_archive_flags *flags = &backup->archive;
     if (flags->keeps_revisions && (flags->location == NULL || !as_etcd))
         return "--keep-revisions requires --archive and --format=etcd";
+    if (flags->allows_old_users && flags->location == NULL) return "--allow-old-users requires --archive";
     if (flags->location == NULL) {
         bool has_any = flags->at != NULL || flags->revision != 0 || flags->timeline != 0 || flags->key_file != NULL;
         return has_any ? "--at, --revision, --timeline and --key-file require --archive" : NULL;
@@ -564,6 +567,9 @@ static const struct option_row backup_flags[] = {
     OPT_NUMBER("timeline", &given.archive.timeline, "N",
                "Read this timeline of the archive; `coracle archive check` lists them.", .low = 1,
                .high = ARCHIVE_NUMBER_MAX),
+    OPT_SWITCH("allow-old-users", &given.archive.allows_old_users,
+               "With --archive: take the users and roles from the last base backup before that point, even if they "
+               "changed in between. A deleted user or an old password may then come back."),
     ARCHIVE_KEY_ROW(&given.archive.key_file),
     OPT_SWITCH("keep-revisions", &given.archive.keeps_revisions,
                "With --archive and --format=etcd: don't let the revisions jump. Watches that resume on the restored "

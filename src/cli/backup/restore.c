@@ -47,6 +47,9 @@ static const char usage[] =
     "      Restore an archive with the changes up to this revision.\n"
     "  --timeline=N\n"
     "      Restore this timeline of an archive that has several; `coracle archive check` lists them.\n"
+    "  --allow-old-users\n"
+    "      Take an archive's users and roles from the last base backup before that point, even if they\n"
+    "      changed in between. A deleted user or an old password may then come back.\n"
     "  --key-file=PATH\n"
     "      The archive's encryption key. If you also pass --cert-file, then --key-file names the node's\n"
     "      TLS key, so pass the archive's key as --archive-key-file.\n"
@@ -245,6 +248,8 @@ static int run_restore(int argument_count, char **arguments, bool in_pod)
         buffer_append_string(&problems, "--bump-revision needs a number, and excludes --keep-revisions\n");
     struct archive_flags flags;
     struct recovery_target point = {0};
+    point.allows_old_users =
+        extract_switch("--allow-old-users", &argument_count, arguments) || (request.what & RESTORE_WITHOUT_USERS) != 0;
     flags.at = extract_flag_value("--at", &argument_count, arguments);
     flags.revision = extract_flag_value("--revision", &argument_count, arguments);
     flags.timeline = extract_flag_value("--timeline", &argument_count, arguments);

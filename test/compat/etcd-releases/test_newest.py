@@ -6,7 +6,8 @@ them, which takes some minutes."""
 
 from support import cluster as e2e
 from support import etcd_archive_cases, etcd_beside_cases, etcd_migration_cases, etcd_snapshot_cases, mirrors, tour
-from support.real_etcd import Etcd, build_programs
+from support.archiver import Archiver, call, put
+from support.real_etcd import Etcd, build_programs, fetch_programs
 
 RELEASES = "3.5.37, 3.6.18, 3.7.5"
 
@@ -28,13 +29,33 @@ class MirrorIntoEtcd(mirrors.RaceTest):
         self.destination = e2e.Node("etcd", self.directory(), (etcd.api_host, etcd.api_port), (None, None))
 
 
+class ArchiveDuringUpgrade(e2e.TestCase):
+    def test_a_member_of_3_4_is_spared_the_query_about_users(self):
+        """It would panic when it applies that entry of the Raft log."""
+        members = [Etcd(programs, self.directory() / "etcd") for programs in (fetch_programs("3.4.16"), build_programs(self.release))]
+        peers = [member.command.pop().split("=")[-1] for member in members]
+        for name, member in zip(("old", "new"), members):
+            member.command += [f"--name={name}", f"--initial-cluster=old={peers[0]},new={peers[1]}"]
+            self.addCleanup(member.end)
+            member.launch()
+        old, new = members
+        e2e.wait_until(lambda: old.serves() and new.serves(), "the cluster serves")
+        e2e.wait_until(lambda: b'"etcdcluster":"3.4' in e2e.Client(new.api_host, new.api_port).request("GET", "/version").body, "its version is known")
+
+        before = call(new, "maintenance/status", {})["raftIndex"]
+        for member in members:
+            Archiver(self, self.directory(), member.endpoint).wait_until_safe().stop()
+        self.assertEqual(call(new, "maintenance/status", {})["raftIndex"], before)
+        put(old, "alive")
+
+
 def load_tests(loader, *_):
     cases = [etcd_migration_cases.Migration, etcd_archive_cases.ArchiveTest, etcd_snapshot_cases.SnapshotTest]
     cases += [etcd_beside_cases.Beside, MirrorIntoEtcd, Etcdctl]
     return loader.suiteClass(
         loader.loadTestsFromTestCase(type(f"{case.__name__}_{release.replace('.', '_')}", (case,), {"release": release}))
         for release in RELEASES.split(", ")
-        for case in cases
+        for case in cases + [ArchiveDuringUpgrade] * release.startswith("3.5.")
     )
 
 

@@ -132,13 +132,18 @@ class Backups(Fixture):
 class Archives(Fixture):
     """For every release."""
 
+    def restored_earlier_revision(self):
+        """If the archive has two timelines, both have that revision."""
+        timeline = 2 if isinstance(self, Timelines) else 1
+        return self.restored_archive(f"--revision={self.contents['earlier']['revision']}", f"--timeline={timeline}")
+
     def test_an_archive_restores(self):
         members = self.restored_archive()
         self.assert_has_state(members, "now")
         members.wait_until_writable()
 
     def test_an_archive_restores_a_revision(self):
-        self.assert_has_state(self.restored_archive(f"--revision={self.contents['earlier']['revision']}"), "earlier")
+        self.assert_has_state(self.restored_earlier_revision(), "earlier")
 
     def test_an_archive_restores_a_time(self):
         self.assert_has_state(self.restored_archive(f"--at={self.contents['earlier']['time']}"), "earlier")
@@ -154,7 +159,7 @@ class Archives(Fixture):
         self.output(members.nodes[0], "put", "new", "value")
         archiver.wait_until_safe().stop()
         self.assertEqual(e2e.coracle("get", "new", f"--archive={self.files}/archive", *self.encryption).stdout, "value\n")
-        self.assert_has_state(self.restored_archive(f"--revision={self.contents['earlier']['revision']}"), "earlier")
+        self.assert_has_state(self.restored_earlier_revision(), "earlier")
 
 
 class Timelines(Fixture):

@@ -203,11 +203,11 @@ class SafetyTest(archiver.TestCase):
         time.sleep(3)
         twice = next_second()
         time.sleep(1)
-        self.save(writer, "key")
+        revision = self.save(writer, "key")
         clock.set(int(started - time.time()) - 3)
         writer.wait_for_base_backups(2)
         writer.wait_until(lambda: "more than once" in self.read("key", f"--at={twice}").stderr, "the time has come again")
-        self.assertRegex(self.failed_restore(self.target, f"--at={twice}"), r"(?s)more than once.* --revision=1\n.* --revision=2\n")
+        self.assertRegex(self.failed_restore(self.target, f"--at={twice}"), rf"(?s)more than once.* --revision={revision - 1}\n.* --revision={revision}\n")
 
     @unittest.skipIf(e2e.SANITIZED, "libfaketime doesn't work with sanitizers")
     def test_an_archiver_with_a_wrong_clock_doesnt_displace_a_working_one(self):

@@ -27,8 +27,8 @@ struct recovery_target {
 struct archive_state;
 
 /* Rebuilds the state at the recovery target. On failure, returns NULL and appends lines to `problem` with the reason
-   and the nearest restorable point, or the choices if the target is ambiguous. Progress and warnings go to the archive's observer. The caller frees the state,
-   which may outlive the archive. */
+   and the nearest restorable point, or the choices if the target is ambiguous. Progress and warnings go to the
+   archive's observer. The caller frees the state, which may outlive the archive. */
 struct archive_state *archive_state_load(struct archive *archive, struct recovery_target target_point,
                                          struct buffer *problem);
 /* Loads a snapshot instead of an archive: a file from `etcdctl snapshot save` or `coracle backup`. It has the revisions

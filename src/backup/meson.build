@@ -1,6 +1,7 @@
 backup_sources = files(
     'archive/archive.c',
     'archive/archive_check.c',
+    'archive/archived_users.c',
     'archive/archiver.c',
     'archive/archiver_monitor.c',
     'archive/archiver_service.c',
@@ -12,7 +13,6 @@ backup_sources = files(
     'archive/jobs.c',
     'archive/layout.c',
     'archive/point_in_time.c',
-    'archive/restored_users.c',
     'archive/retention.c',
     'archive/scratch_file.c',
     'archive/users_query.c',

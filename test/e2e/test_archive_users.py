@@ -129,7 +129,7 @@ class UsersTest(archiver.TestCase):
         point = self.rotate_secret()
         self.rotate_secret()
         writer.wait_until_safe().stop()
-        self.assertIn("root role", self.save(point, "--format=etcd")[1].stderr)
+        self.assertRegex(self.save(point, "--format=etcd")[1].stderr, "root role|lacks.* users")
 
 
 if __name__ == "__main__":

@@ -13,7 +13,7 @@
  *   3. Since the last OPENING, a base backup of the same chain and every later change file have been read, and the
  *      periodic audits and scrubs (jobs.h) have found nothing missing or corrupt.
  *   4. Its age is known: one of this archiver's own polls has found the cluster at that revision or a lower one.
- *   5. No change of the users that the archiver knows of is missing from the base backups (restored_users.h).
+ *   5. No change of the users that the archiver knows of is missing from the base backups (archived_users.h).
  *
  * The archiver never writes to an archive that it hasn't verified. It pins the target, rereads the previous change
  * file, and only then creates the next one.

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "backup/archive/archived_users.h"
 #include "backup/archive/base_backup.h"
-#include "backup/archive/restored_users.h"
 #include "backup/etcd_import/etcd_data.h"
 #include "backup/timestamp.h"
 #include "base/crc32c.h"
@@ -34,7 +34,7 @@ struct archive_state {
     struct store *later_leases; /* those that aren't in the base backup, but that a replayed change refers to */
     struct buffer dedup;        /* the payload of SNAPSHOT_CHUNK_DEDUP */
     struct buffer scrub;        /* the payload of KV_CHUNK_CONTENT_SCRUB */
-    struct restored_users users;
+    struct archived_users users;
     uint64_t guessed_lease_count; /* leases that have keys, and whose TTL is unknown */
     uint64_t complete_until_ms;   /* the store has all changes from before this time */
     struct arena response;        /* holds the last range response */
@@ -84,7 +84,7 @@ static bool load_base_backup_chunk(void *user, const struct snapshot_header *hea
         return store_loader_feed(state->loader, chunk->payload) == ERR_OK;
     case KV_CHUNK_USERS:
     case KV_CHUNK_PREFIX_QUOTAS:
-        restored_users_load_chunk(&state->users, chunk);
+        archived_users_load_chunk(&state->users, chunk);
         return true;
     case KV_CHUNK_CONTENT_SCRUB:
         buffer_set(&state->scrub, chunk->payload);
@@ -108,7 +108,7 @@ void archive_state_free(struct archive_state *state)
     store_free(state->later_leases);
     buffer_free(&state->dedup);
     buffer_free(&state->scrub);
-    restored_users_free(&state->users);
+    archived_users_free(&state->users);
     arena_free(&state->response);
     mem_free(state);
 }
@@ -538,7 +538,7 @@ static bool choose_users(const struct replay *replay, struct buffer *problem)
     /* As with the leases in replay_from, restores with different users must not form one cluster. */
     const struct buffer *users = &state->users.users, *quotas = &state->users.quotas;
     uint32_t before = crc32c(crc32c(0, users->data, users->size), quotas->data, quotas->size);
-    if (!restored_users_choose(replay->archive, &target, &state->users, problem)) return false;
+    if (!archived_users_choose(replay->archive, &target, &state->users, problem)) return false;
     uint32_t after = crc32c(crc32c(0, users->data, users->size), quotas->data, quotas->size);
     if (after != before) state->header.snapshot_id = random_mix(state->header.snapshot_id ^ after) | 1;
     return true;

@@ -19,7 +19,7 @@ struct recovery_target {
     int64_t time_s;
     bool has_time;
     uint64_t timeline; /* 0 selects the timeline that contains the revision or time, or else the newest one */
-    /* Take the users of the base backup, even if they changed before the target (restored_users.h). For callers that need
+    /* Take the users of the base backup, even if they changed before the target (archived_users.h). For callers that need
        only the keys, and for --allow-old-users. */
     bool allows_old_users;
 };

@@ -23,12 +23,12 @@ if not get_option('simulation')
     planted_inputs = []
     planted_outputs = []
     foreach name : [
+        'archived_users.c',
         'archiver.c',
         'archiver_monitor.c',
         'base_backup.c',
         'change_feed.c',
         'jobs.c',
-        'restored_users.c',
         'retention.c',
     ]
         planted_inputs += files('../../../src/backup/archive' / name)

@@ -38,7 +38,7 @@ BUGS = [
     Bug("empty-target-accepted", ["waits"], "archiver.c",
         "if (archiver->target_past != PAST_UNKNOWN) {", "if (!BUG && archiver->target_past != PAST_UNKNOWN) {"),
     # A restore brings back no deleted user.
-    Bug("users-of-base-backup", ["users"], "restored_users.c",
+    Bug("users-of-base-backup", ["users"], "archived_users.c",
         "if (is_settled(&choice)) return true;", "if (BUG || is_settled(&choice)) return true;"),
     # The archiver doesn't burden the cluster, and recovers soon.
     Bug("fragment-ends-revision", ["exact", "safe", "recovers"], "change_feed.c",

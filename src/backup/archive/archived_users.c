@@ -1,4 +1,4 @@
-#include "backup/archive/restored_users.h"
+#include "backup/archive/archived_users.h"
 
 #include <inttypes.h>
 #include <sys/param.h>
@@ -16,7 +16,7 @@
 
 #define OLD_USERS_REMEDY "pass --allow-old-users, and repeat the changes after the restore"
 
-void restored_users_load_chunk(struct restored_users *users, const struct snapshot_chunk *chunk)
+void archived_users_load_chunk(struct archived_users *users, const struct snapshot_chunk *chunk)
 {
     if (chunk->type == KV_CHUNK_USERS) {
         users->lacks_users |= chunk->payload.size == 0;
@@ -26,14 +26,14 @@ void restored_users_load_chunk(struct restored_users *users, const struct snapsh
     }
 }
 
-void restored_users_free(struct restored_users *users)
+void archived_users_free(struct archived_users *users)
 {
     buffer_free(&users->users);
     buffer_free(&users->quotas);
 }
 
 /* Returns the exact version. The one in the catalog was read before the snapshot was taken, and may be lower. */
-static uint64_t version_of(const struct restored_users *users)
+static uint64_t version_of(const struct archived_users *users)
 {
     struct reader reader = reader_of(buffer_bytes(&users->users)), quotas = reader_of(buffer_bytes(&users->quotas));
     bool is_enabled = reader_u8(&reader) != 0;
@@ -94,7 +94,7 @@ static enum error find_target_versions(struct archive *archive, const struct use
 struct users_choice {
     const struct users_target *target;
     struct target_versions versions;
-    struct restored_users *users;
+    struct archived_users *users;
     const struct base_backup *newest; /* the last base backup that has entered `users` */
     uint64_t newest_version;
     bool is_restricted; /* `users` combines several versions */
@@ -103,7 +103,7 @@ struct users_choice {
 static bool load_users_chunk(void *users, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
     (void)header;
-    restored_users_load_chunk(users, chunk);
+    archived_users_load_chunk(users, chunk);
     return true;
 }
 
@@ -128,13 +128,13 @@ static bool is_settled(const struct users_choice *choice)
 static enum error add_later_backup(struct archive *archive, const struct base_backup *backup,
                                    struct users_choice *choice)
 {
-    struct restored_users later = {0}, *users = choice->users;
+    struct archived_users later = {0}, *users = choice->users;
     enum error error = base_backup_load(archive, backup, load_users_chunk, &later);
     observer_progress_end(archive->observer);
 
     uint64_t version = version_of(&later);
     if (error == ERR_OK && (later.lacks_users || version == choice->versions.before)) {
-        struct restored_users earlier = *users;
+        struct archived_users earlier = *users;
         *users = later;
         later = earlier;
         choice->is_restricted = false;
@@ -143,7 +143,7 @@ static enum error add_later_backup(struct archive *archive, const struct base_ba
             error = archive_fail_object(archive, base_backup_object(backup), "its users can't be loaded");
         choice->is_restricted |= error == ERR_OK;
     }
-    restored_users_free(&later);
+    archived_users_free(&later);
     if (error != ERR_OK) return error;
 
     choice->newest = backup;
@@ -184,7 +184,7 @@ static void warn_of_inexact_users(const struct archive *archive, const struct us
     }
 }
 
-bool restored_users_choose(struct archive *archive, const struct users_target *target, struct restored_users *users,
+bool archived_users_choose(struct archive *archive, const struct users_target *target, struct archived_users *users,
                            struct buffer *problem)
 {
     struct users_choice choice = {

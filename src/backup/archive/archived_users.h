@@ -1,5 +1,5 @@
 /*
- * restored_users.h - chooses the users, roles and quotas of a state that is restored from an archive.
+ * archived_users.h - chooses the users, roles and quotas of a state that is restored from an archive.
  *
  * They are only in base backups. A change file has only their version, and the archiver takes a base backup whenever
  * that changes. So the base backup from which a replay starts may have a user who was deleted before the recovery
@@ -13,21 +13,21 @@
  *
  * If the archive has neither a version nor a base backup from after the target, the users are the last known ones.
  */
-#ifndef CORACLE_BACKUP_ARCHIVE_RESTORED_USERS_H
-#define CORACLE_BACKUP_ARCHIVE_RESTORED_USERS_H
+#ifndef CORACLE_BACKUP_ARCHIVE_ARCHIVED_USERS_H
+#define CORACLE_BACKUP_ARCHIVE_ARCHIVED_USERS_H
 
 #include "backup/archive/archive.h"
 #include "replog/files/snapshot_format.h"
 
 /* The parts of a snapshot that a watch doesn't report. A zeroed struct is a cluster that never had users or quotas. */
-struct restored_users {
+struct archived_users {
     struct buffer users, quotas; /* the payloads of KV_CHUNK_USERS and KV_CHUNK_PREFIX_QUOTAS */
     bool lacks_users;            /* the archiver wasn't allowed to read the users */
 };
 
 /* Adds a snapshot's chunk. Ignores those of other types. */
-void restored_users_load_chunk(struct restored_users *users, const struct snapshot_chunk *chunk);
-void restored_users_free(struct restored_users *users);
+void archived_users_load_chunk(struct archived_users *users, const struct snapshot_chunk *chunk);
+void archived_users_free(struct archived_users *users);
 
 /* Where a replay has stopped. */
 struct users_target {
@@ -42,7 +42,7 @@ struct users_target {
  * Replaces *users, which are those of target->backup, with those for the target. Warns the archive's observer if they
  * may be inexact. Returns false with a line in `problem` in case 4 above, or if the archive can't be read.
  */
-bool restored_users_choose(struct archive *archive, const struct users_target *target, struct restored_users *users,
+bool archived_users_choose(struct archive *archive, const struct users_target *target, struct archived_users *users,
                            struct buffer *problem);
 
 #endif

@@ -43,6 +43,7 @@ backup_sources = files(
     'storage/free_space.c',
     'storage/libcurl.c',
     'storage/s3_client.c',
+    'storage/s3_retry.c',
     'storage/s3_xml.c',
     'storage/storage.c',
     'storage/target.c',

@@ -2,7 +2,8 @@
  * observer.h - callbacks for the progress and warnings of long-running backup operations, which print nothing
  * themselves.
  *
- * Callbacks run on the thread that started the operation. Strings are borrowed for the call.
+ * Callbacks run on the thread that started the operation, or on a thread for which it is waiting. They never overlap.
+ * Strings are borrowed for the call.
  */
 #ifndef CORACLE_BACKUP_OBSERVER_H
 #define CORACLE_BACKUP_OBSERVER_H

@@ -82,7 +82,9 @@ static int64_t parse_rfc_3339(struct reader *reader)
     /* Accept a space as a plus sign, because an unencoded '+' in a URL query is decoded as a space. */
     uint8_t sign = accept_char(reader, "+ -");
     if (sign == 0) return -1;
-    int64_t offset_s = parse_time_fields(reader, "%H:%M", strlen("01:00"));
+    int64_t offset_s = parse_time_fields(reader, "%H", strlen("01"));
+    accept_char(reader, ":"); /* strftime's %z writes no colon */
+    offset_s += parse_time_fields(reader, "%M", strlen("00"));
     return sign == '-' ? seconds + offset_s : seconds - offset_s;
 }
 

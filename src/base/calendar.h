@@ -11,8 +11,8 @@
 
 /*
  * Parses an RFC 3339 §5.6 timestamp, such as "2026-12-25T14:02:17Z" or "2026-12-25 15:02:17+01:00". Fractional seconds
- * are dropped. Also accepts a time relative to `now_s`, such as "-10m" (ten minutes ago) or "-1h30m", with the units s,
- * m, h and d. Returns false for any other text, and for times before 1970.
+ * are dropped, and an offset may lack its colon. Also accepts a time relative to `now_s`, such as "-10m" (ten minutes
+ * ago) or "-1h30m", with the units s, m, h and d. Returns false for any other text, and for times before 1970.
  */
 bool calendar_parse(struct bytes text, int64_t now_s, int64_t *out);
 

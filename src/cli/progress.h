@@ -16,8 +16,7 @@
 #define PROGRESS_DELAY (300 * TIME_NS_PER_MS)
 #define PROGRESS_REDRAW_INTERVAL (200 * TIME_NS_PER_MS)
 
-/* Returns the process-wide observer, which draws the progress bar and prints warnings. Use it only on the main
-   thread. */
+/* Returns the process-wide observer, which draws the progress bar and prints warnings. It isn't thread-safe. */
 const struct observer *cli_observer(void);
 
 /* ---- the deterministic parts ---- */

@@ -214,12 +214,18 @@ void aws_config_free(struct aws_config *config)
     arena_free(&config->arena);
 }
 
+bool aws_is_region_name(const char *name)
+{
+    size_t size = strspn(name, ALPHANUMERIC "-_.");
+    return size > 0 && size < AWS_REGION_BYTES && name[size] == '\0';
+}
+
 enum error aws_config_region(const struct aws_config *config, char out[static AWS_REGION_BYTES], char *text)
 {
     const char *region = aws_variable("AWS_REGION");
     if (region == NULL) region = aws_config_resolve(config, "AWS_DEFAULT_REGION", "region");
     if (region == NULL) region = "us-east-1";
-    if (strlen(region) >= AWS_REGION_BYTES || region[strspn(region, ALPHANUMERIC "-_.")] != '\0') {
+    if (!aws_is_region_name(region)) {
         return error_format(text, ERR_CONFIG,
                             "AWS_REGION, or the profile's region, must be the name of a region, such as eu-west-1");
     }
@@ -287,20 +293,77 @@ static const char *find_custom_endpoint(const struct aws_config *config, const s
     return url != NULL ? url : aws_config_get(config, AWS_FILE_ANY, "endpoint_url");
 }
 
+/* AWS's partitions, by the beginning of their regions' names. The last row matches any region. */
+static const struct aws_partition {
+    const char *region_prefix, *domain, *dual_stack_domain;
+} partitions[] = {
+    {"cn-", "amazonaws.com.cn", "api.amazonwebservices.com.cn"},
+    {"eusc-", "amazonaws.eu", "api.amazonwebservices.eu"},
+    {"us-iso-", "c2s.ic.gov", "api.aws.ic.gov"},
+    {"us-isob-", "sc2s.sgov.gov", "api.aws.scloud"},
+    {"eu-isoe-", "cloud.adc-e.uk", "api.cloud-aws.adc-e.uk"},
+    {"us-isof-", "csp.hci.ic.gov", "api.aws.hci.ic.gov"},
+    {"", "amazonaws.com", "api.aws"},
+};
+
+static bool begins_with(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+/* Rejects a value such as "1". Taking it for false would send data to an endpoint that the operator has ruled out. */
+static enum error resolve_switch(const struct aws_config *config, const char *variable, const char *name, bool *out,
+                                 char *text)
+{
+    const char *value = aws_config_resolve(config, variable, name);
+    *out = value != NULL && strcasecmp(value, "true") == 0;
+    if (value == NULL || *out || strcasecmp(value, "false") == 0) return ERR_OK;
+    return error_format(text, ERR_CONFIG, "%s, or the profile's %s, must be true or false", variable, name);
+}
+
+static enum error find_amazon_endpoint(const struct aws_config *config, enum aws_service service, struct aws_url *out,
+                                       char *text)
+{
+    char region[AWS_REGION_BYTES];
+    bool is_fips, is_dual_stack;
+    enum error error = aws_config_region(config, region, text);
+    if (error != ERR_OK) return error;
+    error = resolve_switch(config, "AWS_USE_FIPS_ENDPOINT", "use_fips_endpoint", &is_fips, text);
+    if (error != ERR_OK) return error;
+    error = resolve_switch(config, "AWS_USE_DUALSTACK_ENDPOINT", "use_dualstack_endpoint", &is_dual_stack, text);
+    if (error != ERR_OK) return error;
+
+    const struct aws_partition *partition = partitions;
+    while (!begins_with(region, partition->region_prefix)) partition++;
+    *out = (struct aws_url){.is_https = true};
+
+    if (service == AWS_SERVICE_STS) {
+        /* In GovCloud, the ordinary endpoint is the one for FIPS. */
+        if (begins_with(region, "us-gov-") && !is_dual_stack) is_fips = false;
+        snprintf(out->host, sizeof out->host, "sts%s.%s.%s", is_fips ? "-fips" : "", region,
+                 is_dual_stack ? partition->dual_stack_domain : partition->domain);
+        return ERR_OK;
+    }
+
+    if (is_fips && begins_with(region, "cn-")) {
+        return error_format(text, ERR_CONFIG,
+                            "S3 has no FIPS endpoint in %s; unset AWS_USE_FIPS_ENDPOINT, or the profile's "
+                            "use_fips_endpoint",
+                            region);
+    }
+    const char *for_s3 = aws_config_get(config, AWS_FILE_ANY, "s3.use_dualstack_endpoint");
+    is_dual_stack |= for_s3 != NULL && strcasecmp(for_s3, "true") == 0;
+    snprintf(out->host, sizeof out->host, "s3%s%s.%s.%s", is_fips ? "-fips" : "", is_dual_stack ? ".dualstack" : "",
+             region, partition->domain);
+    return ERR_OK;
+}
+
 enum error aws_config_endpoint(const struct aws_config *config, enum aws_service service, struct aws_url *out,
                                bool *is_custom, char *text)
 {
     const char *url = find_custom_endpoint(config, &services[service]);
     if (is_custom != NULL) *is_custom = url != NULL;
-    if (url == NULL) {
-        char region[AWS_REGION_BYTES];
-        enum error error = aws_config_region(config, region, text);
-        if (error != ERR_OK) return error;
-        *out = (struct aws_url){.is_https = true};
-        snprintf(out->host, sizeof out->host, "%s.%s.amazonaws.com%s", services[service].name, region,
-                 strncmp(region, "cn-", 3) == 0 ? ".cn" : "");
-        return ERR_OK;
-    }
+    if (url == NULL) return find_amazon_endpoint(config, service, out, text);
 
     if (!aws_url_parse(url, out) || out->path[strspn(out->path, ALPHANUMERIC "-_.~/")] != '\0') {
         return error_format(text, ERR_CONFIG,

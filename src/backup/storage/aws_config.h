@@ -44,6 +44,7 @@ const char *aws_config_resolve(const struct aws_config *config, const char *vari
 /* Returns the value of an environment variable, or NULL if it is empty or not set. */
 const char *aws_variable(const char *name);
 
+bool aws_is_region_name(const char *name);
 /* Writes the configured region, or "us-east-1". Returns ERR_CONFIG if it isn't a valid region name. */
 enum error aws_config_region(const struct aws_config *config, char out[static AWS_REGION_BYTES], char *text);
 
@@ -59,9 +60,9 @@ bool aws_url_parse(const char *url, struct aws_url *out);
 const char *aws_url_format(const struct aws_url *url, char out[static AWS_URL_BYTES]);
 
 enum aws_service { AWS_SERVICE_S3, AWS_SERVICE_STS };
-/* Returns the service's configured endpoint in `out`, or else Amazon's endpoint for the region. The URL's path has no
-   query, needs no escapes, and doesn't end with '/'. Sets *is_custom if an endpoint is configured; `is_custom` may be
-   NULL. */
+/* Returns the service's configured endpoint in `out`, or else Amazon's endpoint for the region, in the variant that
+   AWS_USE_FIPS_ENDPOINT and AWS_USE_DUALSTACK_ENDPOINT or the profile select. The URL's path has no query, needs no
+   escapes, and doesn't end with '/'. Sets *is_custom if an endpoint is configured; `is_custom` may be NULL. */
 enum error aws_config_endpoint(const struct aws_config *config, enum aws_service service, struct aws_url *out,
                                bool *is_custom, char *text);
 

@@ -27,8 +27,37 @@
 
 #define POLL_INTERVAL_MS 5
 
+char **credential_process_split(const char *command, struct arena *arena)
+{
+    char **words = arena_alloc(arena, (strlen(command) / 2 + 2) * sizeof *words);
+    char *out = arena_alloc(arena, strlen(command) + 1);
+    size_t count = 0;
+    const char *at = command;
+    for (at += strspn(at, " \t"); *at != '\0' && *at != '#'; at += strspn(at, " \t")) {
+        words[count++] = out;
+        char quote = '\0';
+        for (; *at != '\0' && (quote != '\0' || !isblank((unsigned char)*at)); at++) {
+            bool is_escape =
+                at[0] == '\\' && at[1] != '\0' && (quote == '\0' || (quote == '"' && strchr("\"\\", at[1]) != NULL));
+            if (is_escape) {
+                *out++ = *++at;
+            } else if (*at == quote) {
+                quote = '\0';
+            } else if (quote == '\0' && (*at == '"' || *at == '\'')) {
+                quote = *at;
+            } else {
+                *out++ = *at;
+            }
+        }
+        if (quote != '\0') return NULL;
+        *out++ = '\0';
+    }
+    words[count] = NULL;
+    return count > 0 ? words : NULL;
+}
+
 /* Returns 0 or an errno. */
-static int spawn_shell(const char *command, int output_fd, pid_t *pid)
+static int spawn_command(const char *command, int output_fd, pid_t *pid)
 {
     posix_spawn_file_actions_t actions;
     posix_spawn_file_actions_init(&actions);
@@ -49,6 +78,12 @@ static int spawn_shell(const char *command, int output_fd, pid_t *pid)
 
     char *arguments[] = {(char[]){"sh"}, (char[]){"-c"}, strdupa(command), NULL};
     int problem = posix_spawn(pid, "/bin/sh", &actions, &attributes, arguments, environ);
+    if (problem == ENOENT) { /* as in the container image */
+        struct arena arena = {0};
+        char **words = credential_process_split(command, &arena);
+        problem = words != NULL ? posix_spawnp(pid, words[0], &actions, &attributes, words, environ) : EINVAL;
+        arena_free(&arena);
+    }
     posix_spawnattr_destroy(&attributes);
     posix_spawn_file_actions_destroy(&actions);
     return problem;
@@ -106,13 +141,13 @@ enum error credential_process_run(const char *command, unsigned timeout_ms, stru
     }
     fcntl(fds[0], F_SETFL, O_NONBLOCK);
     pid_t pid;
-    int problem = spawn_shell(command, fds[1], &pid);
+    int problem = spawn_command(command, fds[1], &pid);
     close(fds[1]);
 
-    enum error error = problem == 0
-                           ? collect_output(pid, fds[0], timeout_ms, out, text)
-                           : error_format(text, problem == ENOENT || problem == EACCES ? ERR_CONFIG : ERR_IO,
-                                          "credential_process can't be started with /bin/sh: %s", strerror(problem));
+    bool is_transient = problem == EAGAIN || problem == ENOMEM;
+    enum error error = problem == 0 ? collect_output(pid, fds[0], timeout_ms, out, text)
+                                    : error_format(text, is_transient ? ERR_IO : ERR_CONFIG,
+                                                   "credential_process can't be started: %s", strerror(problem));
     close(fds[0]);
     return error;
 }
@@ -367,7 +402,8 @@ static enum error call_send(struct credential_request *call, const struct aws_co
     LIBCURL_SET(curl, WRITEDATA, &call->response);
 
     const char *ca_bundle = aws_config_resolve(config, "AWS_CA_BUNDLE", "ca_bundle");
-    enum error error = libcurl_perform(curl, call->server, ca_bundle != NULL ? ca_bundle : "", text);
+    struct libcurl_transfer transfer = {.server = call->server, .ca_bundle = ca_bundle != NULL ? ca_bundle : ""};
+    enum error error = libcurl_perform(curl, &transfer, text);
     call->status = libcurl_status(curl);
     libcurl.easy_cleanup(curl);
     libcurl.slist_free_all(headers);
@@ -376,7 +412,7 @@ static enum error call_send(struct credential_request *call, const struct aws_co
 
 static enum error error_of_status(long status)
 {
-    if (status >= 500 || status == 408 || status == 429) return ERR_NETWORK;
+    if (status >= 500 || status == 408 || status == 429) return ERR_OVERLOADED;
     return status == 400 || status == 401 || status == 403 ? ERR_NO_PERMISSION : ERR_CONFIG;
 }
 
@@ -388,7 +424,7 @@ static enum error call_expect_ok(struct credential_request *call, const struct a
     if (error != ERR_OK || call->status == 200) return error;
     error = error_of_status(call->status);
     return error_format(text, error, "%s responded with %ld; %s", call->server, call->status,
-                        error == ERR_NETWORK ? "check the server" : remedy);
+                        error == ERR_OVERLOADED ? "check the server" : remedy);
 }
 
 static enum error fail_as_malformed(const char *server, char *text)
@@ -403,10 +439,10 @@ static enum error explain_sts_rejection(const struct credential_request *call, c
     s3_xml_text(buffer_bytes(&call->response), "Message", message, sizeof message);
     aws_redact(message, sizeof message, token);
     bool is_transient = strstr(code, "Throttl") != NULL || strstr(code, "IDPCommunicationError") != NULL;
-    enum error error = is_transient ? ERR_NETWORK : error_of_status(call->status);
+    enum error error = is_transient ? ERR_OVERLOADED : error_of_status(call->status);
     return error_format(text, error, "STS responded with %ld %s (%.300s); %s", call->status, code,
                         message[0] != '\0' ? message : "no reason given",
-                        error == ERR_NETWORK ? "try again later" : "check the token, the role and its trust policy");
+                        error == ERR_OVERLOADED ? "try again later" : "check the token, the role and its trust policy");
 }
 
 /* Exchanges a web identity token for credentials, with STS's AssumeRoleWithWebIdentity. That request needs no
@@ -549,8 +585,8 @@ static enum error fetch_once(const struct aws_provider *provider, const struct a
     return fetch_from_imds(provider, config, out, text);
 }
 
-/* Fetches credentials, bypassing the cache. Blocks for a bounded time. Returns the errors of target.h. libcurl must be
-   loaded. */
+/* Fetches credentials, bypassing the cache. Blocks for a bounded time. Returns the errors of aws_credentials_get.
+   libcurl must be loaded. */
 static enum error aws_provider_fetch(const struct aws_provider *provider, const struct aws_config *config,
                                      struct aws_credentials *out, char *text)
 {
@@ -558,8 +594,8 @@ static enum error aws_provider_fetch(const struct aws_provider *provider, const 
     int64_t deadline_ms = storage_monotonic_ms() + RETRY_WINDOW_MS;
     for (unsigned attempts = 1;; attempts++) {
         enum error error = fetch_once(provider, config, out, text);
-        if (error != ERR_NETWORK || attempts == REQUEST_ATTEMPTS_MAX || storage_monotonic_ms() >= deadline_ms)
-            return error;
+        bool is_transient = error == ERR_NETWORK || error == ERR_OVERLOADED;
+        if (!is_transient || attempts == REQUEST_ATTEMPTS_MAX || storage_monotonic_ms() >= deadline_ms) return error;
         usleep(1000 * RETRY_PAUSE_MS * attempts);
     }
 }

@@ -60,9 +60,13 @@ void aws_redact(char *message, size_t size, const char *secret);
 
 #define CREDENTIAL_PROCESS_OUTPUT_BYTES_MAX 65536u
 
+/* Splits a command into words, which may have a shell's quotes and backslashes. Nothing is expanded. Returns an array
+   in `arena` that ends with NULL, or NULL if there is no word or a quote isn't closed. */
+char **credential_process_split(const char *command, struct arena *arena);
+
 /*
- * Runs `command` with /bin/sh, and appends its stdout to `out`. Its stdin and stderr are /dev/null, and `text` doesn't
- * include the command, since stderr and the command may contain secrets.
+ * Runs `command` with /bin/sh, or as its words if there is no shell, and appends its stdout to `out`. Its stdin and
+ * stderr are /dev/null, and `text` doesn't include the command, since stderr and the command may contain secrets.
  *   ERR_CONFIG          the command can't be run, or prints too much
  *   ERR_NO_PERMISSION   the command failed
  *   ERR_NETWORK         the command timed out, and its process group was killed
@@ -71,7 +75,8 @@ void aws_redact(char *message, size_t size, const char *secret);
 enum error credential_process_run(const char *command, unsigned timeout_ms, struct buffer *out, char *text);
 
 /* Returns the cached credentials, refreshing them if necessary. `now_ms` is the Unix time, by the server's clock if
-   that is known. Returns the errors of target.h. libcurl must be loaded. */
+   that is known. Returns the errors of target.h, and ERR_OVERLOADED if the provider responds with a transient error.
+   libcurl must be loaded. */
 enum error aws_credentials_get(int64_t now_ms, struct aws_credentials *out, char *text);
 
 /* Call this after a server has rejected `credentials`. Sets *are_new if aws_credentials_get now returns different ones.

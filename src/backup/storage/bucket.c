@@ -12,7 +12,8 @@
  * free the space.
  *
  * Files above 64 MiB use a multipart upload. If the process is killed during one, the parts remain until a lifecycle
- * rule removes them.
+ * rule removes them. Giving up on one request would waste all parts so far, and on a bad day a large file might never
+ * get through. So these requests are retried for an hour, even if the caller would retry by itself.
  */
 #include "backup/storage/storage.h"
 
@@ -30,6 +31,7 @@
 #define OBJECT_KEY_BYTES (KEY_PREFIX_BYTES + TARGET_NAME_BYTES)
 #define PART_BYTES ((uint64_t)64 << 20)
 #define PARTS_MAX 10000u /* S3's limit; larger files get larger parts */
+#define PART_RETRY_MS (60 * 60 * 1000)
 #define LISTED_FILES_MAX 10000000u
 #define PAGES_MAX 100000u
 
@@ -84,7 +86,8 @@ static enum error bucket_list(struct storage *storage, const char *prefix, const
         storage_add_parameter(&query, "prefix", object_key_of(bucket, prefix, key));
         if (page == 0 && after[0] != '\0')
             storage_add_parameter(&query, "start-after", object_key_of(bucket, after, key));
-        struct s3_request request = {.method = "GET", .key = "", .accept = paging_accept, .user = &paging};
+        struct s3_request request = {
+            .method = "GET", .key = "", .is_listing = true, .accept = paging_accept, .user = &paging};
         enum error error = send_with_query(bucket, &request, &query, text);
         if (error != ERR_OK || paging.token[0] == '\0') return error;
     }
@@ -150,6 +153,7 @@ static enum error upload_in_parts(struct bucket *bucket, const struct s3_request
         storage_add_parameter(&query, "uploadId", id);
         request = (struct s3_request){.method = "PUT",
                                       .key = single_put->key,
+                                      .retry_ms_min = PART_RETRY_MS,
                                       .source = single_put->source,
                                       .offset = offset,
                                       .size_bytes = MIN(part_bytes, single_put->size_bytes - offset)};
@@ -164,6 +168,7 @@ static enum error upload_in_parts(struct bucket *bucket, const struct s3_request
         request = (struct s3_request){.method = "POST",
                                       .key = single_put->key,
                                       .only_if_new = true,
+                                      .retry_ms_min = PART_RETRY_MS,
                                       .source = &body.source,
                                       .size_bytes = parts.size,
                                       .accept = accept_completion};
@@ -230,7 +235,7 @@ static bool is_plain_path(const char *path)
     return true;
 }
 
-enum error bucket_open(const char *path, struct storage **out, char *text)
+enum error bucket_open(const char *path, struct storage_retries retries, struct storage **out, char *text)
 {
     struct bucket bucket = {.storage = {.list = bucket_list,
                                         .read = bucket_read,
@@ -249,7 +254,7 @@ enum error bucket_open(const char *path, struct storage **out, char *text)
     snprintf(name, sizeof name, "%.*s", (int)name_size, path);
     memcpy(bucket.key_prefix, prefix, prefix_size);
     if (prefix_size > 0 && prefix[prefix_size - 1] != '/') bucket.key_prefix[prefix_size] = '/';
-    enum error error = s3_client_open(name, &bucket.client, text);
+    enum error error = s3_client_open(name, retries, &bucket.client, text);
     if (error == ERR_OK) *out = memcpy(mem_alloc(sizeof bucket), &bucket, sizeof bucket);
     return error;
 }

@@ -7,7 +7,9 @@
 #include "base/mem.h"
 #include "base/release.h"
 
-#define CONNECT_TIMEOUT_S 5L
+#define CONNECT_TIMEOUT_MS 5000L
+/* TCP keep-alive finds a dead connection long before a timeout of minutes would. */
+#define KEEP_ALIVE_INTERVAL_S 5L
 
 struct libcurl libcurl;
 static char load_problem[256]; /* "" if the library is ready */
@@ -57,18 +59,32 @@ void libcurl_add_header(struct curl_slist **headers, const char *name, const cha
     mem_free(line);
 }
 
-enum error libcurl_perform(CURL *curl, const char *server, const char *ca_bundle, char *text)
+enum error libcurl_perform(CURL *curl, struct libcurl_transfer *transfer, char *text)
 {
+    const char *server = transfer->server;
     char details[CURL_ERROR_SIZE] = "";
     LIBCURL_SET(curl, HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     LIBCURL_SET(curl, USERAGENT, version_user_agent());
-    if (ca_bundle[0] != '\0') LIBCURL_SET(curl, CAINFO, ca_bundle);
+    if (transfer->ca_bundle[0] != '\0') {
+        LIBCURL_SET(curl, CAINFO, transfer->ca_bundle);
+        LIBCURL_SET(curl, CAPATH, NULL); /* Debian's libcurl would also trust the system's directory of CAs */
+    }
     LIBCURL_SET(curl, NOSIGNAL, 1L);
-    LIBCURL_SET(curl, CONNECTTIMEOUT, CONNECT_TIMEOUT_S);
+    LIBCURL_SET(curl, CONNECTTIMEOUT_MS,
+                transfer->connect_timeout_ms > 0 ? transfer->connect_timeout_ms : CONNECT_TIMEOUT_MS);
+    LIBCURL_SET(curl, TCP_KEEPALIVE, 1L);
+    LIBCURL_SET(curl, TCP_KEEPIDLE, KEEP_ALIVE_INTERVAL_S);
+    LIBCURL_SET(curl, TCP_KEEPINTVL, KEEP_ALIVE_INTERVAL_S);
     LIBCURL_SET(curl, ERRORBUFFER, details);
     CURLcode code = libcurl.easy_perform(curl);
     LIBCURL_SET(curl, ERRORBUFFER, NULL);
     if (code == CURLE_OK) return ERR_OK;
+
+    long sent_bytes = 0;
+    libcurl.easy_getinfo(curl, CURLINFO_REQUEST_SIZE, &sent_bytes);
+    transfer->has_timed_out = code == CURLE_OPERATION_TIMEDOUT;
+    transfer->found_no_server =
+        sent_bytes == 0 || code == CURLE_UNSUPPORTED_PROTOCOL || code == CURLE_WEIRD_SERVER_REPLY;
 
     const char *cause = details[0] != '\0' ? details : libcurl.easy_strerror(code);
     if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE) {

@@ -32,12 +32,19 @@ enum error libcurl_load(char *text);
 /* Does nothing if `value` is NULL. */
 void libcurl_add_header(struct curl_slist **headers, const char *name, const char *value);
 
-/*
- * Sends the request that `curl` is configured for, without following redirects. `ca_bundle` is "" for the system's CAs.
- * Succeeds if a response arrives, whatever its status. Otherwise returns ERR_NETWORK, or ERR_CONFIG for an untrusted
- * certificate. `server` is the name used in the error message.
- */
-enum error libcurl_perform(CURL *curl, const char *server, const char *ca_bundle, char *text);
+struct libcurl_transfer {
+    const char *server;      /* the name used in the error message */
+    const char *ca_bundle;   /* replaces the system's CAs, unless it is "" */
+    long connect_timeout_ms; /* 0 for the default of a few seconds */
+
+    /* Details of a failure, which libcurl_perform sets. */
+    bool has_timed_out;
+    bool found_no_server; /* there was no connection, or the peer doesn't speak HTTP */
+};
+
+/* Sends the request that `curl` is configured for, without following redirects. Succeeds if a response arrives,
+   whatever its status. Otherwise returns ERR_NETWORK, or ERR_CONFIG for an untrusted certificate. */
+enum error libcurl_perform(CURL *curl, struct libcurl_transfer *transfer, char *text);
 
 /* The status of the current response, or 0. */
 long libcurl_status(CURL *curl);

@@ -3,16 +3,17 @@
 #include <arpa/inet.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "backup/storage/aws_provider.h"
 #include "backup/storage/libcurl.h"
+#include "backup/storage/s3_retry.h"
 #include "backup/storage/s3_xml.h"
 #include "base/calendar.h"
 #include "base/check.h"
@@ -110,12 +111,10 @@ static void aws_sign(const struct aws_request *request, const char *region, cons
 
 /* ---- the client ---- */
 
-#define ATTEMPTS_MAX 5
-#define FIRST_PAUSE_MS 40   /* doubles with each attempt */
-#define STALL_TIMEOUT_S 10L /* an attempt is aborted after this long below SLOWEST_BYTES_PER_S */
-/* Replaces STALL_TIMEOUT_S for a POST, since completing a multipart upload may take minutes. */
-#define JOIN_TIMEOUT_S 300L
-#define SLOWEST_BYTES_PER_S 1024L
+#define SLOWEST_BYTES_PER_S 1024L /* an attempt times out if it stays below this rate */
+#define CONNECT_TIMEOUT_MS_MAX 30000
+#define REPORT_DELAY_MS 1000 /* retries that end sooner aren't reported */
+#define REPORT_INTERVAL_MS 5000
 #define CONTINUE_TIMEOUT_MS 250L /* for servers that ignore "Expect: 100-continue" */
 #define RESPONSE_BYTES_MAX (8u << 20)
 /* If the local clock differs from the server's by more than this, it counts as skewed, as in AWS's SDKs. Servers
@@ -128,6 +127,13 @@ struct s3_client {
     char url[AWS_URL_BYTES]; /* `address` as a string */
     char region[AWS_REGION_BYTES], ca_bundle[PATH_MAX];
     _Atomic int64_t clock_offset_ms; /* the server's time minus the local time */
+    atomic_bool has_found_server;    /* an S3 server has responded, so the endpoint is right */
+    _Atomic int64_t slowest_listing_ms;
+
+    struct storage_retries retries;
+    pthread_mutex_t report_lock; /* guards the next two fields, and calls of retries.report */
+    int64_t next_report_ms;
+    unsigned reported_count; /* requests in flight whose retries have been reported */
 
     pthread_mutex_t lock; /* guards `idle`, the pool of unused libcurl handles; each keeps its connection open */
     CURL **idle;
@@ -185,9 +191,11 @@ static enum error read_s3_settings(struct s3_client *client, const char *bucket,
     return error;
 }
 
-enum error s3_client_open(const char *bucket, struct s3_client **out, char *text)
+enum error s3_client_open(const char *bucket, struct storage_retries retries, struct s3_client **out, char *text)
 {
     struct s3_client *client = mem_alloc_zero(sizeof *client);
+    client->retries = retries;
+    pthread_mutex_init(&client->report_lock, NULL);
     pthread_mutex_init(&client->lock, NULL);
     enum error error = read_s3_settings(client, bucket, text);
     if (error == ERR_OK) error = libcurl_load(text);
@@ -199,6 +207,7 @@ enum error s3_client_open(const char *bucket, struct s3_client **out, char *text
 void s3_client_close(struct s3_client *client)
 {
     for (size_t i = 0; i < client->idle_count; i++) libcurl.easy_cleanup(client->idle[i]);
+    pthread_mutex_destroy(&client->report_lock);
     pthread_mutex_destroy(&client->lock);
     mem_free(client->idle);
     mem_free(client);
@@ -235,14 +244,18 @@ struct exchange {
     char *text;
     char body_sha256[AWS_HASH_BYTES], body_md5[sizeof "1B2M2Y8AsgTpgAmY7PhCfg=="];
     uint64_t delivered_bytes; /* bytes passed to request->sink so far */
+    struct s3_retry retry;
+    bool is_reported; /* it counts in client->reported_count */
 
     /* These fields describe the current attempt. */
     struct aws_credentials credentials;
     int64_t clock_offset_ms;
     uint64_t sent_bytes, received_bytes;
-    struct buffer response; /* the response body, unless it goes to the sink */
-    enum error local_error; /* an error returned by request->source or request->sink */
-    bool is_denied;         /* the server denied the request, so refreshed credentials may help */
+    struct buffer response;  /* the response body, unless it goes to the sink */
+    enum error local_error;  /* an error returned by request->source or request->sink */
+    bool is_denied;          /* the server denied the request, so refreshed credentials may help */
+    enum s3_failure failure; /* the kind of an ERR_NETWORK */
+    bool has_timed_out;
 };
 
 static bool is_upload(const struct s3_request *request)
@@ -376,6 +389,12 @@ static struct curl_slist *build_signed_headers(const struct exchange *exchange)
     return headers;
 }
 
+/* Records a failure that a mistyped endpoint would cause, too. */
+static void exchange_suspect_endpoint(struct exchange *exchange)
+{
+    if (!exchange->client->has_found_server) exchange->failure = S3_FAILURE_NO_SERVER;
+}
+
 static enum error exchange_perform(struct exchange *exchange)
 {
     const struct s3_client *client = exchange->client;
@@ -398,7 +417,7 @@ static enum error exchange_perform(struct exchange *exchange)
     if (request->sink != NULL) LIBCURL_SET(curl, RANGE, range);
     LIBCURL_SET(curl, HTTPHEADER, headers);
     LIBCURL_SET(curl, LOW_SPEED_LIMIT, SLOWEST_BYTES_PER_S);
-    LIBCURL_SET(curl, LOW_SPEED_TIME, strcmp(request->method, "POST") == 0 ? JOIN_TIMEOUT_S : STALL_TIMEOUT_S);
+    LIBCURL_SET(curl, LOW_SPEED_TIME, (long)(exchange->retry.timeout_ms / 1000));
     LIBCURL_SET(curl, EXPECT_100_TIMEOUT_MS, CONTINUE_TIMEOUT_MS);
     LIBCURL_SET(curl, READFUNCTION, exchange_on_send);
     LIBCURL_SET(curl, READDATA, exchange);
@@ -406,10 +425,17 @@ static enum error exchange_perform(struct exchange *exchange)
     LIBCURL_SET(curl, SEEKDATA, exchange);
     LIBCURL_SET(curl, WRITEFUNCTION, exchange_on_receive);
     LIBCURL_SET(curl, WRITEDATA, exchange);
-    enum error error = libcurl_perform(curl, client->url, client->ca_bundle, text);
+    struct libcurl_transfer transfer = {
+        .server = client->url,
+        .ca_bundle = client->ca_bundle,
+        .connect_timeout_ms = (long)MIN(exchange->retry.timeout_ms / 2, CONNECT_TIMEOUT_MS_MAX),
+    };
+    enum error error = libcurl_perform(curl, &transfer, text);
     libcurl.slist_free_all(headers);
     buffer_free(&url);
 
+    exchange->has_timed_out = transfer.has_timed_out;
+    if (transfer.found_no_server) exchange_suspect_endpoint(exchange);
     if (exchange->local_error != ERR_OK) return exchange->local_error;
     return error == ERR_OK ? ERR_OK : error_format(exchange->text, error, "%s", text);
 }
@@ -417,6 +443,7 @@ static enum error exchange_perform(struct exchange *exchange)
 #define REMEDY_SPACE "free up space in the bucket, or lower --keep"
 #define REMEDY_LOCKED "the object can be removed once its Object Lock retention has expired"
 #define REMEDY_LATER "try again later"
+#define REMEDY_KMS "enable the KMS key that encrypts the bucket's objects"
 
 /* Classifies S3's error responses. The first row whose `message` occurs in the response's message applies. If there is
    none, the rows are matched by error code, and finally by HTTP status. */
@@ -424,45 +451,51 @@ static const struct s3_error_class {
     const char *message, *code;
     long status;
     enum error error;
-    const char *remedy; /* the advice for the operator; NULL means to check the credentials */
+    const char *remedy;    /* the advice for the operator; NULL means to check the credentials */
+    bool is_worth_waiting; /* the condition may end within minutes */
 } s3_error_classes[] = {
     /* Backblaze and others report these conditions with the code AccessDenied, so they are recognized by their
        message. */
-    {"storage cap exceeded", NULL, 0, ERR_NO_SPACE, REMEDY_SPACE},
-    {"cap exceeded", NULL, 0, ERR_NETWORK, "raise the account's cap"},
-    {"quota exceeded", "Quota", 507, ERR_NO_SPACE, REMEDY_SPACE},
-    {"no space left", "NoSpace", 0, ERR_NO_SPACE, REMEDY_SPACE},
-    {"storage limit", "StorageFull", 0, ERR_NO_SPACE, REMEDY_SPACE},
-    {NULL, "InsufficientCapacity", 0, ERR_NO_SPACE, REMEDY_SPACE},
-    {NULL, "InsufficientStorage", 0, ERR_NO_SPACE, REMEDY_SPACE},
-    {"protected by object lock", "ObjectLocked", 0, ERR_IO, REMEDY_LOCKED},
-    {"WORM protected", NULL, 0, ERR_IO, REMEDY_LOCKED},
+    {"storage cap exceeded", NULL, 0, ERR_NO_SPACE, REMEDY_SPACE, false},
+    {"cap exceeded", NULL, 0, ERR_NETWORK, "raise the account's cap", false},
+    {"quota exceeded", "Quota", 507, ERR_NO_SPACE, REMEDY_SPACE, false},
+    {"no space left", "NoSpace", 0, ERR_NO_SPACE, REMEDY_SPACE, false},
+    {"storage limit", "StorageFull", 0, ERR_NO_SPACE, REMEDY_SPACE, false},
+    {NULL, "InsufficientCapacity", 0, ERR_NO_SPACE, REMEDY_SPACE, false},
+    {NULL, "InsufficientStorage", 0, ERR_NO_SPACE, REMEDY_SPACE, false},
+    {"protected by object lock", "ObjectLocked", 0, ERR_IO, REMEDY_LOCKED, false},
+    {"WORM protected", NULL, 0, ERR_IO, REMEDY_LOCKED, false},
 
-    {NULL, "NoSuchBucket", 0, ERR_CONFIG, "create the bucket, or check its name"},
-    {NULL, "NoSuchKey", 0, ERR_NO_FILE, ""},
-    {NULL, "NoSuchUpload", 0, ERR_IO, "the server has dropped the upload; try again"},
-    {NULL, "PreconditionFailed", 412, ERR_EXISTS, ""},
-    {NULL, "AuthorizationHeaderMalformed", 301, ERR_CONFIG, "set AWS_REGION to the bucket's region"},
-    {NULL, "NotImplemented", 501, ERR_CONFIG, "use a server that supports conditional writes (If-None-Match)"},
-    {NULL, "InvalidObjectState", 0, ERR_CONFIG, "restore the object from its cold storage class"},
+    {NULL, "NoSuchBucket", 0, ERR_CONFIG, "create the bucket, or check its name", false},
+    {NULL, "NoSuchKey", 0, ERR_NO_FILE, "", false},
+    {NULL, "NoSuchUpload", 0, ERR_IO, "the server has dropped the upload; try again", false},
+    {NULL, "PreconditionFailed", 412, ERR_EXISTS, "", false},
+    {NULL, "AuthorizationHeaderMalformed", 301, ERR_CONFIG, "set AWS_REGION to the bucket's region", false},
+    {NULL, "NotImplemented", 501, ERR_CONFIG, "use a server that supports conditional writes (If-None-Match)", false},
+    {NULL, "InvalidObjectState", 0, ERR_CONFIG, "restore the object from its cold storage class", false},
+    {NULL, "KMS.Disabled", 0, ERR_CONFIG, REMEDY_KMS, false},
+    {NULL, "KMS.KMSInvalidState", 0, ERR_CONFIG, REMEDY_KMS, false},
+    {NULL, "KMS.NotFound", 0, ERR_CONFIG, REMEDY_KMS, false},
 
-    {NULL, "RequestTimeTooSkewed", 0, ERR_NETWORK, "correct this host's clock"},
-    {NULL, "RequestTimeout", 408, ERR_NETWORK, "check the network"},
-    {NULL, "IncompleteBody", 0, ERR_NETWORK, "check the network"},
-    {NULL, "SHA256Mismatch", 0, ERR_NETWORK, "check the network"},
-    {NULL, "BadDigest", 0, ERR_NETWORK, "check the network"},
-    {NULL, "InvalidDigest", 0, ERR_NETWORK, "check the network"},
-    {NULL, "SlowDown", 429, ERR_NETWORK, REMEDY_LATER},
-    {NULL, "Throttl", 0, ERR_NETWORK, REMEDY_LATER},
-    {NULL, "TemporaryRedirect", 0, ERR_NETWORK, "check AWS_REGION, or try again later if the bucket is new"},
-    {NULL, "ConditionalRequestConflict", 409, ERR_NETWORK, REMEDY_LATER},
+    {NULL, "RequestTimeTooSkewed", 0, ERR_NETWORK, "correct this host's clock", false},
+    {NULL, "RequestTimeout", 408, ERR_NETWORK, "check the network", true},
+    {NULL, "IncompleteBody", 0, ERR_NETWORK, "check the network", true},
+    {NULL, "SHA256Mismatch", 0, ERR_NETWORK, "check the network", true},
+    {NULL, "BadDigest", 0, ERR_NETWORK, "check the network", true},
+    {NULL, "InvalidDigest", 0, ERR_NETWORK, "check the network", true},
+    {NULL, "SlowDown", 429, ERR_NETWORK, REMEDY_LATER, true},
+    {NULL, "Throttl", 0, ERR_NETWORK, REMEDY_LATER, true},
+    {NULL, "TemporaryRedirect", 0, ERR_NETWORK, "check AWS_REGION, or try again later if the bucket is new", true},
+    {NULL, "ConditionalRequestConflict", 409, ERR_NETWORK, REMEDY_LATER, false},
 
-    {NULL, "SignatureDoesNotMatch", 401, ERR_NO_PERMISSION, NULL},
-    {NULL, "InvalidAccessKeyId", 0, ERR_NO_PERMISSION, NULL},
-    {NULL, "UserNotFound", 0, ERR_NO_PERMISSION, NULL},
-    {NULL, "Token", 0, ERR_NO_PERMISSION, NULL},
+    {NULL, "SignatureDoesNotMatch", 401, ERR_NO_PERMISSION, NULL, false},
+    {NULL, "InvalidAccessKeyId", 0, ERR_NO_PERMISSION, NULL, false},
+    {NULL, "UserNotFound", 0, ERR_NO_PERMISSION, NULL, false},
+    {NULL, "Token", 0, ERR_NO_PERMISSION, NULL, false},
     {NULL, "AccessDenied", 403, ERR_NO_PERMISSION,
-     "allow s3:ListBucket, s3:GetObject, s3:PutObject and s3:DeleteObject"},
+     "allow s3:ListBucket, s3:GetObject, s3:PutObject and s3:DeleteObject, and with SSE-KMS also "
+     "kms:GenerateDataKey and kms:Decrypt",
+     false},
 };
 
 static struct s3_error_class look_up_s3_error(long status, const char *code, const char *message)
@@ -477,8 +510,9 @@ static struct s3_error_class look_up_s3_error(long status, const char *code, con
     for (const struct s3_error_class *row = s3_error_classes; row < end; row++) {
         if (row->status == status) return *row;
     }
-    if (status >= 500 || status / 100 == 2)
-        return (struct s3_error_class){.error = ERR_NETWORK, .remedy = "check the server"};
+    if (status >= 500 || status / 100 == 2) {
+        return (struct s3_error_class){.error = ERR_NETWORK, .remedy = "check the server", .is_worth_waiting = true};
+    }
     return (struct s3_error_class){.error = ERR_CONFIG, .remedy = "check AWS_ENDPOINT_URL and AWS_REGION"};
 }
 
@@ -495,7 +529,8 @@ static struct s3_error_class classify_s3_error(const struct s3_request *request,
        an upload, or the status is 429, the exceeded quota limits requests or traffic, not storage. */
     struct s3_error_class rejection = look_up_s3_error(status, code, message);
     if (rejection.error == ERR_NO_SPACE && (!is_upload(request) || status == 429)) {
-        return (struct s3_error_class){.error = ERR_NETWORK, .remedy = "check the account's quotas"};
+        return (struct s3_error_class){
+            .error = ERR_NETWORK, .remedy = "check the account's quotas", .is_worth_waiting = status == 429};
     }
     return rejection;
 }
@@ -513,22 +548,41 @@ static bool correct_clock(struct exchange *exchange)
     return true;
 }
 
+/* Returns true if the server has rejected the request because the bucket is in another region, which it names. */
+static bool find_bucket_region(const struct exchange *exchange, long status, const char *code,
+                               char out[static S3_HEADER_BYTES])
+{
+    if (status != 301 && status != 307 && strcmp(code, "AuthorizationHeaderMalformed") != 0 &&
+        strcmp(code, "IllegalLocationConstraintException") != 0) {
+        return false;
+    }
+    strcpy(out, response_header(exchange, "x-amz-bucket-region"));
+    if (out[0] == '\0') s3_xml_text(buffer_bytes(&exchange->response), "Region", out, S3_HEADER_BYTES);
+    return aws_is_region_name(out) && strcmp(out, exchange->client->region) != 0;
+}
+
 static enum error explain_s3_error(struct exchange *exchange, long status)
 {
     /* Use only the code and the message. The rest of the response may echo the request, including its session token. */
-    char code[64], message[1024], remedy[128];
+    char code[64], message[1024], region[S3_HEADER_BYTES], remedy[256];
     s3_xml_text(buffer_bytes(&exchange->response), "Code", code, sizeof code);
     s3_xml_text(buffer_bytes(&exchange->response), "Message", message, sizeof message);
     struct s3_error_class rejection = classify_s3_error(exchange->request, status, code, message);
+    exchange->client->has_found_server = true;
     if (rejection.error == ERR_NO_FILE) return ERR_NO_FILE;
     if ((status == 400 || status == 401 || status == 403) && correct_clock(exchange)) {
         rejection = (struct s3_error_class){.error = ERR_NETWORK, .remedy = "correct this host's clock"};
     }
+    snprintf(remedy, sizeof remedy, "check the credentials from %s", exchange->credentials.source);
+    if (find_bucket_region(exchange, status, code, region)) {
+        snprintf(remedy, sizeof remedy, "set AWS_REGION=%s, which is the bucket's region", region);
+        rejection = (struct s3_error_class){.error = ERR_CONFIG, .remedy = remedy};
+    }
     exchange->is_denied = rejection.error == ERR_NO_PERMISSION;
+    exchange->failure = rejection.is_worth_waiting ? S3_FAILURE_TRANSIENT : S3_FAILURE_LASTING;
 
     aws_redact(message, sizeof message, exchange->credentials.secret);
     aws_redact(message, sizeof message, exchange->credentials.session_token);
-    snprintf(remedy, sizeof remedy, "check the credentials from %s", exchange->credentials.source);
     return error_format(exchange->text, rejection.error, "%s responded with %ld %s (%.300s); %s", exchange->client->url,
                         status, code, message[0] != '\0' ? message : "no reason given",
                         rejection.remedy != NULL ? rejection.remedy : remedy);
@@ -541,6 +595,7 @@ static enum error exchange_attempt(struct exchange *exchange)
     exchange->clock_offset_ms = exchange->client->clock_offset_ms;
     exchange->sent_bytes = exchange->received_bytes = 0;
     buffer_clear(&exchange->response);
+    int64_t began_ms = storage_monotonic_ms();
     enum error error = exchange_perform(exchange);
     if (error != ERR_OK) return error;
 
@@ -555,42 +610,118 @@ static enum error exchange_attempt(struct exchange *exchange)
     uint64_t first, total;
     if ((request->sink != NULL && (!response_range(exchange, &first, &total) || exchange->delivered_bytes < total)) ||
         (request->accept != NULL && !request->accept(request->user, response))) {
+        exchange_suspect_endpoint(exchange);
         return error_format(exchange->text, ERR_NETWORK, "%s sent a truncated or malformed response; check the server",
                             exchange->client->url);
     }
+    struct s3_client *client = exchange->client;
+    int64_t duration_ms = storage_monotonic_ms() - began_ms;
+    client->has_found_server = true;
+    if (request->is_listing && duration_ms > client->slowest_listing_ms) client->slowest_listing_ms = duration_ms;
     strcpy(request->response_etag, response_header(exchange, "etag"));
     strcpy(request->response_marker, response_header(exchange, MARKER_HEADER));
     return ERR_OK;
 }
 
+/* Turns the error of a credential provider into one of target.h. */
+static enum error exchange_fail_credentials(struct exchange *exchange, enum error error)
+{
+    if (error == ERR_NETWORK) exchange_suspect_endpoint(exchange);
+    return error == ERR_OVERLOADED ? ERR_NETWORK : error;
+}
+
+/* Makes an attempt. If the server denies it, and there are newer credentials, makes another one with those. */
+static enum error exchange_attempt_with_credentials(struct exchange *exchange)
+{
+    for (bool may_replace = true;; may_replace = false) {
+        exchange->failure = S3_FAILURE_TRANSIENT;
+        exchange->is_denied = exchange->has_timed_out = false;
+        enum error error = aws_credentials_get(client_now_ms(exchange->client), &exchange->credentials, exchange->text);
+        if (error != ERR_OK) return exchange_fail_credentials(exchange, error);
+        error = exchange_attempt(exchange);
+        if (!exchange->is_denied || !may_replace) return error;
+
+        bool are_new;
+        enum error refresh_error =
+            aws_credentials_replace(client_now_ms(exchange->client), &exchange->credentials, &are_new, exchange->text);
+        if (refresh_error != ERR_OK) return exchange_fail_credentials(exchange, refresh_error);
+        if (!are_new) return error;
+    }
+}
+
+/* Reports the last failure, unless the client has just reported one. */
+static void exchange_report_retry(struct exchange *exchange, int64_t now_ms)
+{
+    struct s3_client *client = exchange->client;
+    if (client->retries.report == NULL) return;
+
+    pthread_mutex_lock(&client->report_lock);
+    if (now_ms >= client->next_report_ms) {
+        client->next_report_ms = now_ms + REPORT_INTERVAL_MS;
+        client->reported_count += !exchange->is_reported;
+        exchange->is_reported = true;
+
+        /* Leave out the remedy, which ends the message. The operator needn't act yet. */
+        const char *remedy = strrchr(exchange->text, ';');
+        char *line = mem_format("%.*s; retrying for up to %" PRId64 " s",
+                                remedy != NULL ? (int)(remedy - exchange->text) : INT_MAX, exchange->text,
+                                howmany(exchange->retry.give_up_ms - now_ms, 1000));
+        client->retries.report(client->retries.user, line);
+        mem_free(line);
+    }
+    pthread_mutex_unlock(&client->report_lock);
+}
+
+static void exchange_report_end(struct exchange *exchange)
+{
+    struct s3_client *client = exchange->client;
+    if (!exchange->is_reported) return;
+
+    pthread_mutex_lock(&client->report_lock);
+    if (--client->reported_count == 0) client->retries.report(client->retries.user, NULL);
+    pthread_mutex_unlock(&client->report_lock);
+}
+
 static enum error exchange_attempt_with_retries(struct exchange *exchange)
 {
-    for (unsigned failures = 0;; failures++) {
-        enum error error = aws_credentials_get(client_now_ms(exchange->client), &exchange->credentials, exchange->text);
-        if (error != ERR_OK) return error;
+    int64_t report_at_ms = storage_monotonic_ms() + REPORT_DELAY_MS;
+    for (;;) {
         uint64_t delivered_before = exchange->delivered_bytes;
-        error = exchange_attempt(exchange);
-        if (exchange->delivered_bytes >= delivered_before + STORAGE_PIECE_BYTES) failures = 0;
-        if (error != ERR_NETWORK || failures + 1 == ATTEMPTS_MAX) return error;
-        usleep(1000u * FIRST_PAUSE_MS << failures);
+        enum error error = exchange_attempt_with_credentials(exchange);
+        if (error != ERR_NETWORK) return error;
+
+        uint32_t random;
+        os_random(&random, sizeof random);
+        int64_t now_ms = storage_monotonic_ms();
+        struct s3_retry *retry = &exchange->retry;
+        if (exchange->delivered_bytes >= delivered_before + STORAGE_PIECE_BYTES) s3_retry_record_progress(retry);
+        if (!s3_retry_record_failure(retry, exchange->failure, exchange->has_timed_out, now_ms, random)) return error;
+        if (now_ms >= report_at_ms) exchange_report_retry(exchange, now_ms);
+        poll(NULL, 0, (int)retry->pause_ms);
     }
+}
+
+static int64_t first_timeout_ms(const struct s3_client *client, const struct s3_request *request)
+{
+    /* Completing a multipart upload may take minutes. */
+    if (strcmp(request->method, "POST") == 0) return S3_TIMEOUT_MS_MAX;
+    int64_t expected_ms = request->is_listing ? client->slowest_listing_ms : 0;
+    return MIN(MAX(2 * expected_ms, S3_FIRST_TIMEOUT_MS), S3_TIMEOUT_MS_MAX);
 }
 
 enum error s3_client_send(struct s3_client *client, struct s3_request *request, char *text)
 {
-    struct exchange exchange = {.client = client, .request = request, .text = text};
+    struct exchange exchange = {.client = client,
+                                .request = request,
+                                .text = text,
+                                .retry = {.duration_ms = MAX(client->retries.duration_ms, request->retry_ms_min),
+                                          .timeout_ms = first_timeout_ms(client, request)}};
     enum error error = hash_body(&exchange);
     if (error != ERR_OK) return error;
 
     exchange.curl = client_take_handle(client);
     error = exchange_attempt_with_retries(&exchange);
-    if (exchange.is_denied) {
-        bool are_new;
-        enum error refresh_error =
-            aws_credentials_replace(client_now_ms(client), &exchange.credentials, &are_new, text);
-        if (refresh_error != ERR_OK) error = refresh_error;
-        if (are_new) error = exchange_attempt_with_retries(&exchange);
-    }
+    exchange_report_end(&exchange);
     client_return_handle(client, exchange.curl);
     buffer_free(&exchange.response);
     return error;

@@ -1,5 +1,5 @@
 /*
- * s3_client.h - sends signed requests to one bucket, with timeouts and a few retries.
+ * s3_client.h - sends signed requests to one bucket, with the timeouts and retries of s3_retry.h.
  *
  * aws_config.h provides the region and the endpoint, and aws_provider.h the credentials. Further settings, from the
  * environment or the profile:
@@ -24,10 +24,12 @@ struct s3_client;
 
 struct s3_request {
     const char *method;
-    const char *key;    /* the object key, which must need no escaping; "" addresses the bucket itself */
-    const char *query;  /* NULL, or in canonical form: escaped, sorted by name, each parameter with '=' */
-    bool only_if_new;   /* If-None-Match: * */
-    const char *marker; /* NULL, or a string to store in the new object's metadata */
+    const char *key;      /* the object key, which must need no escaping; "" addresses the bucket itself */
+    const char *query;    /* NULL, or in canonical form: escaped, sorted by name, each parameter with '=' */
+    bool only_if_new;     /* If-None-Match: * */
+    const char *marker;   /* NULL, or a string to store in the new object's metadata */
+    bool is_listing;      /* its first timeout allows for the slowest listing so far */
+    int64_t retry_ms_min; /* retry for this long, even if the client's `retries` are shorter */
 
     struct storage_source *source; /* if not NULL, the body is `size_bytes` of this source, starting at `offset` */
     uint64_t offset, size_bytes;
@@ -46,7 +48,7 @@ struct s3_request {
 enum error s3_bucket_address(const struct aws_config *config, const char *bucket, struct aws_url *out, char *text);
 
 /* Doesn't use the network. The client is thread-safe, and keeps connections open for later requests. */
-enum error s3_client_open(const char *bucket, struct s3_client **out, char *text);
+enum error s3_client_open(const char *bucket, struct storage_retries retries, struct s3_client **out, char *text);
 void s3_client_close(struct s3_client *client);
 
 /* Returns the errors of target.h, ERR_NO_FILE if there is no such object, and ERR_EXISTS if `only_if_new` fails. */

@@ -45,6 +45,16 @@ struct storage_sink {
     enum error (*write)(struct storage_sink *sink, struct bytes piece, char *text);
 };
 
+/* How a backend treats a request that fails for a transient reason. Only S3 retries. */
+struct storage_retries {
+    /* How long to retry. With 0, a request gets a few quick attempts, which suits a caller that retries by itself. */
+    int64_t duration_ms;
+    /* May be NULL. While requests keep failing, this gets a line of progress every few seconds, and NULL when the
+       retries have ended. It may run on a thread of target_read_all, but calls for one target never overlap. */
+    void (*report)(void *user, const char *text);
+    void *user;
+};
+
 struct storage {
     /* Calls storage_add_file for each matching file, in any order. It may add other files too; target_list filters
        them. */
@@ -80,7 +90,7 @@ void storage_add_parameter(struct buffer *query, const char *name, const char *v
 enum error directory_open(const char *path, bool writes, bool defers_creation, struct storage **out, char *text);
 
 /* Opens the S3 backend (bucket.c). `path` is the part after "s3://". */
-enum error bucket_open(const char *path, struct storage **out, char *text);
+enum error bucket_open(const char *path, struct storage_retries retries, struct storage **out, char *text);
 
 #define ENCRYPTED_MAGIC "CORAENC1"
 #define ENCRYPTED_MAGIC_BYTES 8u

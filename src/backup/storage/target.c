@@ -16,6 +16,7 @@
 #include "os/thread.h"
 
 #define CONCURRENT_READS_MAX 16u
+#define COMMAND_RETRY_MS (5 * 60 * 1000)
 
 struct target {
     char *location;
@@ -35,6 +36,16 @@ static enum error add_target_context(const char *location, const char *verb, con
     return error_format(text, error, "can't %s %s in the archive %.200s: %s", verb, name, location, cause);
 }
 
+static void warn_of_retry(void *observer, const char *text)
+{
+    if (text != NULL) observer_warn(observer, "%s", text);
+}
+
+struct storage_retries target_command_retries(const struct observer *observer)
+{
+    return (struct storage_retries){.duration_ms = COMMAND_RETRY_MS, .report = warn_of_retry, .user = (void *)observer};
+}
+
 enum error target_open(const char *location, const struct target_options *options, struct target **out,
                        char text[static ERROR_TEXT_BYTES])
 {
@@ -42,7 +53,7 @@ enum error target_open(const char *location, const struct target_options *option
     target->location = mem_copy_string(location);
     enum error error = ERR_OK;
     if (strncmp(location, "s3://", 5) == 0) {
-        error = bucket_open(location + 5, &target->storage, text);
+        error = bucket_open(location + 5, options->retries, &target->storage, text);
     } else if (location[0] == '\0' || strstr(location, "://") != NULL) {
         error = error_format(text, ERR_CONFIG,
                              "this kind of target isn't supported; specify a directory or s3://BUCKET/PREFIX");

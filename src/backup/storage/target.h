@@ -22,6 +22,7 @@
 #include <stdint.h>
 
 #include "api/status/backup_status.h"
+#include "backup/observer.h"
 #include "backup/storage/storage.h"
 #include "base/bytes.h"
 #include "base/error.h"
@@ -39,7 +40,12 @@ struct target_options {
     const char *key_file; /* the file with the encryption key; NULL if the archive isn't encrypted */
     bool writes; /* the caller will write to the target, so target_open creates the directory if it is missing */
     bool defers_creation; /* with `writes`: a missing directory is accepted, and left to target_create_directory */
+    struct storage_retries retries;
 };
+
+/* Returns the retries for a command, which would otherwise have to start over. They last for minutes, and their
+   progress goes to the observer's `warn`. The observer may be NULL, and must outlive the target. */
+struct storage_retries target_command_retries(const struct observer *observer);
 
 /* Opens a target without using the network. Borrows the arguments for the call. The caller closes *out. Returns
    ERR_NO_FILE if the directory is missing and options->writes isn't set. */

@@ -75,7 +75,8 @@ static long send_request(const char *method, const char *url, const struct curl_
     LIBCURL_SET(curl, WRITEFUNCTION, append_response);
     LIBCURL_SET(curl, WRITEDATA, response);
 
-    long status = libcurl_perform(curl, url, ACCOUNT_DIRECTORY "/ca.crt", text) == ERR_OK ? libcurl_status(curl) : 0;
+    struct libcurl_transfer transfer = {.server = url, .ca_bundle = ACCOUNT_DIRECTORY "/ca.crt"};
+    long status = libcurl_perform(curl, &transfer, text) == ERR_OK ? libcurl_status(curl) : 0;
     if (status == 0) cli_error("%s", text);
     libcurl.easy_cleanup(curl);
     return status;

@@ -4,6 +4,8 @@
 
 import concurrent.futures
 import random
+import re
+import subprocess
 import threading
 import unittest
 
@@ -105,6 +107,28 @@ class Target(s3_servers.TargetTest):
         self.create("large", content[1:], fails="^exists")
         self.assert_content("large", content)
 
+    def test_an_outage_during_a_multipart_upload_wastes_no_part(self):
+        content = random.randbytes(1 << 20) * 65
+        parts = []
+
+        def choose(_, path):
+            parts.extend(re.findall(r"partNumber=(\d+)", path))
+            return "503" if "partNumber=2" in path and parts.count("2") <= 6 else None  # more than the usual attempts
+
+        self.front.choose = choose
+        self.create("large", content)
+        self.assertEqual(parts, ["1"] + ["2"] * 7)
+        self.assert_content("large", content)
+
+    def test_a_command_waits_for_a_server_that_is_starting(self):
+        self.environment = self.server.environment | {"AS_COMMAND": "1"}
+        self.server.kill()
+        command, environment = [s3_servers.TOOL, self.place, "", "list", "", ""], e2e.clean_environment() | self.environment
+        with subprocess.Popen(command, env=environment, stderr=subprocess.PIPE, text=True) as tool:
+            self.assertRegex(tool.stderr.readline(), r"^retry: .*connect.*; retrying for up to \d s$")
+            self.server.start()
+        self.assertEqual(tool.returncode, 0)
+
     def test_a_batch_is_read_concurrently_over_few_connections(self):
         self.objects.mkdir(parents=True)
         for number in range(64):
@@ -153,6 +177,7 @@ class Target(s3_servers.TargetTest):
             ("PUT", (403, "AccessDenied", "Not authorized for the bucket quota-backups"), "no_permission"),
             ("PUT", (403, "RequestTimeTooSkewed", "and there is no Date header"), "network"),
             ("PUT", (400, "KMS.ThrottlingException", "Rate exceeded"), "network"),
+            ("PUT", (400, "KMS.DisabledException", "arn:aws:kms:key is disabled."), "config"),
             ("GET", (400, "ExpiredToken", "The provided token has expired."), "no_permission"),
             ("DELETE", (400, "InvalidRequest", "Object is WORM protected and cannot be overwritten"), "io"),
         ):

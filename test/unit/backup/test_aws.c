@@ -1,6 +1,6 @@
 /*
- * test_aws.c - the parts of the S3 client that need no server: XML, profiles, addresses, and credential_process.
- * test/compat/s3 has the others.
+ * test_aws.c - the parts of the S3 client that need no server: XML, profiles, addresses, retries, and
+ * credential_process. test/compat/s3 has the others.
  */
 
 #include <stdlib.h>
@@ -8,6 +8,7 @@
 #include "../unit.h"
 #include "backup/storage/aws_provider.h"
 #include "backup/storage/s3_client.h"
+#include "backup/storage/s3_retry.h"
 #include "backup/storage/s3_xml.h"
 #include "base/mem.h"
 #include "base/types.h"
@@ -116,6 +117,118 @@ TEST(buckets_are_addressed_as_by_the_aws_cli)
     }
 }
 
+/* Returns the service's host name for a profile, or "" after an error. Sends nothing. */
+static const char *host_for(enum aws_service service, const char *region, const char *settings)
+{
+    static struct aws_url url;
+    struct aws_config config = {.profile = "default"};
+    char *file = mem_format("[default]\nregion = %s\n%s", region, settings);
+    aws_config_parse(&config, AWS_FILE_CONFIG, bytes_of_string(file));
+    enum error error = aws_config_endpoint(&config, service, &url, NULL, text);
+    aws_config_free(&config);
+    mem_free(file);
+    return error == ERR_OK ? url.host : "";
+}
+
+#define FIPS "use_fips_endpoint = true\n"
+#define DUAL_STACK "use_dualstack_endpoint = True\n"
+
+/* The host names are those that botocore 1.43 computes. */
+TEST(endpoints_follow_the_partition_fips_and_dual_stack)
+{
+    const struct {
+        const char *region, *settings, *s3, *sts;
+    } cases[] = {
+        {"us-east-2", FIPS, "s3-fips.us-east-2.amazonaws.com", "sts-fips.us-east-2.amazonaws.com"},
+        {"us-east-2", DUAL_STACK, "s3.dualstack.us-east-2.amazonaws.com", "sts.us-east-2.api.aws"},
+        {"us-east-2", FIPS DUAL_STACK, "s3-fips.dualstack.us-east-2.amazonaws.com", "sts-fips.us-east-2.api.aws"},
+        {"us-east-2", "s3 =\n " DUAL_STACK, "s3.dualstack.us-east-2.amazonaws.com", "sts.us-east-2.amazonaws.com"},
+        {"us-gov-west-1", FIPS, "s3-fips.us-gov-west-1.amazonaws.com", "sts.us-gov-west-1.amazonaws.com"},
+        {"us-gov-west-1", FIPS DUAL_STACK, "s3-fips.dualstack.us-gov-west-1.amazonaws.com",
+         "sts-fips.us-gov-west-1.api.aws"},
+        {"cn-north-1", DUAL_STACK, "s3.dualstack.cn-north-1.amazonaws.com.cn",
+         "sts.cn-north-1.api.amazonwebservices.com.cn"},
+        {"cn-north-1", FIPS, "", "sts-fips.cn-north-1.amazonaws.com.cn"},
+        {"eusc-de-east-1", "", "s3.eusc-de-east-1.amazonaws.eu", "sts.eusc-de-east-1.amazonaws.eu"},
+        {"us-iso-east-1", "", "s3.us-iso-east-1.c2s.ic.gov", "sts.us-iso-east-1.c2s.ic.gov"},
+        {"us-isob-east-1", "", "s3.us-isob-east-1.sc2s.sgov.gov", "sts.us-isob-east-1.sc2s.sgov.gov"},
+        {"eu-isoe-west-1", "", "s3.eu-isoe-west-1.cloud.adc-e.uk", "sts.eu-isoe-west-1.cloud.adc-e.uk"},
+        {"us-isof-south-1", "", "s3.us-isof-south-1.csp.hci.ic.gov", "sts.us-isof-south-1.csp.hci.ic.gov"},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        assert_string_equal(host_for(AWS_SERVICE_S3, cases[i].region, cases[i].settings), cases[i].s3);
+        assert_string_equal(host_for(AWS_SERVICE_STS, cases[i].region, cases[i].settings), cases[i].sts);
+    }
+}
+
+TEST(an_endpoint_and_the_environment_override_the_fips_setting)
+{
+    assert_string_equal(host_for(AWS_SERVICE_S3, "us-east-2", FIPS "endpoint_url = https://s3.test"), "s3.test");
+    setenv("AWS_USE_FIPS_ENDPOINT", "false", 1);
+    setenv("AWS_USE_DUALSTACK_ENDPOINT", "true", 1);
+    assert_string_equal(host_for(AWS_SERVICE_S3, "us-east-2", FIPS), "s3.dualstack.us-east-2.amazonaws.com");
+
+    setenv("AWS_USE_FIPS_ENDPOINT", "1", 1);
+    assert_string_equal(host_for(AWS_SERVICE_S3, "us-east-2", ""), "");
+    assert_non_null(strstr(text, "must be true or false"));
+    clearenv();
+}
+
+struct retry_run {
+    unsigned attempt_count;
+    int64_t end_ms;
+};
+
+/* Fails every attempt, at once or by a timeout, until the request is given up. */
+static struct retry_run fail_always(int64_t duration_ms, enum s3_failure failure, bool times_out, uint32_t random)
+{
+    struct s3_retry retry = {.duration_ms = duration_ms, .timeout_ms = S3_FIRST_TIMEOUT_MS};
+    for (struct retry_run run = {.attempt_count = 1};; run.attempt_count++) {
+        if (times_out) run.end_ms += retry.timeout_ms;
+        if (!s3_retry_record_failure(&retry, failure, times_out, run.end_ms, random)) return run;
+        assert_in_range(retry.pause_ms, 1, S3_PAUSE_MS_MAX);
+        run.end_ms += retry.pause_ms;
+    }
+}
+
+TEST(only_a_transient_failure_is_retried_for_minutes)
+{
+    struct retry_run run = fail_always(300000, S3_FAILURE_TRANSIENT, false, 0);
+    assert_int_equal(run.end_ms, 300000);
+    assert_in_range(run.attempt_count, 30, 40);
+    assert_true(fail_always(300000, S3_FAILURE_TRANSIENT, false, 4000).attempt_count > run.attempt_count);
+
+    assert_int_equal(fail_always(300000, S3_FAILURE_NO_SERVER, false, 0).end_ms, S3_NO_SERVER_MS_MAX);
+    assert_int_equal(fail_always(300000, S3_FAILURE_LASTING, false, 0).attempt_count, S3_ATTEMPTS_MIN);
+    assert_int_equal(fail_always(0, S3_FAILURE_TRANSIENT, false, 0).attempt_count, S3_ATTEMPTS_MIN);
+    assert_in_range(fail_always(0, S3_FAILURE_TRANSIENT, false, 0).end_ms, 1, 1000);
+}
+
+TEST(each_timeout_lengthens_the_next)
+{
+    struct s3_retry retry = {.timeout_ms = S3_FIRST_TIMEOUT_MS};
+    assert_true(s3_retry_record_failure(&retry, S3_FAILURE_TRANSIENT, false, 0, 0));
+    assert_int_equal(retry.timeout_ms, 10000);
+    const int64_t timeouts_ms[] = {30000, 90000, 270000, 300000};
+    for (size_t i = 0; i < ARRAY_COUNT(timeouts_ms); i++) {
+        s3_retry_record_failure(&retry, S3_FAILURE_TRANSIENT, true, 0, 0);
+        assert_int_equal(retry.timeout_ms, timeouts_ms[i]);
+    }
+
+    /* An archiver, which allows no time for retries, gets as far as a command. */
+    assert_int_equal(fail_always(0, S3_FAILURE_TRANSIENT, true, 0).attempt_count, 4);
+    assert_int_equal(fail_always(300000, S3_FAILURE_TRANSIENT, true, 0).attempt_count, 4);
+}
+
+TEST(a_download_that_makes_progress_is_never_given_up)
+{
+    struct s3_retry retry = {.duration_ms = 300000};
+    for (int64_t now_ms = 0; now_ms < 3600000; now_ms += 60000) {
+        s3_retry_record_progress(&retry);
+        assert_true(s3_retry_record_failure(&retry, S3_FAILURE_TRANSIENT, false, now_ms, 0));
+    }
+}
+
 /* Only chooses the provider, and so sends nothing. */
 static enum error choose_with(const char *variable, const char *value)
 {
@@ -166,6 +279,21 @@ TEST(credential_process_is_bounded)
         if (cases[i].error == ERR_OK) assert_non_null(memmem(out.data, out.size, "done", 4));
         buffer_free(&out);
     }
+}
+
+TEST(without_a_shell_credential_process_is_split_into_words)
+{
+    struct arena arena = {0};
+    const char *expected[] = {"/my tools/get", "--role=a b", "", "a\"b\\c", "d e", "$HOME\\", "f#g"};
+    char **words = credential_process_split(
+        " \"/my tools/get\"\t--role='a b' '' \"a\\\"b\\c\" d\\ e '$HOME\\' f#g # a comment", &arena);
+    for (size_t i = 0; i < ARRAY_COUNT(expected); i++) assert_string_equal(words[i], expected[i]);
+    assert_null(words[ARRAY_COUNT(expected)]);
+
+    assert_string_equal(credential_process_split("a b c", &arena)[2], "c");
+    assert_null(credential_process_split("get 'open", &arena));
+    assert_null(credential_process_split("# nothing", &arena));
+    arena_free(&arena);
 }
 
 int main(void)

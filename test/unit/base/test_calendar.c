@@ -29,6 +29,7 @@ TEST(zones_fractions_and_durations_are_read)
     assert_int_equal(read_time("2026-12-25t14:02:17.999999999999z"), NOW);
     assert_int_equal(read_time("2026-12-25 15:02:17+01:00"), NOW);
     assert_int_equal(read_time("2026-12-25T10:32:17-03:30"), NOW);
+    assert_int_equal(read_time("2026-12-25T10:32:17-0330"), NOW);
     assert_int_equal(read_time("2026-12-25T14:01:60Z"), NOW - 17);
     assert_int_equal(read_time("-0s"), NOW);
     assert_int_equal(read_time("-10m"), NOW - 600);

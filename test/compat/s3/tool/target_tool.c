@@ -5,11 +5,13 @@
  *   target_tool TARGET KEY_FILE read_all PREFIX ""   reads these files as one batch, and prints their contents
  *   target_tool TARGET KEY_FILE repeat "" ""         lists once for each line of input, and prints "CODE: TEXT"
  *
- * KEY_FILE may be "". A failure is printed as "CODE: TEXT".
+ * KEY_FILE may be "". A failure is printed as "CODE: TEXT". If AS_COMMAND is set, requests are retried as for a
+ * restore, and the progress is printed as "retry: TEXT".
  */
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "backup/storage/storage.h"
 #include "backup/storage/target.h"
@@ -84,12 +86,20 @@ static enum error call(struct target *target, const char *verb, const char *firs
     return error;
 }
 
+static void print_retry(void *unused, const char *text)
+{
+    (void)unused;
+    fprintf(stderr, "retry: %s\n", text);
+}
+
 int main(int argument_count, char **arguments)
 {
     CHECK(argument_count == 6);
     char text[ERROR_TEXT_BYTES];
     struct target *target;
     struct target_options options = {.key_file = arguments[2][0] != '\0' ? arguments[2] : NULL, .writes = true};
+    const struct observer observer = {.warn = print_retry};
+    if (getenv("AS_COMMAND") != NULL) options.retries = target_command_retries(&observer);
     enum error error = target_open(arguments[1], &options, &target, text);
     if (error == ERR_OK) error = call(target, arguments[3], arguments[4], arguments[5], text);
     target_close(target);

@@ -15,6 +15,7 @@ import os
 import random
 import re
 import shutil
+import signal
 import subprocess
 import threading
 import time
@@ -228,6 +229,59 @@ class ArchiveTest(e2e.TestCase):
         writer.wait_until(lambda: self.put("key", "value") and writer.metric("target_empty"), "it waits")
         self.assertEqual(e2e.coracle("archive", "forget", TARGET, f"--endpoints={endpoints}").returncode, 0)
         self.assertIn("needs a key", writer.wait_for_failure())
+
+    def start_restore(self):
+        """Returns a restore through the proxy, once it has reported a retry."""
+        command = [e2e.BINARY, "backup", self.work_dir / "restored.snap", f"--archive={TARGET}", f"--key-file={self.key}"]
+        environment = e2e.clean_environment() | self.front.environment
+        restore = self.enterContext(subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True))
+        self.addCleanup(restore.kill)
+        self.assertRegex(restore.stderr.readline(), r"503 SlowDown \(planned\); retrying for up to \d\d\d s$")
+        return restore
+
+    def test_a_restore_outlasts_throttling_but_not_a_signal_or_a_permanent_error(self):
+        self.start_cluster(1)
+        self.start_archiver()
+        self.wait_until_safe(self.put("key", "value"))
+        self.kill_archiver()
+
+        def throttle():
+            self.front.choose = lambda _, path: "503" if "/copy-" in path else None
+
+        throttle()
+        restore = self.start_restore()
+        restore.send_signal(signal.SIGINT)
+        self.assertEqual(restore.wait(e2e.WAIT_S), -signal.SIGINT)
+
+        for rejection in (403, "AccessDenied", "planned"), (403, "AccessDenied", "Transaction cap exceeded"):
+            throttle()
+            restore = self.start_restore()
+            self.front.choose = lambda *_: rejection
+            self.assertEqual(restore.wait(e2e.WAIT_S), 1)
+        self.assertEqual(list(self.work_dir.glob("*restored.snap*")), [])
+
+        throttle()
+        restore = self.start_restore()
+        self.front.plan()
+        self.assertEqual(restore.wait(e2e.WAIT_S), 0)
+
+    def test_an_archiver_reports_a_request_that_hangs_and_still_stops(self):
+        self.start_cluster(1)
+        metrics = self.work_dir / "metrics"
+        self.start_archiver(f"--metrics-file={metrics}")
+        self.wait_until_safe(self.put("key", "value"))
+        self.front.choose = lambda *_: "silent"
+        self.put("key", "changed")
+
+        def reported():
+            return e2e.coracle("archive", "list", f"--endpoints={self.source.endpoints()}").stdout
+
+        e2e.wait_until(lambda: "retrying for up to" in reported(), "the cluster knows of the problem", interval=0.5)
+        e2e.wait_until(lambda: "errors_total 0" not in metrics.read_text(), "the metrics count the failure")
+        self.assertIn("a request to the target failed", self.log.read_text())
+        self.archiver.terminate()
+        self.assertEqual(self.archiver.wait(e2e.WAIT_S), 1)
+        self.assertIn("timed out writing the last changes", self.log.read_text())
 
     def test_a_full_bucket_loses_nothing(self):
         self.start_cluster(1)

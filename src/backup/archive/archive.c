@@ -65,7 +65,8 @@ struct archive *archive_open_to_read(const char *location, const char *key_file,
                                      char text[static ERROR_TEXT_BYTES])
 {
     struct target *target;
-    if (target_open(location, &(struct target_options){.key_file = key_file}, &target, text) != ERR_OK) return NULL;
+    const struct target_options options = {.key_file = key_file, .retries = target_command_retries(observer)};
+    if (target_open(location, &options, &target, text) != ERR_OK) return NULL;
 
     struct archive *archive = archive_new(location, target, observer);
     if (archive_scan(archive) != ERR_OK) {

@@ -45,8 +45,10 @@ struct archiver_service {
     struct job_thread jobs[JOB_MAINTENANCE + 1];
 
     atomic_bool must_stop, has_ended;
-    pthread_mutex_t status_lock;
+    pthread_mutex_t status_lock; /* guards the remaining fields */
     struct archiver_status status;
+    char retry_problem[ERROR_TEXT_BYTES]; /* why a request to the target is being retried; or "" */
+    uint64_t retry_count;
 };
 
 /* ---- the port ---- */
@@ -192,10 +194,25 @@ static void *run_core_thread(void *user)
 
 /* ---- publishing the status ---- */
 
+/* A request to the target can block its thread for minutes. The archiver learns nothing until the request returns, so
+   the service publishes the failed attempts meanwhile. */
+static void report_target_retry(void *user, const char *text)
+{
+    struct archiver_service *service = user;
+    if (text != NULL) logger_warn(service->options->logger, "a request to the target failed", "reason=\"%s\"", text);
+
+    pthread_mutex_lock(&service->status_lock);
+    snprintf(service->retry_problem, sizeof service->retry_problem, "%s", text != NULL ? text : "");
+    service->retry_count += text != NULL;
+    pthread_mutex_unlock(&service->status_lock);
+}
+
 static struct archiver_status read_service_status(struct archiver_service *service)
 {
     pthread_mutex_lock(&service->status_lock);
     struct archiver_status status = service->status;
+    status.error_count += service->retry_count;
+    if (status.problem[0] == '\0') memcpy(status.problem, service->retry_problem, sizeof status.problem);
     pthread_mutex_unlock(&service->status_lock);
 
     status.error_count += feed_client_error_count(service->feed_client);
@@ -352,9 +369,13 @@ static void run_threads(struct archiver_service *service, struct archiver_outcom
     memcpy(out->text, status.problem, sizeof out->text);
 }
 
-static bool open_targets(const struct archiver_service_options *options, struct archiver_targets *out, char *text)
+static bool open_targets(struct archiver_service *service, struct archiver_targets *out, char *text)
 {
-    const struct target_options target = {.key_file = options->key_file, .writes = true, .defers_creation = true};
+    const struct archiver_service_options *options = service->options;
+    const struct target_options target = {.key_file = options->key_file,
+                                          .writes = true,
+                                          .defers_creation = true,
+                                          .retries = {.report = report_target_retry, .user = service}};
     const char *location = options->archiver.location;
     *out = (struct archiver_targets){0};
     if (target_open(location, &target, &out->changes, text) == ERR_OK &&
@@ -389,7 +410,7 @@ void archiver_service_run(const struct archiver_service_options *options, struct
     if (service->session != NULL) service->backup_session = session_new(options->cluster, false, out->text);
 
     struct archiver_targets targets;
-    out->has_failed = service->backup_session == NULL || !open_targets(options, &targets, out->text);
+    out->has_failed = service->backup_session == NULL || !open_targets(service, &targets, out->text);
     if (!out->has_failed) {
         service->feed_client = feed_client_new(service->session, options->logger);
         service->archiver = archiver_new(&options->archiver, targets, &service->port, options->logger);

@@ -7,6 +7,7 @@ import random
 import re
 import subprocess
 import threading
+import time
 import unittest
 
 from support import cluster as e2e
@@ -78,6 +79,13 @@ class Target(s3_servers.TargetTest):
         left = self.front.plan("silent", part="/one")
         self.create("one", b"1")
         self.assertEqual(left, [])
+
+    def test_a_listing_may_take_longer_than_the_first_timeout(self):
+        self.create("one", b"1")
+        attempts = []
+        self.front.choose = lambda _, path: attempts.append(path) or time.sleep(13)
+        self.assertEqual(self.call("list", "", ""), "one 1\n")
+        self.assertGreater(len(attempts), 1)
 
     def test_persistent_faults_are_explained(self):
         for fault, text in (
@@ -190,7 +198,7 @@ class Target(s3_servers.TargetTest):
             ("AWS_SECRET_ACCESS_KEY", "wrong", "^no_permission: .*check the credentials from the environment"),
             ("AWS_SECRET_ACCESS_KEY", "", "^config: .*incomplete; set AWS_SECRET_ACCESS_KEY"),
             ("AWS_ACCESS_KEY_ID", "nobody", "^no_permission: .*check the credentials from the environment"),
-            ("AWS_REGION", "us-west-2", "^config: .*set AWS_REGION"),
+            ("AWS_REGION", "us-west-2", f"^config: .*set AWS_REGION={s3_servers.REGION}"),
             ("AWS_ENDPOINT_URL_S3", "localhost", "^config: .*must have the form"),
             ("AWS_ENDPOINT_URL_S3", f"http://127.0.0.1:{e2e.free_ports(1)[0]}", "^network: .*check the server"),
         ):

@@ -13,7 +13,7 @@
 /* A record's header, type and checksum, and the size of its data, lie within this many bytes. */
 #define RECORD_BEGINNING_BYTES 24u
 
-enum record_type { METADATA = 1, ENTRY = 2, HARD_STATE = 3, CHECKSUM = 4, SNAPSHOT = 5 };
+enum record_type { NO_RECORD = 0, METADATA = 1, ENTRY = 2, HARD_STATE = 3, CHECKSUM = 4, SNAPSHOT = 5 };
 
 static enum error etcd_wal_set_corrupt(size_t offset, const char *what, char *text)
 {
@@ -154,9 +154,36 @@ static enum error etcd_wal_end_at_invalid(struct etcd_wal *wal, struct bytes fil
     return wal->torn ? ERR_OK : etcd_wal_set_corrupt(begin, what, text);
 }
 
-/* Processes the record at *offset, and advances past it. Messages are unpacked into `scratch`. */
-static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, size_t *offset, struct arena *scratch,
-                                       char *text)
+/*
+ * Returns the type that a record must have. The checksum doesn't cover the type field. If an entry were taken for a
+ * hard state, for example, an acknowledged write would be skipped.
+ *
+ * A file begins with a checksum, which has no data, and the metadata. The other records differ in their fields:
+ *
+ *                  1                       3                       4
+ *      entry       type                    index                   data; an entry without any has the type 0
+ *      hard state  term, which isn't 0     commit index
+ *      snapshot    index                   a message, or nothing
+ */
+static enum record_type etcd_wal_expected_type(enum record_type previous, struct bytes data)
+{
+    if (previous == NO_RECORD && data.size == 0) return CHECKSUM;
+    if (previous == CHECKSUM) return METADATA;
+
+    bool has_index = false;
+    struct protobuf_field field;
+    for (struct protobuf_reader reader = protobuf_reader_of(data); protobuf_next(&reader, &field);) {
+        if (field.tag == PROTOBUF_TAG(4, PROTOBUF_BYTES)) return ENTRY;
+        has_index |= field.tag == PROTOBUF_TAG(3, PROTOBUF_VARINT);
+    }
+    if (!has_index) return SNAPSHOT;
+    return protobuf_number_in(data, 1) == 0 ? ENTRY : HARD_STATE;
+}
+
+/* Processes the record at *offset, and advances past it. *type is the type of the file's previous record, and becomes
+   that of this one. Messages are unpacked into `scratch`. */
+static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, size_t *offset, enum record_type *type,
+                                       struct arena *scratch, char *text)
 {
     size_t begin = *offset;
     struct record_frame frame = etcd_wal_frame_at(file, begin);
@@ -167,7 +194,8 @@ static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, 
 
     struct bytes message = bytes_of(file.data + begin + RECORD_HEADER_BYTES, (size_t)frame.message_bytes);
     const EtcdFiles__Record *record = etcd_record_unpack(&etcd_files__record__descriptor, message, scratch);
-    if (record != NULL && record->type == CHECKSUM) {
+    if (record != NULL) *type = etcd_wal_expected_type(*type, proto_bytes(record->data));
+    if (record != NULL && record->type == CHECKSUM && *type == CHECKSUM) {
         bool follows = wal->checksum == 0 || record->crc == wal->checksum;
         if (!follows) return etcd_wal_set_corrupt(begin, "checksum mismatch with the previous WAL file", text);
         wal->checksum = record->crc;
@@ -178,14 +206,13 @@ static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, 
         return etcd_wal_end_at_invalid(wal, file, begin, "corrupt record", text);
 
     struct bytes data = proto_bytes(record->data);
+    if (record->type != *type) return etcd_wal_set_corrupt(begin, "a record's type doesn't match its content", text);
     if (record->type == ENTRY)
         return etcd_wal_add_entry(wal, etcd_record_unpack(&etcd_files__entry__descriptor, data, scratch), begin, text);
     if (record->type == METADATA)
         return etcd_wal_set_metadata(wal, etcd_record_unpack(&etcd_files__metadata__descriptor, data, scratch), begin,
                                      text);
     if (record->type == HARD_STATE) return ERR_OK;
-    /* The checksum doesn't cover the type, so this may have been an entry. */
-    if (record->type != SNAPSHOT) return etcd_wal_set_corrupt(begin, "a record has an unknown type", text);
     return etcd_wal_add_snapshot(wal, etcd_record_unpack(&etcd_files__snapshot__descriptor, data, scratch), begin,
                                  text);
 }
@@ -195,8 +222,9 @@ enum error etcd_wal_read(struct etcd_wal *wal, struct bytes file, char text[stat
     if (wal->torn) return etcd_wal_set_corrupt(0, "the previous WAL file ends with a torn record", text);
     struct arena scratch = {0};
     enum error error = ERR_OK;
+    enum record_type type = NO_RECORD;
     for (size_t offset = 0; error == ERR_OK && !wal->torn && etcd_wal_has_record(file, offset); arena_reset(&scratch)) {
-        error = etcd_wal_read_record(wal, file, &offset, &scratch, text);
+        error = etcd_wal_read_record(wal, file, &offset, &type, &scratch, text);
     }
     arena_free(&scratch);
     return error;

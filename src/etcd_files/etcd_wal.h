@@ -13,7 +13,7 @@
  * `crc` is a running CRC-32C over the data of all records so far. Four record types matter here:
  *
  * - Type 4 starts each file, and carries the checksum over from the previous file.
- * - Type 1 names the cluster (etcdserverpb.Metadata: ClusterID 2).
+ * - Type 1 follows it, and names the cluster (etcdserverpb.Metadata: ClusterID 2).
  * - Type 2 holds an entry (raftpb.Entry: Type 1, Term 2, Index 3, Data 4). It replaces earlier entries with the same or
  *   a higher index.
  * - Type 5 marks a snapshot (walpb.Snapshot: index 1, term 2). The database contains all entries up to that index,

@@ -8,7 +8,7 @@
 #include "base/crc32c.h"
 #include "base/protobuf_wire.h"
 
-enum { METADATA = 1, ENTRY = 2, CHECKSUM = 4, SNAPSHOT = 5 };
+enum { METADATA = 1, ENTRY = 2, HARD_STATE = 3, CHECKSUM = 4, SNAPSHOT = 5 };
 
 static uint32_t checksum;
 
@@ -262,18 +262,38 @@ TEST(test_a_snapshot_replaces_a_longer_log_of_another_term)
     buffer_free(&file);
 }
 
-TEST(test_a_record_of_an_unknown_type_may_have_been_the_last_entry)
+/* The checksum doesn't cover the type. Each kind of record is tried as the last one, where no gap can give it away. */
+TEST(test_any_change_of_a_records_type_is_corruption)
 {
-    char text[ERROR_TEXT_BYTES];
-    struct etcd_wal wal = {.count = 0};
+#define DATA(text) bytes_of(text, sizeof text - 1)
+    const struct {
+        uint8_t type;
+        struct bytes data;
+    } records[] = {
+        {CHECKSUM, DATA("")},
+        {METADATA, DATA("\x08\x07\x10\x2a")},
+        {SNAPSHOT, DATA("\x08\x00\x10\x00")},                 /* of a new cluster */
+        {ENTRY, DATA("\x08\x01\x10\x01\x18\x01\x22\x01x")},   /* a configuration change */
+        {HARD_STATE, DATA("\x08\x01\x10\x00\x18\x01")},       /* without a vote */
+        {ENTRY, DATA("\x08\x00\x10\x02\x18\x02")},            /* a new leader's empty entry */
+        {ENTRY, DATA("\x10\x02\x18\x03")},                    /* the same, from etcd 3.7 */
+        {ENTRY, DATA("\x08\x00\x10\x02\x18\x04\x22\x01x")},   /* a write */
+        {HARD_STATE, DATA("\x08\x02\x10\x02\x18\x04")},       /* would fit as entry 4 of term 2 */
+        {SNAPSHOT, DATA("\x08\x03\x10\x02")},                 /* from etcd 3.4 */
+        {SNAPSHOT, DATA("\x08\x04\x10\x02\x1a\x02\x08\x07")}, /* with its voters */
+    };
     struct buffer file = {.data = NULL};
     checksum = 0;
-    begin_file(&file);
-    append_entry(&file, 1, 5, "five");
-    append_record(&file, ENTRY | 4, bytes_of_string("\x10\x01\x18\x06"));
-
-    assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&file), text), ERR_CORRUPT_FILE);
-    etcd_wal_free(&wal);
+    for (size_t i = 0; i < sizeof records / sizeof records[0]; i++) {
+        size_t type_at = file.size + 9;
+        append_record(&file, records[i].type, records[i].data);
+        for (unsigned type = 0; type < 256; type++) {
+            file.data[type_at] = (uint8_t)type;
+            assert_int_equal(count_entries(buffer_bytes(&file)) >= 0, type == records[i].type);
+        }
+        file.data[type_at] = records[i].type;
+    }
+    assert_int_equal(count_entries(buffer_bytes(&file)), 4);
     buffer_free(&file);
 }
 

@@ -1,6 +1,8 @@
 """Tests the comparison of two clusters with the same data. One is made from the other, and then they change
 independently."""
 
+import shutil
+
 from support import cluster as e2e
 
 
@@ -34,8 +36,8 @@ class CompareTest(e2e.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         return done.stdout
 
-    def compare(self, exit_code):
-        done = e2e.coracle("compare", self.new.endpoint(), f"--endpoints={self.old.endpoint()}")
+    def compare(self, exit_code, *flags):
+        done = e2e.coracle("compare", self.new.endpoint(), f"--endpoints={self.old.endpoint()}", *flags)
         self.assertEqual(done.returncode, exit_code, done)
         return done.stdout
 
@@ -53,6 +55,38 @@ class CompareTest(e2e.TestCase):
     def test_a_key_that_is_deleted_while_its_lease_lives_is_a_difference(self):
         self.run_old("del", "leased")
         self.assertIn('key "leased": changed in the first only\n1 difference', self.compare(1))
+
+    def test_a_cluster_is_not_compared_with_itself(self):
+        cluster = self.cluster(2).start()
+        cluster.wait_until_writable()
+        first, second = (node.endpoint() for node in cluster.nodes)
+        for other, *flags in [first], [second], [second, "--values-only"]:
+            done = e2e.coracle("compare", other, f"--endpoints={first}", *flags)
+            self.assertEqual((done.returncode, done.stdout), (1, ""))
+            self.assertIn(f"{first} and {other} belong to the same cluster", done.stderr)
+        self.assertEqual(cluster.nodes[0].request("POST", "/v3/lease/leases", {}).json().get("leases", []), [])
+
+    def test_a_copy_with_the_same_ids_is_compared(self):
+        self.new.stop()
+        self.old.stop()
+        shutil.rmtree(self.new.data)
+        shutil.copytree(self.old.data, self.new.data)
+        for node in self.old, self.new:
+            node.start()
+            self.wait_until_ready(node)
+        headers = [node.request("POST", "/v3/maintenance/status", {}).json()["header"] for node in (self.old, self.new)]
+        self.assertEqual(*((header["cluster_id"], header["member_id"]) for header in headers))
+        self.assertRegex(self.compare(0), r"^equal: 3 keys, .* 1 lease, users.* at revision 6\n$")
+
+    def test_authentication_is_a_difference(self):
+        for node in self.old, self.new:
+            for command in ["user", "add", "root:secret"], ["user", "grant-role", "root", "root"]:
+                e2e.run(e2e.BINARY, "etcdctl", *command, f"--endpoints={node.endpoint()}")
+        self.run_old("auth", "enable")
+        self.assertRegex(self.compare(1, "--user=root:secret"), r"^authentication: enabled in the first only\n1 difference")
+        self.assertRegex(self.compare(0, "--user=root:secret", "--values-only"), "^equal")
+        e2e.run(e2e.BINARY, "auth", "enable", f"--endpoints={self.new.endpoint()}")
+        self.assertRegex(self.compare(0, "--user=root:secret"), "^equal")
 
     def test_a_compaction_that_leaves_nothing_in_common(self):
         self.run_old("put", "late", "value")

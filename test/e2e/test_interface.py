@@ -367,7 +367,9 @@ class JsonTour:
         self.run("archive check --restore", "missing", "--restore", exits=[1])
         self.run("archive list", route="GET /v1/backups")
         self.run("archive forget", "--last-backup", route="DELETE /v1/backups")
-        self.run("compare", self.node.endpoint())
+        other = self.case.cluster(1, PATIENT).start()
+        other.wait_until_writable()
+        self.run("compare", other.endpoints(), "--values-only", exits=[1])
         self.commands.add("mirror")  # it has no result, and only logs to stderr
 
     def users(self):

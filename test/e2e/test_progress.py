@@ -42,7 +42,12 @@ class ProgressTest(archiver.TestCase):
         self.assert_bar("", lambda: ["backup", self.file, f"--data-dir={self.node.data.parent}"], good)
 
     def test_compare_and_undo(self):
-        self.assert_bar("comparing", lambda: ["compare", self.node.endpoint(), "--values-only", self.endpoints], "equal")
+        self.succeeds("backup", self.file, self.endpoints)
+        copy = self.cluster(1).nodes[0]
+        self.succeeds("restore", self.file, *copy.command()[2:])
+        copy.start()
+        e2e.wait_until_writable(copy)
+        self.assert_bar("comparing", lambda: ["compare", copy.endpoint(), "--values-only", self.endpoints], "equal")
 
         def undo_a_deletion():
             self.succeeds("del", "app/", "--prefix", self.endpoints)

@@ -21,9 +21,11 @@
 #include "cli/progress.h"
 #include "codec/json.h"
 #include "kv/users.h"
+#include "os/loop.h"
 
 /* At most this many differences are printed. */
 #define PRINTED_MAX 20u
+#define PROBE_LEASE_TTL_S 60
 #define MIRROR_POLL_INTERVAL (50 * TIME_NS_PER_MS)
 
 static bool values_only;
@@ -39,13 +41,20 @@ struct comparison {
     struct compared_cluster sides[2];
     store_revision revision; /* the last revision that both histories share */
     bool is_mirror;          /* the second cluster is a mirror of the first */
+    bool has_same_cluster_id;
     uint64_t keys, changes, leases, differences;
     uint64_t expired_keys, expired_leases; /* keys and leases that remain in only one of the clusters */
 };
 
+/* Counts a difference. Returns true if it should be printed. */
+static bool count_difference(struct comparison *comparison)
+{
+    return comparison->differences++ < PRINTED_MAX && !comparison->run->remote.json;
+}
+
 static void report_difference(struct comparison *comparison, const char *kind, struct bytes name, const char *what)
 {
-    if (comparison->differences++ >= PRINTED_MAX || comparison->run->remote.json) return;
+    if (!count_difference(comparison)) return;
     struct buffer line = {0};
     buffer_append_format(&line, "%s ", kind);
     buffer_append_quoted(&line, name);
@@ -122,6 +131,7 @@ static bool wait_for_mirror(struct comparison *comparison)
         time_ns asked_at = session_now(session);
         struct session *silent = mirror_status_read(session, sides[1].session, &status);
         if (silent != NULL) return compare_fail(comparison, &sides[silent != session]);
+        comparison->has_same_cluster_id = status.source_id == status.destination_id;
         if (status.written_at == 0 || position->source_id != status.source_id) return true;
         if (wanted == 0) wanted = status.source_revision;
         if (mirror_position_is_exact(position) && position->from >= wanted) break;
@@ -168,12 +178,17 @@ static int compare_lease_ids(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
+static bool lease_ids_contain(const struct lease_ids *leases, int64_t id)
+{
+    return leases->count > 0 && bsearch(&id, leases->items, leases->count, sizeof id, compare_lease_ids) != NULL;
+}
+
 /* Returns true if the event deletes a key whose lease isn't among the `current` ones. */
 static bool is_expiry(const Mvccpb__Event *event, const struct lease_ids *current)
 {
     if (event->type != MVCCPB__EVENT__EVENT_TYPE__DELETE || event->prev_kv == NULL) return false;
     int64_t lease = event->prev_kv->lease;
-    return lease != 0 && bsearch(&lease, current->items, current->count, sizeof lease, compare_lease_ids) == NULL;
+    return lease != 0 && !lease_ids_contain(current, lease);
 }
 
 /* Counts the leases that both clusters have, and those that only one has. The latter aren't differences: such a lease
@@ -193,6 +208,60 @@ static bool compare_leases(struct comparison *comparison)
         b += in_second;
     }
     return good;
+}
+
+/* ---- two clusters, or one? ---- */
+
+/* Stores the cluster's latest revision. The read is linearizable, so the node has applied all earlier writes. */
+static bool read_latest_revision(struct comparison *comparison, struct compared_cluster *side)
+{
+    Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    range.key = (ProtobufCBinaryData){.data = (uint8_t[]){0}, .len = 1};
+    const Etcdserverpb__RangeResponse *now = session_call(side->session, ETCD_RANGE, &range.base, 0);
+    if (now == NULL) return compare_fail(comparison, side);
+    side->revision = now->header->revision;
+    return true;
+}
+
+/*
+ * Fails if both endpoints lead to one cluster. It would always be equal to itself, and the operator would then switch
+ * off the only copy of the data.
+ *
+ * Equal IDs prove nothing: copied files keep them, and so can a restore. Nor do different addresses, because of
+ * proxies. So grant a lease in one cluster, and look for it in the other. A lease without keys changes no revision.
+ * Its ID is random, since two copies might choose the same one next.
+ */
+static bool check_clusters_are_distinct(struct comparison *comparison)
+{
+    if (!comparison->has_same_cluster_id) return true;
+
+    struct compared_cluster *sides = comparison->sides;
+    Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    os_random(&grant.id, sizeof grant.id);
+    grant.id = (grant.id & INT64_MAX) | 1;
+    grant.ttl = PROBE_LEASE_TTL_S;
+    if (session_call(sides[1].session, ETCD_LEASE_GRANT, &grant.base, 0) == NULL) {
+        comparison->run->exit_code = remote_fail(
+            sides[1].session, "both clusters have the same ID, and the second can't grant a lease to tell them apart");
+        return false;
+    }
+
+    struct lease_ids leases = {0};
+    bool good = read_latest_revision(comparison, &sides[0]) && list_leases(comparison, &sides[0], &leases);
+
+    /* If the lease has expired meanwhile, its absence means nothing. Then this request fails. */
+    Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    revoke.id = grant.id;
+    bool is_revoked = session_call(sides[1].session, ETCD_LEASE_REVOKE, &revoke.base, 0) != NULL;
+    if (!good) return false;
+    if (!lease_ids_contain(&leases, grant.id)) return is_revoked || compare_fail(comparison, &sides[1]);
+
+    comparison->run->exit_code =
+        cli_fail_with(comparison->run->remote.json, ERR_WRONG_CLUSTER,
+                      "%s and %s belong to the same cluster; name one cluster with --endpoints, and the other as the "
+                      "argument",
+                      session_endpoint(sides[0].session), session_endpoint(sides[1].session));
+    return false;
 }
 
 /* ---- history: the changes since the last compaction, one by one ---- */
@@ -316,12 +385,8 @@ static bool compare_history(struct comparison *comparison)
     struct compared_cluster *sides = comparison->sides;
     store_revision floor = 1; /* an empty store is at revision 1, so changes start at 2 */
     for (unsigned i = 0; i < 2; i++) {
-        Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
         Etcdserverpb__HashKVRequest hash = ETCDSERVERPB__HASH_KVREQUEST__INIT;
-        range.key = (ProtobufCBinaryData){.data = (uint8_t[]){0}, .len = 1};
-        const Etcdserverpb__RangeResponse *now = session_call(sides[i].session, ETCD_RANGE, &range.base, 0);
-        if (now == NULL) return compare_fail(comparison, &sides[i]);
-        sides[i].revision = now->header->revision;
+        if (!read_latest_revision(comparison, &sides[i])) return false;
         const Etcdserverpb__HashKVResponse *hashed = session_call(sides[i].session, ETCD_HASH_KV, &hash.base, 0);
         if (hashed == NULL) return compare_fail(comparison, &sides[i]);
         if (hashed->compact_revision > floor) floor = hashed->compact_revision;
@@ -445,6 +510,33 @@ static bool compare_users_or_roles(struct comparison *comparison, bool users)
     return good;
 }
 
+static bool read_authentication(struct comparison *comparison, struct compared_cluster *side, bool *is_enabled)
+{
+    Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
+    const Etcdserverpb__AuthStatusResponse *status = session_call(side->session, ETCD_AUTH_STATUS, &request.base, 0);
+    *is_enabled = status != NULL && status->enabled;
+    if (status != NULL) return true;
+    if (session_error(side->session) != ERR_UNSUPPORTED) return compare_fail(comparison, side);
+
+    /* etcd 3.4 lacks that request, but it tells why it rejects a login without a name. */
+    Etcdserverpb__AuthenticateRequest login = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
+    session_call(side->session, ETCD_AUTHENTICATE, &login.base, 0);
+    *is_enabled = session_error(side->session) == ERR_BAD_PASSWORD;
+    return *is_enabled || session_error(side->session) == ERR_AUTH_DISABLED || compare_fail(comparison, side);
+}
+
+static bool compare_authentication(struct comparison *comparison)
+{
+    bool first, second;
+    if (!read_authentication(comparison, &comparison->sides[0], &first) ||
+        !read_authentication(comparison, &comparison->sides[1], &second)) {
+        return false;
+    }
+    if (first != second && count_difference(comparison))
+        printf("authentication: enabled in the %s only\n", first ? "first" : "second");
+    return true;
+}
+
 /* ---- the command ---- */
 
 static void print_comparison(struct comparison *comparison)
@@ -487,8 +579,10 @@ static bool compare_all(struct comparison *comparison)
 {
     if (!wait_for_mirror(comparison)) return false;
     if (comparison->is_mirror) return compare_keys(comparison);
-    return (values_only || compare_history(comparison)) && compare_keys(comparison) && compare_leases(comparison) &&
-           compare_users_or_roles(comparison, true) && compare_users_or_roles(comparison, false);
+    if (!check_clusters_are_distinct(comparison)) return false;
+    if (!values_only && !(compare_authentication(comparison) && compare_history(comparison))) return false;
+    return compare_keys(comparison) && compare_leases(comparison) && compare_users_or_roles(comparison, true) &&
+           compare_users_or_roles(comparison, false);
 }
 
 static int run_compare(struct call_run *run)
@@ -514,8 +608,8 @@ static int run_compare(struct call_run *run)
 
 static const struct option_row compare_flags[] = {
     OPT_SWITCH("values-only", &values_only,
-               "Compare the current keys and values, ignoring revisions and history. Use it after an undo, "
-               "or for a copy from `etcdctl make-mirror`."),
+               "Compare the current keys and values, ignoring revisions, history and whether authentication is "
+               "enabled. Use it after an undo, or for a copy from `etcdctl make-mirror`."),
 };
 
 const struct call compare_calls[] = {
@@ -523,9 +617,11 @@ const struct call compare_calls[] = {
      .summary = "check whether two clusters have the same data",
      .description =
          "Compares the cluster at --endpoints (the first) with the cluster at ENDPOINTS (the second): keys,\n"
-         "values, revisions, history, leases, users and roles. Either may be etcd. Use it after\n"
-         "`coracle restore --keep-revisions`, before clients change anything. It doesn't compare passwords,\n"
-         "alarms, or whether authentication is enabled.\n\n"
+         "values, revisions, history, leases, users, roles, and whether authentication is enabled. Either may\n"
+         "be etcd. Use it after `coracle restore --keep-revisions`, before clients change anything. It doesn't\n"
+         "compare passwords, alarms or quotas.\n\n"
+         "It fails if both addresses lead to the same cluster. A copy can have its original's cluster ID. To\n"
+         "tell them apart in that case, the command grants and revokes a lease in the second cluster.\n\n"
          "Each cluster expires leases independently, so a key that was deleted with its lease isn't a\n"
          "difference.\n\n"
          "The user and TLS flags apply to both clusters; prefix an address with http:// if that cluster has no\n"

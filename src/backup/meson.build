@@ -18,6 +18,7 @@ backup_sources = files(
     'archive/users_query.c',
     'archive/users_restrict.c',
     'etcd_import/etcd_data.c',
+    'etcd_import/etcd_members.c',
     'etcd_import/etcd_replay.c',
     'etcd_import/etcd_rules.c',
     'key_pages.c',

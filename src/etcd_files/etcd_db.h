@@ -58,6 +58,11 @@ struct etcd_db_facts {
 /* Doesn't read the keys, or verify the SHA-256. Errors are the same as for etcd_db_read. */
 enum error etcd_db_read_facts(struct bytes file, struct etcd_db_facts *out, char text[static ERROR_TEXT_BYTES]);
 
+/* Passes each item of the bucket `members` to `visit`. Errors are the same as for etcd_db_read, or those of `visit`. */
+typedef enum error etcd_db_member_visitor(void *user, struct bytes key, struct bytes value, char *text);
+enum error etcd_db_read_members(struct bytes file, etcd_db_member_visitor *visit, void *user,
+                                char text[static ERROR_TEXT_BYTES]);
+
 /* Finds the revision that etcd_db_read would report. Reads only a few pages, and doesn't verify the SHA-256. Errors:
    ERR_CORRUPT_FILE or ERR_BAD_VERSION, described in `text`. */
 enum error etcd_db_read_revision(struct bytes file, int64_t *revision, char text[static ERROR_TEXT_BYTES]);

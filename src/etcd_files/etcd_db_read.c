@@ -43,6 +43,7 @@ struct imported_version {
 struct etcd_db_importer {
     struct bolt bolt;
     snapshot_chunk_consumer *consume;
+    etcd_db_member_visitor *visit_member; /* only for etcd_db_read_members */
     void *user;
     char *text; /* receives the error message */
     struct snapshot_header *header;
@@ -582,6 +583,20 @@ enum error etcd_db_read_unvalidated(struct bytes file, snapshot_chunk_consumer *
                                     char text[static ERROR_TEXT_BYTES])
 {
     return import_file(file, false, consume, user, text);
+}
+
+static enum error import_member(struct etcd_db_importer *importer, const struct bolt_item *item)
+{
+    return importer->visit_member(importer->user, item->key, item->value, importer->text);
+}
+
+enum error etcd_db_read_members(struct bytes file, etcd_db_member_visitor *visit, void *user,
+                                char text[static ERROR_TEXT_BYTES])
+{
+    struct etcd_db_importer importer = {.visit_member = visit, .user = user, .text = text};
+    text[0] = '\0';
+    enum error error = import_open_bolt(&importer, file);
+    return error == ERR_OK ? import_bucket(&importer, "members", import_member) : error;
 }
 
 enum error etcd_db_read_facts(struct bytes file, struct etcd_db_facts *out, char text[static ERROR_TEXT_BYTES])

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "backup/etcd_import/etcd_members.h"
 #include "backup/etcd_import/etcd_replay.h"
 #include "base/mem.h"
 #include "etcd_files/bolt.h"
@@ -249,6 +250,26 @@ enum error etcd_data_log_end(const char *data_dir, struct log_end *out, char tex
     *out = (struct log_end){.cluster_id = wal.cluster_id, .term = last.term, .index = last.index};
     etcd_wal_free(&wal);
     unmap_file(&locked);
+    mem_free(database);
+    mem_free(directory);
+    return error;
+}
+
+enum error etcd_data_members(const char *data_dir, struct configuration *out, char text[static ERROR_TEXT_BYTES])
+{
+    char *database = path_join(data_dir, "member/snap/db"), *directory = path_join(data_dir, "member/wal");
+    struct mapped_file file, received = {.descriptor = -1};
+    struct etcd_wal wal = {.entries = NULL};
+    char what[ERROR_TEXT_BYTES] = "";
+    enum error error = map_file(database, &file, text);
+    if (error == ERR_OK) error = read_etcd_wal(directory, file.bytes, &wal, text);
+    if (error == ERR_OK) error = map_received_database(database, &wal, &received, text);
+    if (error == ERR_OK)
+        error = etcd_members_read(received.bytes.size > 0 ? received.bytes : file.bytes, &wal, out, what);
+    if (what[0] != '\0') snprintf(text, ERROR_TEXT_BYTES, "%.300s: %.400s", database, what);
+    etcd_wal_free(&wal);
+    unmap_file(&received);
+    unmap_file(&file);
     mem_free(database);
     mem_free(directory);
     return error;

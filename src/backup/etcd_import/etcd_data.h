@@ -28,6 +28,8 @@ enum error etcd_data_read_backup(const char *path, snapshot_chunk_consumer *cons
 
 /* Reads only the WAL of a data directory. Returns the same errors as etcd_data_read. */
 enum error etcd_data_log_end(const char *data_dir, struct log_end *out, char text[static ERROR_TEXT_BYTES]);
+/* Reads the members of a data directory (etcd_members.h). Returns the same errors as etcd_data_read. */
+enum error etcd_data_members(const char *data_dir, struct configuration *out, char text[static ERROR_TEXT_BYTES]);
 
 /* Returns true if this is a member's live database, copied without its WAL. The newest writes may then be missing. */
 bool etcd_data_lacks_log(const char *database);

@@ -224,6 +224,7 @@ func TestMessagesInFilesAreSubsets(t *testing.T) {
 		"Entry":               &raftpb.Entry{},
 		"Snapshot":            &walpb.Snapshot{},
 		"Metadata":            &etcdserverpb.Metadata{},
+		"ConfChange":          &raftpb.ConfChange{},
 		"InternalRaftRequest": &etcdserverpb.InternalRaftRequest{},
 	} {
 		checkSubset(t, file.Messages().ByName(name), theirs.ProtoReflect().Descriptor(), seen)

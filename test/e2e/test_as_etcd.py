@@ -59,6 +59,19 @@ class AsEtcd(e2e.TestCase):
         for line in explained:
             self.assertRegex(line, r"^--[a-z0-9-]+ +(obeyed|no effect|rejected) +\S")
 
+    def test_explaining_flags_checks_them_and_creates_nothing(self):
+        place = self.directory()
+        flags = ["etcd", "--explain-flags", f"--data-dir={place}/data", f"--log-outputs={place}/log", "--initial-cluster-state=existing"]
+        done = e2e.coracle(*flags, environment={"ETCD_MAX_WALS": "5"})
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual({line.split()[0] for line in done.stdout.splitlines()}, {"--max-wals", *(flag.split("=")[0] for flag in flags[2:])})
+        https = ["--listen-client-urls=https://127.0.0.1:1", "--key-file=missing"]
+        for wrong in ["--name=etcd:1"], ["--proxy=on"], ["--auto-compaction-mode=often"], [*https, "--cert-file=missing"]:
+            done = e2e.coracle(*flags, *wrong)
+            self.assertEqual(done.returncode, 2, wrong)
+            self.assertIn(wrong[-1].split("=")[1], done.stderr)
+        self.assertEqual(list(place.iterdir()), [])
+
     def test_client_certificates_need_a_ca_file(self):
         certificates = self.make_certificates()
         client, peer = e2e.free_ports(2)

@@ -422,6 +422,21 @@ class Replay(Conversion):
             gateway.call("kv/put", key=encoded("k" * 70000))
         self.assertIn("exceeds a limit of Coracle", self.convert(etcd).stderr)
 
+    def test_the_members_include_changes_that_are_only_in_the_wal(self):
+        etcd = self.new_etcd()
+        etcd.command.append("--strict-reconfig-check=false")
+        gateway = self.start(etcd)
+        (own,) = gateway.call("cluster/member/list")["members"]
+        first, second, third = (f"http://127.0.0.1:{port}" for port in e2e.free_ports(3))
+        removed = gateway.call("cluster/member/add", peerURLs=[first], isLearner=True)["member"]["ID"]
+        with self.only_in_wal(etcd):
+            gateway.call("cluster/member/remove", ID=removed)
+            updated = gateway.call("cluster/member/add", peerURLs=[second], isLearner=True)["member"]["ID"]
+            gateway.call("cluster/member/update", ID=updated, peerURLs=[third])
+            self.assertIsNone(gateway.attempt("cluster/member/add", peerURLs=[third]))
+        lines = e2e.run(e2e.BINARY, "debug", "log", etcd.directory, "--members").splitlines()
+        self.assertCountEqual(lines[1:], [f'member peer_urls="{own["peerURLs"][0]}" name="{own["name"]}"', f'member peer_urls="{third}" name=""'])
+
     def test_a_leftover_wal_fails_the_move(self):
         etcd = self.new_etcd()
         self.start(etcd)

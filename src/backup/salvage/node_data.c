@@ -24,7 +24,8 @@ enum error node_data_read(const struct config *config, snapshot_chunk_consumer *
     return error;
 }
 
-enum error node_data_log_end(const struct config *config, struct log_end *out, char text[static ERROR_TEXT_BYTES])
+enum error node_data_log_end(const struct config *config, struct log_end *out, struct configuration *members,
+                             char text[static ERROR_TEXT_BYTES])
 {
     if (data_dir_is_file_locked(config->lock_file))
         return error_format(text, ERR_LOCKED, "%.500s is in use by a node; stop it first", config->data_dir);
@@ -32,7 +33,7 @@ enum error node_data_log_end(const struct config *config, struct log_end *out, c
     struct os_disk disk;
     os_disk_init(&disk);
     struct member_files files = files_of(config, &disk);
-    enum error error = salvage_log_end(&files, out, text);
+    enum error error = salvage_log_end(&files, out, members, text);
     os_disk_destroy(&disk);
     return error;
 }

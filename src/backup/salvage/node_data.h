@@ -13,6 +13,7 @@ enum error node_data_read(const struct config *config, snapshot_chunk_consumer *
                           char text[static ERROR_TEXT_BYTES]);
 
 /* Like salvage_log_end, but returns ERR_LOCKED if the node is running. */
-enum error node_data_log_end(const struct config *config, struct log_end *out, char text[static ERROR_TEXT_BYTES]);
+enum error node_data_log_end(const struct config *config, struct log_end *out, struct configuration *members,
+                             char text[static ERROR_TEXT_BYTES]);
 
 #endif

@@ -137,10 +137,12 @@ static enum error judge_log_end(struct salvage *salvage, struct log_end *out, ch
     return ERR_OK;
 }
 
-enum error salvage_log_end(const struct member_files *files, struct log_end *out, char text[static ERROR_TEXT_BYTES])
+enum error salvage_log_end(const struct member_files *files, struct log_end *out, struct configuration *members,
+                           char text[static ERROR_TEXT_BYTES])
 {
     struct salvage *salvage = salvage_new(files, NULL);
     enum error error = judge_log_end(salvage, out, text);
+    if (error == ERR_OK && members != NULL) *members = *replog_members(salvage->log.replog);
     salvage_free(salvage);
     return error;
 }

@@ -30,7 +30,9 @@ enum error salvage_read(const struct member_files *files, snapshot_chunk_consume
                         char text[static ERROR_TEXT_BYTES]);
 
 /* Finds the end of the member's log. Errors, described in `text`: ERR_NO_FILE if there is no identity, ERR_CORRUPT_FILE if
-   its own cluster wouldn't count the member, ERR_NOT_READY in the middle of a fork, and those of inspect_log. */
-enum error salvage_log_end(const struct member_files *files, struct log_end *out, char text[static ERROR_TEXT_BYTES]);
+   its own cluster wouldn't count the member, ERR_NOT_READY in the middle of a fork, and those of inspect_log.
+   Unless `members` is NULL, it gets the newest configuration, even if that isn't known to be committed. */
+enum error salvage_log_end(const struct member_files *files, struct log_end *out, struct configuration *members,
+                           char text[static ERROR_TEXT_BYTES]);
 
 #endif

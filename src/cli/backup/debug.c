@@ -593,14 +593,15 @@ static int debug_print_file(const struct debug_print_options *options, const cha
     return read_all && good ? CLI_OK : CLI_FAILED;
 }
 
-static enum error read_node_log_end(const char *directory, struct log_end *out, char text[static ERROR_TEXT_BYTES])
+static enum error read_node_log_end(const char *directory, struct log_end *out, struct configuration *members,
+                                    char text[static ERROR_TEXT_BYTES])
 {
     struct config config;
     struct buffer problems = {0};
     char any[] = "--id=any", *arguments[] = {mem_format("--data-dir=%s", directory), any}, *no_environment[] = {NULL};
     enum error error =
         config_load(&config, ARRAY_COUNT(arguments), arguments, no_environment, &problems)
-            ? node_data_log_end(&config, out, text)
+            ? node_data_log_end(&config, out, members, text)
             : error_format(text, ERR_NO_FILE, "%.500s has neither a node's data nor etcd's database", directory);
     buffer_free(&problems);
     config_free(&config);
@@ -608,12 +609,29 @@ static enum error read_node_log_end(const char *directory, struct log_end *out, 
     return error;
 }
 
-static int debug_print_log_end(const struct debug_print_options *options, const char *directory)
+static void print_stored_member(struct debug_print *print, const struct configured_member *member)
 {
+    struct buffer urls = {0};
+    for (uint32_t i = 0; i < member->peer_urls.count; i++) {
+        if (i > 0) buffer_append_byte(&urls, ',');
+        member_url_append(&member->peer_urls.items[i], &urls);
+    }
+    debug_line_begin(print, "member");
+    field_bytes(print, "peer_urls", buffer_bytes(&urls));
+    field_text(print, "name", member->node_id);
+    debug_line_end(print);
+    buffer_free(&urls);
+}
+
+static int debug_print_log_end(const struct debug_print_options *options, const char *directory, bool with_members)
+{
+    struct configuration members = {0}, *wanted = with_members ? &members : NULL;
     struct log_end end = {0};
     char text[ERROR_TEXT_BYTES];
-    enum error error = etcd_data_is_directory(directory) ? etcd_data_log_end(directory, &end, text)
-                                                         : read_node_log_end(directory, &end, text);
+    bool is_etcd = etcd_data_is_directory(directory);
+    enum error error =
+        is_etcd ? etcd_data_log_end(directory, &end, text) : read_node_log_end(directory, &end, wanted, text);
+    if (error == ERR_OK && is_etcd && with_members) error = etcd_data_members(directory, &members, text);
     if (error != ERR_OK) return cli_fail(CLI_FAILED, "%s", text);
 
     struct buffer out = {0};
@@ -624,6 +642,7 @@ static int debug_print_log_end(const struct debug_print_options *options, const 
     field_number(&print, "term", end.term);
     field_number(&print, "index", end.index);
     debug_line_end(&print);
+    for (uint32_t i = 0; i < members.count; i++) print_stored_member(&print, &members.items[i]);
     cli_print_and_free(&out);
     return CLI_OK;
 }
@@ -632,11 +651,13 @@ int debug_command(int argument_count, char **arguments)
 {
     struct debug_print_options options = {0};
     const char *log_id = NULL;
+    bool with_members = false;
     const struct option_row rows[] = {
         OPT_SWITCH("entries", &options.entries,
                    "For a WAL segment: also print each entry, with its command, key and value (the first 64 bytes of "
                    "each) and "
                    "sizes."),
+        OPT_SWITCH("members", &with_members, "With a data directory, also print the cluster's members."),
         OPT_TEXT(
             "log-id", &log_id, "HEX",
             "The WAL's ID, for reading a segment whose header is corrupt. `coracle debug state` prints it as log_id."),
@@ -681,7 +702,7 @@ int debug_command(int argument_count, char **arguments)
     }
     struct stat status;
     if (options.kind == DEBUG_PRINT_LOG && stat(positional[1], &status) == 0 && S_ISDIR(status.st_mode))
-        return debug_print_log_end(&options, positional[1]);
+        return debug_print_log_end(&options, positional[1], with_members);
 
     const char *name = strrchr(positional[1], '/');
     wal_segment_name_parse(name == NULL ? positional[1] : name + 1, &options.file);

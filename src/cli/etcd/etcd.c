@@ -45,6 +45,7 @@ struct etcd_given {
     char *bare[ETCD_FLAG_COUNT];         /* owned copies of the values, without surrounding quotes */
     struct etcd_file_value file[ETCD_FLAG_COUNT];
     struct buffer problems, warnings; /* one message per line */
+    bool only_checks;                 /* --explain-flags: neither start nor change anything */
 };
 
 #define CONFIG_FILE_BYTES_MAX (1024u * 1024)
@@ -337,12 +338,12 @@ static void discover_members(struct etcd_given *given, struct configuration *out
 }
 
 /* Returns true if the node's data directory has a Raft state file. The node then reads the member list from that file
-   instead of the flags. */
+   instead of the flags. A check of the flags also counts etcd's data, which a move is about to convert. */
 static bool etcd_cluster_is_known(const struct etcd_given *given)
 {
     char *directory = etcd_data_directory(given), *data = config_data_directory(directory),
          *state = path_join(data, "state");
-    bool there = access(state, F_OK) == 0;
+    bool there = access(state, F_OK) == 0 || (given->only_checks && etcd_data_is_directory(directory));
     mem_free(state);
     mem_free(data);
     mem_free(directory);
@@ -557,7 +558,8 @@ static void build_serve_arguments(struct etcd_given *given, const struct join_li
     struct buffer needless = {0}; /* the names of ignored flags */
     char *directory = etcd_data_directory(given);
     forward_flag(out, "id", etcd_value_or(given, FLAG_NAME, "default"));
-    forward_flag(out, "data-dir", directory);
+    /* A node rejects a directory with etcd's data. A check must not, since it comes before the conversion. */
+    forward_flag(out, "data-dir", given->only_checks ? "unchecked" : directory);
     mem_free(directory);
     if (given->values[FLAG_LOG_FORMAT] == NULL) forward_flag(out, "log-format", "etcd");
     forward_flag(out, "join-mode", "static"); /* overrides a CORACLE_JOIN_MODE in the environment */
@@ -603,15 +605,19 @@ static void list_given(const struct etcd_given *given, struct config *config)
 
 /* ---- the command ---- */
 
-static int explain_etcd_flags(void)
+/* Prints the rows of the given flags, or of all flags if none is given. */
+static void explain_etcd_flags(const struct etcd_given *given)
 {
+    bool has_any = false;
+    for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) has_any |= given->values[i] != NULL;
+
     static const char *const effects[] = {"obeyed", "obeyed", "no effect", "rejected"};
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
+        if (has_any && given->values[i] == NULL) continue;
         bool forwarded = etcd_flags[i].effect == FORWARDED;
         printf("--%-38s %-10s %s%s\n", etcd_flags[i].name, effects[etcd_flags[i].effect],
                forwarded ? "as coracle serve --" : "", etcd_flags[i].text);
     }
-    return CLI_OK;
 }
 
 static const char *const features[] = {
@@ -716,7 +722,8 @@ static int restore_etcd_member(const struct etcdutl_restore *flags, struct confi
     return exit_code;
 }
 
-/* Runs the node or, if `backup` isn't NULL, only restores its data directory. */
+/* Runs the node or, if `backup` isn't NULL, only restores its data directory. With given->only_checks, makes the same
+   checks as for a start, except those of the data directory. */
 static int etcd_run_or_restore(struct etcd_given *given, const struct etcdutl_restore *backup)
 {
     etcd_given_complete(given);
@@ -741,15 +748,21 @@ static int etcd_run_or_restore(struct etcd_given *given, const struct etcdutl_re
     list_given(given, &config);
     if (given->warnings.size > 0) buffer_append(&config.warnings, given->warnings.data, given->warnings.size);
     if (backup == NULL) {
-        check_initial_state(given, &config, &members);
+        if (!given->only_checks) check_initial_state(given, &config, &members);
         check_https_flags(given, &config, &members, &listen);
         check_client_ca(given, &config, &listen);
     }
-    if (given->problems.size + problems.size == 0) config_check_paths(&config, &problems);
+    bool is_valid = given->problems.size + problems.size == 0;
+    if (is_valid && given->only_checks) tls_config_check(&config, &problems);
+    if (is_valid && !given->only_checks) config_check_paths(&config, &problems);
     buffer_append_string(&given->problems, buffer_string(&problems));
     int exit_code = CLI_USAGE;
-    if (given->problems.size > 0 || (backup == NULL && !redirect_log(given))) {
+    if (given->only_checks) explain_etcd_flags(given);
+    if (given->problems.size > 0 || (backup == NULL && !given->only_checks && !redirect_log(given))) {
         cli_print_error(buffer_bytes(&given->problems));
+    } else if (given->only_checks) {
+        cli_print_error(buffer_bytes(&given->warnings));
+        exit_code = CLI_OK;
     } else if (backup != NULL) {
         exit_code = restore_etcd_member(backup, &config, &members);
     } else {
@@ -781,12 +794,14 @@ int etcd_command(int argument_count, char **arguments)
                         "such as HAProxy");
     }
     struct etcd_given given;
-    bool version = false, explain_flags = false;
+    bool version = false;
     struct option_row rows[2 * ETCD_FLAG_COUNT + 2];
     size_t row_count = 2;
     etcd_given_begin(&given);
-    rows[0] = (struct option_row)OPT_SWITCH("explain-flags", &explain_flags,
-                                            "Print how Coracle handles each of etcd's flags.");
+    rows[0] = (struct option_row)OPT_SWITCH(
+        "explain-flags", &given.only_checks,
+        "Check the other flags and variables, print how Coracle handles each, and exit. The exit code is 2 if a "
+        "node would reject them. Without any, print all of etcd's flags.");
     rows[1] = (struct option_row)OPT_SWITCH("version", &version, "Print the supported etcd version.");
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
         bool shown = etcd_flags[i].effect == READ_HERE;
@@ -814,7 +829,7 @@ int etcd_command(int argument_count, char **arguments)
     if (outcome == OPTIONS_OK && version) {
         printf("etcd Version: %s\nServed by: coracle %s\n", ETCD_VERSION, version_string());
     } else if (outcome == OPTIONS_OK) {
-        exit_code = explain_flags ? explain_etcd_flags() : etcd_run_or_restore(&given, NULL);
+        exit_code = etcd_run_or_restore(&given, NULL);
     }
     etcd_given_free(&given);
     for (int i = 0; i < argument_count; i++) mem_free(changed[i]);

@@ -84,7 +84,7 @@ static void check_log_end(const struct sim_stopped_node *node, const struct memb
 {
     struct log_end end;
     char text[ERROR_TEXT_BYTES];
-    enum error error = salvage_log_end(files, &end, text);
+    enum error error = salvage_log_end(files, &end, NULL, text);
     if (error == ERR_OK) {
         check_end(node, "its log", end.term, end.index);
     } else if (error != ERR_NOT_READY && has_only_crashed(node)) {

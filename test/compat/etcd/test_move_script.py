@@ -3,6 +3,7 @@
 
 # needs: go
 
+import shutil
 import time
 
 from support import cluster as e2e
@@ -26,8 +27,8 @@ class MoveScript(e2e.TestCase):
         for member in self.machines.members:
             self.machines.edit_unit(member, program)
 
-    def assert_script_fails(self, step, reason):
-        done = self.machines.shell(self.machines.computer, self.blocks["coracle"])
+    def assert_script_fails(self, step, reason, program="coracle"):
+        done = self.machines.shell(self.machines.computer, self.blocks[program])
         self.assertNotEqual(done.returncode, 0, done)
         self.assertIn(f"{step}. ", done.stdout)
         self.assertNotIn(f"{step + 1}. ", done.stdout)
@@ -80,6 +81,74 @@ class MoveScript(e2e.TestCase):
         self.prepare("coracle")
         self.machines.computer.paste("sed -i '1s/false$/true/' members")
         self.assert_script_fails(1, "these members can't be moved")
+
+    def wait_until_healthy(self):
+        e2e.wait_until(lambda: self.machines.shell(self.machines.computer, "coracle etcdctl endpoint health").returncode == 0, "all serve", interval=0.2)
+
+    def test_an_outdated_list_is_rejected_in_both_directions(self):
+        """While the members run, that happens before anything stops. Once they are stopped, it happens before the conversion."""
+        machines, computer = self.machines, self.machines.computer
+        extra = "echo '#1, started, etcd-4, https://10.0.0.14:2380, , false' >>members"
+        changes = "sed -i '2,$d' members", "sed -i 3d members", "sed -i s/etcd-2/other/ members", extra
+        for program in "coracle", "etcd":
+            self.wait_until_healthy()
+            computer.paste(f"{self.list_members}\ncp members all")
+            self.prepare(program)
+            for stage in 1, 3:
+                for change in changes:
+                    computer.paste(f"cp all members; {change}")
+                    self.assertIn("the file members is outdated", machines.shell(computer, f"ETCDCTL_ENDPOINTS= {self.blocks[program]}").stderr)
+                    self.assert_script_fails(stage, "the file members is outdated", program)
+                for member in machines.members:
+                    machines.systemctl(member, "stop")
+            computer.paste("cp all members")
+            machines.run_script(self.blocks[program])
+
+    def test_a_member_that_denies_the_list_is_not_taken_for_a_stopped_one(self):
+        self.prepare("coracle")
+        self.machines.computer.paste("export ETCDCTL_USER=root:wrong")
+        self.assert_script_fails(1, "the cluster's members can't be listed")
+
+    def test_unusable_names_are_rejected_before_anything_stops(self):
+        self.prepare("coracle")
+        self.machines.computer.paste("cp members all")
+        for name in "etcd:1", "a,b", "a, b", "a b", "a=b", "büro-1":
+            self.machines.computer.paste(f"sed 's/etcd-2/{name}/' all >members")
+            self.assert_script_fails(1, f'the member "{name}" can\'t keep its name')
+        self.machines.computer.paste("sed s/etcd-2/etcd-1/ all >members")
+        self.assert_script_fails(1, 'two members are called "etcd-1"')
+
+    def add_to_unit(self, member, before="", after=""):
+        unit = member.root / "unit"
+        unit.write_text(f"{before} {unit.read_text()} {after}")
+
+    def test_flags_that_the_other_side_rejects_are_found_before_anything_stops(self):
+        machines, member = self.machines, self.machines.members[1]
+        for program, flag in ("coracle", "--feature-gates=Unknown=true"), ("etcd", "--experimental-initial-corrupt-check"):
+            self.prepare(program)
+            self.add_to_unit(member, after=flag)
+            self.assert_script_fails(1, flag[2:].split("=")[0], program)
+            self.prepare(program)
+            machines.run_script(self.blocks[program])
+            self.wait_until_healthy()
+
+    def test_the_running_members_variables_and_log_directory_are_checked(self):
+        machines, member = self.machines, self.machines.members[1]
+        for before, after, reason in (
+            ("env MORE=--feature-gates=Unknown=true", "", "Unknown=true"),
+            ("env ETCD_LISTEN_METRICS_URLS=" + ",".join(f"http://127.0.0.12:{port}" for port in e2e.free_ports(5)), "", "too many URLs"),
+            ("", "--wal-dir=../wal", "remove --wal-dir"),
+        ):
+            machines.systemctl(member, "stop")
+            machines.edit_unit(member, "etcd")
+            self.add_to_unit(member, before, after)
+            if after:
+                shutil.copytree(member.root / "var/lib/etcd/member/wal", member.root / "wal")
+            machines.systemctl(member, "start")
+            self.wait_until_healthy()
+            self.prepare("coracle")
+            self.add_to_unit(member, after="$MORE")
+            self.assert_script_fails(1, reason)
 
     def test_incomplete_settings_are_rejected_before_anything_stops(self):
         self.prepare("coracle")

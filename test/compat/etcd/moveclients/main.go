@@ -99,7 +99,8 @@ func (c *clients) write(writer int) {
 func (c *clients) watch(from int64) {
 	for response := range c.etcd.Watch(context.Background(), "/app/", clientv3.WithPrefix(), clientv3.WithRev(from)) {
 		// Also without a move, an etcd rejects a new token if the member hasn't applied the login yet.
-		if err := response.Err(); err != nil && strings.Contains(err.Error(), "invalid auth token") {
+		// And the watch's login fails if etcd elects another leader meanwhile.
+		if err := response.Err(); err != nil && (strings.Contains(err.Error(), "invalid auth token") || strings.Contains(err.Error(), "leader changed")) {
 			time.Sleep(100 * time.Millisecond)
 			c.watch(c.watchedUpTo + 1)
 		}

@@ -189,7 +189,8 @@ check_flags() {
 
     cd "$process/cwd"
     if [ "$1" = coracle ]; then
-        problem=$(coracle etcd --explain-flags "${flags[@]}" --data-dir="$data" 2>&1 >/dev/null) || fail "Coracle rejects the member's flags:"$'\n'"$problem"
+        problem=$(coracle etcd --explain-flags "${flags[@]}" --data-dir="$data" 2>&1 >/dev/null) || (($? != 2)) ||
+            fail "Coracle rejects the member's flags:"$'\n'"$problem"
         return
     fi
     (($# == 3)) || program=$(dirname "$(realpath "$(command -v etcdutl)")")/etcd

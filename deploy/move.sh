@@ -97,7 +97,8 @@ identities() {
 # would accept writes. Returns 1 if no member responds.
 compare_with_cluster() {
     local endpoints status live
-    for endpoints in ${ETCDCTL_ENDPOINTS:-} ${client_urls#,}; do
+    for endpoints in "${ETCDCTL_ENDPOINTS:-}" "${client_urls#,}"; do
+        [[ $endpoints ]] || continue
         status=0
         coracle get move.sh --count-only --endpoints="$endpoints" &>/dev/null || status=$?
         ((status != 4)) || continue # any other status, even of a denial, means that a member has responded
@@ -162,7 +163,7 @@ check_flags() {
         if [[ $pair =~ ^(ETCD|CORACLE)_[A-Z0-9_]+= ]]; then export "${pair?}"; fi
     done <"$process/environ"
     if (($# == 2)); then
-        mapfile -d '' words <"$process/cmdline"
+        while IFS= read -rd '' word; do words+=("$word"); done <"$process/cmdline"
     else
         # Expand $NAME and ${NAME} as systemd would. The values never reach a shell.
         read -rd '' -a given <<<"$3" || true

@@ -66,7 +66,7 @@ class AsEtcd(e2e.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertEqual({line.split()[0] for line in done.stdout.splitlines()}, {"--max-wals", *(flag.split("=")[0] for flag in flags[2:])})
         https = ["--listen-client-urls=https://127.0.0.1:1", "--key-file=missing"]
-        for wrong in ["--name=etcd:1"], ["--proxy=on"], ["--auto-compaction-mode=often"], [*https, "--cert-file=missing"]:
+        for wrong in ["--name=etcd:1"], ["--proxy=true"], ["--auto-compaction-mode=often"], [*https, "--cert-file=missing"]:
             done = e2e.coracle(*flags, *wrong)
             self.assertEqual(done.returncode, 2, wrong)
             self.assertIn(wrong[-1].split("=")[1], done.stderr)
@@ -738,7 +738,7 @@ watch-progress-notify-interval: 5000000000
             (["--config-file=x"], '--config-file: can\'t be read ("x")'),
             (["--discovery-token=x"], "--discovery-token: is not supported"),
             (["gateway", "start"], "the gateway isn't supported; list all nodes in the clients' endpoints"),
-            (["--proxy=on"], "--proxy: is not supported"),
+            (["--proxy=true"], "--proxy: is not supported"),
             (["--log-outputs=no/such/place"], "--log-outputs: No such file or directory"),
             (["--log-format=text"], "--log-format: is neither json nor console"),
             (["--auto-tls=maybe"], "--auto-tls: is neither true nor false"),

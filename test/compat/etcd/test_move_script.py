@@ -94,10 +94,12 @@ class MoveScript(e2e.TestCase):
             self.wait_until_healthy()
             computer.paste(f"{self.list_members}\ncp members all")
             self.prepare(program)
+            without_endpoints = machines.shell(computer, f"{changes[0]}; ETCDCTL_ENDPOINTS= {self.blocks[program]}")
+            self.assertEqual(without_endpoints.stdout, "1. Checking the machines\n")
+            self.assertIn("the file members is outdated", without_endpoints.stderr)
             for stage in 1, 3:
                 for change in changes:
                     computer.paste(f"cp all members; {change}")
-                    self.assertIn("the file members is outdated", machines.shell(computer, f"ETCDCTL_ENDPOINTS= {self.blocks[program]}").stderr)
                     self.assert_script_fails(stage, "the file members is outdated", program)
                 for member in machines.members:
                     machines.systemctl(member, "stop")

@@ -78,14 +78,15 @@ class KeptFilesTest(BackupCase):
             self.run_ok(*FORMATS[name], file, node=self.node)
             self.assert_keeps("it has a higher revision", file, *FORMATS[name], f"--data-dir={copy}")
 
-    def test_a_salvage_and_a_conversion_supersede_nothing(self):
+    def test_a_salvage_with_losses_supersedes_nothing(self):
         file = self.work_dir / "Monday.snap"
         self.run_ok("backup", file, node=self.node)
-        self.run_ok("put", "key", "value", node=self.node)
+        for value in "corrupt me", "later":
+            self.run_ok("put", "key", value, node=self.node)
         self.node.stop()
-        command = "backup", f"--data-dir={self.node.data_dir}"
-        self.assert_keeps("the new backup may lack corrupt data", file, *command, "--allow-corrupt")
-        self.assert_keeps("etcd's format can't hold", file, *command, "--format=etcd")
+        (segment,) = (path for path in self.node.data.glob("log/*.seg") if b"corrupt me" in path.read_bytes())
+        segment.write_bytes(segment.read_bytes().replace(b"corrupt me", b"corrupted!"))
+        self.assert_keeps("the new backup lacks data", file, "backup", f"--data-dir={self.node.data_dir}", "--allow-corrupt")
 
     def test_an_earlier_point_of_an_archive(self):
         self.archive().end()

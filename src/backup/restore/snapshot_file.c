@@ -223,7 +223,6 @@ bool snapshot_file_read_origin(const char *path, struct snapshot_origin *out)
                                     .fork_id = header->members.fork_id,
                                     .revision = header->position,
                                     .index = header->index,
-                                    .is_etcd = database != NULL,
                                     .lacks_users = summary.lacks_users};
     mem_free(database);
     return is_read;

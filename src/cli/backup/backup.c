@@ -259,7 +259,7 @@ static int save_file(struct backup *backup, new_file_writer *write, void *user)
                                                   .json = backup->run->remote.json,
                                                   .write = write,
                                                   .user = user,
-                                                  .is_salvage = backup->allows_corrupt,
+                                                  .losses = &backup->report.missing,
                                                   .summary = &backup->summary});
 }
 
@@ -584,8 +584,8 @@ const struct call backup_calls[] = {
          "Saves the data of a running cluster to FILE, with every acknowledged write: keys and their older\n"
          "versions, leases, quotas, users and roles. `coracle restore` creates new nodes from FILE. If FILE is\n"
          "-, the backup goes to stdout, and is complete only if the exit code is 0.\n\n"
-         "An existing FILE is replaced only by a later backup of the same cluster that lacks nothing. Otherwise\n"
-         "it is kept beside the new one, under a name with `.kept-` and the time when it was written.\n\n"
+         "An existing FILE is replaced only by a later backup of the same cluster that lacks nothing.\n"
+         "Otherwise it is kept, under a name with `.kept-` and the time when it was written.\n\n"
          "With --archive and --format=etcd, FILE is a snapshot with which you can restore etcd to a point in\n"
          "time. The revisions in FILE jump ahead, so that watchers get the error `compacted`, and read their\n"
          "keys again. The size of the jump depends on when FILE is created. So give all members a copy of the\n"

@@ -26,7 +26,7 @@ int backup_file_check(const char *path, bool json, struct snapshot_summary *out)
 /* ---- keeping the old file ---- */
 
 /* Returns why the old file must be kept, or NULL if the new one supersedes it. */
-static const char *reason_to_keep(const char *old_path, const char *new_path, bool is_salvage)
+static const char *reason_to_keep(const char *old_path, const char *new_path, const struct buffer *losses)
 {
     struct snapshot_origin old, new;
     if (!snapshot_file_read_origin(old_path, &old)) return "it can't be read as a backup";
@@ -36,8 +36,7 @@ static const char *reason_to_keep(const char *old_path, const char *new_path, bo
     if (old.revision > new.revision) return "it has a higher revision";
     if (old.revision == new.revision && old.index > new.index) return "it is newer";
     if (new.lacks_users && !old.lacks_users) return "the new backup has no users and roles";
-    if (is_salvage) return "the new backup may lack corrupt data";
-    if (new.is_etcd && !old.is_etcd) return "etcd's format can't hold all that it has";
+    if (losses != NULL && losses->size > 0) return "the new backup lacks data that was corrupt";
     return NULL;
 }
 
@@ -81,7 +80,7 @@ static int keep_better_file(const struct backup_file *backup, const struct os_fi
 {
     struct stat status = {0};
     bool is_absent = stat(file->path, &status) == 0 ? status.st_size == 0 : errno == ENOENT;
-    const char *reason = is_absent ? NULL : reason_to_keep(file->path, file->temporary, backup->is_salvage);
+    const char *reason = is_absent ? NULL : reason_to_keep(file->path, file->temporary, backup->losses);
     if (reason == NULL) return CLI_OK;
 
     char *kept = NULL;

@@ -20,7 +20,8 @@ struct backup_file {
     bool json;
     new_file_writer *write;
     void *user;
-    bool is_salvage; /* the backup may lack data that its revision suggests, so it supersedes nothing */
+    /* May be NULL. If `write` leaves anything in it, the backup lacks data despite its revision, and supersedes nothing. */
+    const struct buffer *losses;
     /* If not NULL, the file is verified before it replaces anything, and is described here. Unused for stdout. */
     struct snapshot_summary *summary;
 };

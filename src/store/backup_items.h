@@ -12,7 +12,7 @@
 #ifndef CORACLE_STORE_BACKUP_ITEMS_H
 #define CORACLE_STORE_BACKUP_ITEMS_H
 
-#include "store/store_snapshot.h"
+#include "store/snapshot_item.h"
 
 /* The state for one chunk. It starts zeroed. */
 struct backup_items {

@@ -6,6 +6,7 @@ store_sources = files(
     'prefix_usage.c',
     'range_evaluation.c',
     'skip_index.c',
+    'snapshot_item.c',
     'store.c',
     'store_leases.c',
     'store_record.c',

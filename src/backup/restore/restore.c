@@ -387,6 +387,17 @@ static enum error check_source(const struct restore_request *request, char text[
     return lacks_log ? snapshot_file_reject_database(request->source, text) : ERR_OK;
 }
 
+static enum error choose_users(struct restore *restore, char text[static ERROR_TEXT_BYTES])
+{
+    const struct restore_request *request = restore->request;
+    const struct restored_users_request users = {.source = request->source,
+                                                 .archived = request->archived,
+                                                 .config = request->config,
+                                                 .drops_users = (request->what & RESTORE_WITHOUT_USERS) != 0,
+                                                 .accepts_missing_users = request->is_drill};
+    return restored_users_choose(&users, &restore->users, text);
+}
+
 /* The caller holds the node's lock. A source is rejected only after the marker exists, so that no empty node starts in
    place of the restored one. */
 static enum error write_node_files(struct restore *restore, char text[static ERROR_TEXT_BYTES])
@@ -401,7 +412,7 @@ static enum error write_node_files(struct restore *restore, char text[static ERR
     enum error error = data_dir_begin_restore(config, disk);
     bool has_begun = error == ERR_OK;
     if (error == ERR_OK) error = check_source(restore->request, text);
-    if (error == ERR_OK) error = restored_users_choose(restore->request, &restore->users, text);
+    if (error == ERR_OK) error = choose_users(restore, text);
     if (error == ERR_OK) error = write_snapshot(restore, path, text);
     if (error == ERR_OK) error = write_metadata_files(restore, &restore->summary.header);
     if (error == ERR_OK) error = data_dir_finish_restore(config, disk);

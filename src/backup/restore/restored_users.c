@@ -28,7 +28,7 @@ static bool collect_users_chunk(void *user, const struct snapshot_header *header
     return !saved->is_complete;
 }
 
-static enum error read_saved_users(const struct restore_request *request, struct saved_users *out, char *text)
+static enum error read_saved_users(const struct restored_users_request *request, struct saved_users *out, char *text)
 {
     struct snapshot_summary summary;
     enum error error = request->archived != NULL
@@ -63,7 +63,7 @@ static enum error create_root(const struct config *config, uint64_t snapshot_id,
     return ERR_OK;
 }
 
-static enum error apply_root_password(const struct restore_request *request, const struct saved_users *saved,
+static enum error apply_root_password(const struct restored_users_request *request, const struct saved_users *saved,
                                       struct restored_users *out, char *text)
 {
     struct users *users = NULL;
@@ -79,7 +79,7 @@ static enum error apply_root_password(const struct restore_request *request, con
 }
 
 /* etcd's data always has its users, and even its beginning is slow to read. */
-static bool is_etcd_source(const struct restore_request *request)
+static bool is_etcd_source(const struct restored_users_request *request)
 {
     char *database = request->archived == NULL ? etcd_data_find(request->source) : NULL;
     bool is_etcd = database != NULL;
@@ -87,12 +87,13 @@ static bool is_etcd_source(const struct restore_request *request)
     return is_etcd;
 }
 
-enum error restored_users_choose(const struct restore_request *request, struct restored_users *out,
+enum error restored_users_choose(const struct restored_users_request *request, struct restored_users *out,
                                  char text[static ERROR_TEXT_BYTES])
 {
     bool has_password = request->config->root_password_file != NULL;
-    *out = (struct restored_users){.replaces_chunks = (request->what & RESTORE_WITHOUT_USERS) != 0};
-    if (!has_password && (out->replaces_chunks || request->is_drill || is_etcd_source(request))) return ERR_OK;
+    *out = (struct restored_users){.replaces_chunks = request->drops_users};
+    if (!has_password && (out->replaces_chunks || request->accepts_missing_users || is_etcd_source(request)))
+        return ERR_OK;
 
     struct saved_users saved = {0};
     enum error error = read_saved_users(request, &saved, text);

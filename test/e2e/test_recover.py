@@ -12,11 +12,11 @@ from support.members import FAST, Machines, is_ready, members, peer_address, wai
 from support.obstacles import FORKED, ObstacleTest, follow, fork_as_listed, has, put
 
 
-def restore(backup, nodes):
+def restore(backup, nodes, *flags):
     for node in nodes:
         node.end()
         node.wipe()
-        e2e.run(e2e.BINARY, "restore", backup, *node.command()[2:])
+        e2e.run(e2e.BINARY, "restore", backup, *flags, *node.command()[2:])
 
 
 class WrongMemberTest(ObstacleTest):
@@ -193,7 +193,7 @@ class LogsTest(ObstacleTest):
         nodes[0].stop()
         backup = self.directory() / "rescued.snap"
         e2e.run(e2e.BINARY, "backup", backup, "--allow-corrupt", f"--data-dir={nodes[0].data_dir}")
-        restore(backup, nodes)
+        restore(backup, nodes, "--without-users")
         for node in nodes:
             node.start()
         e2e.wait_until_writable(nodes[1])

@@ -125,7 +125,7 @@ class SalvageTest(e2e.TestCase):
             self.put(["late"])
             self.node.stop()
             os.truncate(self.segment("value-late"), size)
-            self.assertRegex(str(self.salvage()["missing"]), r"log: entries after \d+, if there were any")
+            self.assertRegex(str(self.salvage("--without-users")["missing"]), r"log: entries after \d+, if there were any")
             self.assertEqual(self.lost(["early", "late"]), ["late"])
 
     def test_the_only_used_segment_is_deleted(self):
@@ -134,7 +134,7 @@ class SalvageTest(e2e.TestCase):
         self.put(["late"])
         self.node.stop()
         self.segment("value-late").unlink()
-        self.assertRegex(str(self.salvage()["missing"]), r"log: entries after \d+, if there were any")
+        self.assertRegex(str(self.salvage("--without-users")["missing"]), r"log: entries after \d+, if there were any")
         self.assertEqual(self.lost(["early", "late"]), ["late"])
 
     def test_one_record_of_the_log(self):
@@ -148,7 +148,7 @@ class SalvageTest(e2e.TestCase):
         self.assertTrue(result.json()["succeeded"])
         self.node.stop()
         self.corrupt(self.segment("value-k41"), "value-k41")
-        report = self.salvage()
+        report = self.salvage("--without-users")
         self.assertEqual(self.lost(names + ["later"]), ["k41"])
         self.assertEqual(report["keys"], 60)
         self.assertEqual(report["entries_lost"], 1)
@@ -185,7 +185,7 @@ class SalvageTest(e2e.TestCase):
         self.put(names)
         self.node.stop()
         self.segment("value-k399").unlink()
-        report = self.salvage()
+        report = self.salvage("--without-users")
         lost = self.lost(names)
         self.assertEqual(lost, names[-len(lost) :])
         self.assertRegex("\n".join(report["missing"]), r"^log: entries after \d+, if there were any$")
@@ -477,6 +477,22 @@ class MemberTest(e2e.TestCase):
         self.assertIn("from a copy of a running or crashed node", self.backup(member).stdout)
         self.assertEqual(self.saved_keys(), ["key0", "key1"])
 
+    def test_a_copy_that_lacks_the_newest_segment_is_a_loss(self):
+        member, *_ = self.start()
+        with member.client() as client:
+            for number in range(4):
+                self.assertEqual(client.put(f"key{number}", e2e.incompressible(500_000)).status, 200)
+        self.put(member, "newest", 1)
+        segment = self.wait_until_logged(member, b"newest0")
+        member.kill()
+        shutil.copytree(member.data.rename(member.directory / "old"), member.data)
+        self.assertEqual(self.backup(member).returncode, 0)
+        for file in member.data.glob("log/*.seg"):
+            if file >= segment:
+                file.unlink()
+        self.assertTrue(any(member.data.glob("log/*.seg")))
+        self.assert_reports_loss(member, "log: ")
+
     def test_a_snapshot_that_the_node_has_quarantined_is_read(self):
         leader, *_ = self.start({"log-tail-bytes": 0})
         self.put(leader, "key", 30, 120_000)
@@ -536,17 +552,22 @@ class MemberTest(e2e.TestCase):
         segment.write_bytes(segment.read_bytes().replace(b"lease-id", b"xxxxxxxx", 1))
         self.assert_reports_loss(member, r"log: later changes .* aren't saved: 5 \(the first is entry \d+: lease not found\)")
 
-    def test_the_loss_of_an_entry_may_have_left_authentication_off(self):
+    def test_no_loss_in_the_log_silently_leaves_authentication_off(self):
         member, *_ = self.start()
-        for path, body in ("user/add", {"name": "root", "password": "secret"}), ("user/grant", {"user": "root", "role": "root"}):
+        self.put(member, "key", 1)
+        for path, body in ("user/add", {"name": "root", "password": "secret"}), ("user/grant", {"user": "root", "role": "root"}), ("enable", {}):
             self.assertEqual(member.request("POST", f"/v3/auth/{path}", body).status, 200)
-        self.put(member, "lost-key", 1)
-        segment = self.wait_until_logged(member, b"lost-key")
-        self.put(member, "later", 1)
-        self.wait_until_logged(member, b"later0")
+        segment = self.wait_until_logged(member, b"$2")  # the password's hash
+        e2e.run(e2e.BINARY, "put", "later", "value", "--user=root:secret", f"--endpoints={member.endpoint()}")
+        self.wait_until_logged(member, b"later")
         member.kill()
-        segment.write_bytes(segment.read_bytes().replace(b"lost-key", b"xxxxxxxx"))
-        self.assert_reports_loss(member, "log: possibly `auth enable`")
+
+        intact = segment.read_bytes()
+        for content in intact.replace(b"root", b"xxxx", 1), intact[: intact.index(b"root")]:
+            segment.write_bytes(content)
+            self.assert_reports_loss(member, "log: ")
+            done = e2e.coracle("restore", self.saved, "--id=one", f"--data-dir={self.directory()}")
+            self.assertRegex(done.stderr, "--root-password-file.*--without-users")
 
     def test_a_corrupt_header_of_the_snapshot_costs_the_history(self):
         leader, *_ = self.start({"log-tail-bytes": 0})

@@ -29,7 +29,6 @@ struct log_remains {
     size_t segment_count, segment_capacity;
     struct wal_salvage *salvage;
     struct offline_log *log; /* replays the salvaged entries, renumbered to skip the lost ones */
-    bool has_lost_users;     /* the part of a corrupt snapshot that would have them */
     uint64_t placeholder_count;
     uint64_t rejected_count; /* intact commands after a loss that the replay has rejected */
     raft_index first_rejected_index;
@@ -120,7 +119,7 @@ static bool load_found_snapshot(struct log_remains *remains, struct found_snapsh
     enum error error = ERR_OK;
     if (snapshot->path != NULL)
         error = found_snapshot_load(remains->files->disk, snapshot, remains->log->replog, remains->observer, &missing,
-                                    &remains->has_lost_users);
+                                    &remains->report->may_lack_auth);
     if (error == ERR_OK) {
         buffer_append(&remains->report->missing, missing.data, missing.size);
         remains->report->snapshot_index = snapshot->header.index;
@@ -247,6 +246,7 @@ static void report_replaced_entries(struct log_remains *remains)
                              "log: entries that had replaced those up to %" PRIu64
                              "; the old ones were never acknowledged, but are saved in their place\n",
                              index);
+        remains->report->may_lack_auth = true;
     }
 }
 
@@ -296,13 +296,7 @@ static void replay_log(struct log_remains *remains)
                              remains->rejected_count, remains->first_rejected_index,
                              error_text(remains->first_rejection));
     }
-    offline_log_revision(remains->log); /* applies pending entries */
-    const struct users *users = kv_users(remains->log->kv);
-    bool may_lack_enable = report->entries_lost > 0 && users_root(users) != 0 && !users->enabled;
-    bool lacks_beginning = report->first_index > report->snapshot_index + 1;
-    report->may_lack_auth = !users->enabled && (may_lack_enable || lacks_beginning || remains->has_lost_users);
-    if (may_lack_enable)
-        buffer_append_string(&report->missing, "log: possibly `auth enable`; authentication is off in this backup\n");
+    report->may_lack_auth |= report->entries_lost > 0;
     report_replaced_entries(remains);
 }
 

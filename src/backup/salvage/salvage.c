@@ -79,9 +79,13 @@ static enum error read_identity(struct salvage *salvage, char text[static ERROR_
     struct identity_verdict verdict;
     enum error error = inspect_identity(&salvage->inspection, identity, &verdict, text);
 
+    /* A node exits if its disk can't read that file. The salvage goes on, and must still recognize a witness. */
+    char ignored[ERROR_TEXT_BYTES];
+    bool has_identity =
+        error == ERR_OK || (error == ERR_IO && wal_load_identity(salvage->inspection.wal, identity, ignored) == ERR_OK);
+
     /* A node that has lost its identity saves a state without a cluster ID at its start. Its log has the old log ID. */
-    if (error != ERR_OK || identity->cluster_id == 0 || identity->members.count == 0)
-        *identity = (struct raft_state){0};
+    if (!has_identity || identity->cluster_id == 0 || identity->members.count == 0) *identity = (struct raft_state){0};
     if (identity->members.release <= release_of(version_string())) return error;
 
     /* The replay would skip the commands that this release doesn't know. */
@@ -155,16 +159,17 @@ static enum error inspect_data(struct salvage *salvage, char text[static ERROR_T
     struct raft_state state = salvage->identity;
     if (state.cluster_id == 0) return error_format(text, ERR_NO_FILE, "the node's identity can't be read");
 
+    /* A node cuts a live copy off at its first gap, because its revision then jumps. A backup can't tell that gap from
+       something that the disk or the copying has lost. */
+    if (state.suspected) state.suspected = state.recovering = false;
     state.base = (struct log_position){0};
     offline_log_open_member(&salvage->log, state.cluster_id, &state.members, false);
     return inspect_log(&salvage->inspection, &state, salvage->log.replog, &salvage->verdict, text);
 }
 
-/* A node cuts a live copy off at its first gap, because its revision then jumps. A backup can't tell that gap from a
-   sector that the disk has lost. */
 static bool is_log_complete(const struct log_verdict *verdict)
 {
-    return (verdict->losses & (LOSS_IN_WAL | LOSS_WITH_SNAPSHOT)) == 0 && verdict->scan.gap.segment_number == 0;
+    return (verdict->losses & (LOSS_IN_WAL | LOSS_WITH_SNAPSHOT)) == 0;
 }
 
 static void keep_inspected_state(struct salvage *salvage, struct salvage_report *report)
@@ -185,6 +190,7 @@ static void load_remains(struct salvage *salvage, const char *failure, struct sa
     log_remains_load(&salvage->inspection.files, &salvage->identity, salvage->observer, &salvage->log, report);
 
     struct buffer *missing = &report->missing;
+    size_t size_without_tail = missing->size;
     if (failure != NULL) {
         buffer_append_format(missing, "log: entries after %" PRIu64 ", if there were any (%s)\n", report->last_index,
                              failure);
@@ -195,6 +201,7 @@ static void load_remains(struct salvage *salvage, const char *failure, struct sa
         buffer_append_format(missing, "log: possibly entries after %" PRIu64 " (%s)\n", verdict->scan.last_index,
                              verdict->snapshot.lost.any ? verdict->snapshot.corruption : verdict->scan.corruption);
     }
+    report->may_lack_auth |= missing->size > size_without_tail;
 }
 
 /* Returns true if the node was a witness that dropped log entries without a snapshot of them. Replaying the remaining
@@ -222,6 +229,7 @@ static enum error load_state(struct salvage *salvage, struct salvage_report *rep
         buffer_append_string(&report->missing,
                              "log: entries that this member had lost, if any, and hadn't fetched from "
                              "the others yet\n");
+        report->may_lack_auth = true;
     }
     report->cluster_id = identity->cluster_id;
     report->is_live_copy = identity->suspected;
@@ -282,6 +290,7 @@ enum error salvage_read(const struct member_files *files, snapshot_chunk_consume
     enum error error = load_state(salvage, report, text);
     if (error == ERR_OK) {
         report->revision = offline_log_revision(&salvage->log);
+        report->may_lack_auth &= !kv_users(salvage->log.kv)->enabled;
         salvage->adds_missing_users = report->may_lack_auth;
         salvage->adds_jump = salvage->verdict.is_fork_interrupted && !kv_awaits_jump(salvage->log.kv);
         error = write_state(salvage);

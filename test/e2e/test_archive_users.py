@@ -105,6 +105,15 @@ class UsersTest(archiver.TestCase):
         self.assertIn("anyone", self.readers(self.target, "--without-users"))
         self.assertEqual(self.succeeds("get", "secret", f"--archive={self.target}"), "rotated\n")
 
+    def test_old_users_do_not_turn_authentication_off(self):
+        self.archiver().wait_for_base_backups(1).wait_until_safe().stop()
+        self.command("auth", "enable")
+        point = self.rotate_secret()
+        self.rotate_secret()
+        self.archiver().wait_for_base_backups(1).wait_until_safe().stop()
+        self.assertIn("--root-password-file", self.failed_restore(self.target, point, "--allow-old-users"))
+        self.assertIn("anyone", self.readers(self.target, point, "--without-users"))
+
     def test_the_change_file_of_a_secret_shows_that_a_user_was_deleted_just_before(self):
         self.command("auth", "enable")
         writer = self.archiver().wait_for_base_backups(1)

@@ -213,3 +213,20 @@ bool archived_users_choose(struct archive *archive, const struct users_target *t
     warn_of_inexact_users(archive, &choice);
     return true;
 }
+
+void archived_users_keep_old(struct archive *archive, const struct users_target *target, struct archived_users *users)
+{
+    struct users_choice choice = {
+        .target = target, .users = users, .newest = target->backup, .newest_version = version_of(users)};
+    if (archive_users_are_enabled(choice.newest_version) || is_settled(&choice)) return;
+
+    find_target_versions(archive, target, &choice.versions); /* the user does without a file that can't be read */
+    if (is_settled(&choice)) return;
+
+    const struct base_backup *next = target->backup + 1;
+    bool has_next =
+        next < archive->catalog.backups + archive->catalog.count && next->timeline == target->backup->timeline;
+    users->lacks_users = archive_users_are_enabled(choice.versions.before) ||
+                         archive_users_are_enabled(choice.versions.after) ||
+                         (has_next && archive_users_are_enabled(next->users));
+}

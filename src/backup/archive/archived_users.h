@@ -45,4 +45,7 @@ struct users_target {
 bool archived_users_choose(struct archive *archive, const struct users_target *target, struct archived_users *users,
                            struct buffer *problem);
 
+/* Leaves *users as they are. If they have authentication off, but it may have been on at the target, sets lacks_users. */
+void archived_users_keep_old(struct archive *archive, const struct users_target *target, struct archived_users *users);
+
 #endif

@@ -73,6 +73,11 @@ static inline uint64_t archive_users_version(bool is_enabled, uint64_t auth_revi
     return 2 * (auth_revision + quota_revision) + is_enabled;
 }
 
+static inline bool archive_users_are_enabled(uint64_t version)
+{
+    return version % 2 == 1;
+}
+
 /* When an archiver has seen one archive_users_version. The cluster had reached it by from_ms, and had no later one before
    until_ms. After a single request, until_ms is the earlier of the two. */
 struct users_span {

@@ -518,7 +518,7 @@ static bool replay_to_time(struct replay *replay, struct buffer *problem)
 }
 
 /* Gives the state the users of the recovery target. Returns false with the reason in `problem`. */
-static bool choose_users(const struct replay *replay, struct buffer *problem)
+static bool choose_users(const struct replay *replay, bool allows_old_users, struct buffer *problem)
 {
     struct archive_state *state = replay->state;
     if (replay->file == 0) return true; /* only the base backup is left, and it is the target */
@@ -533,6 +533,11 @@ static bool choose_users(const struct replay *replay, struct buffer *problem)
     } else {
         target.from_ms = state->complete_until_ms;
         target.to_ms = UINT64_MAX / 2; /* after everything that the archive has */
+    }
+
+    if (allows_old_users) {
+        archived_users_keep_old(replay->archive, &target, &state->users);
+        return true;
     }
 
     /* As with the leases in replay_from, restores with different users must not form one cluster. */
@@ -580,7 +585,7 @@ static struct archive_state *load_state_once(struct archive *archive, struct rec
         if (target_point.revision <= 0) replay.timeline = archive->newest.timeline;
     }
     bool has_state = target_point.has_time ? replay_to_time(&replay, problem) : replay_best_backup(&replay, problem);
-    if (!has_state || (!target_point.allows_old_users && !choose_users(&replay, problem))) {
+    if (!has_state || !choose_users(&replay, target_point.allows_old_users, problem)) {
         archive_state_free(replay.state);
         return NULL;
     }

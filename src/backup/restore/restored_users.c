@@ -101,8 +101,9 @@ enum error restored_users_choose(const struct restored_users_request *request, s
         error = apply_root_password(request, &saved, out, text);
     } else if (error == ERR_OK && saved.are_missing) {
         error = error_format(text, ERR_DENIED,
-                             "%.300s lacks the cluster's users, since it was saved without the root role or from "
-                             "corrupt files. Add --root-password-file=PATH to restore it with authentication on, or "
+                             "%.300s lacks the cluster's users, since it was saved without the root role, from "
+                             "corrupt files, or before authentication was turned on. Add --root-password-file=PATH to "
+                             "restore it with authentication on, or "
                              "--without-users to let every client read and write",
                              request->source);
     }

@@ -151,11 +151,13 @@ has_log_in() {
 }
 
 # check_flags TO DATA [COMMAND_LINE]: lets the program that takes over check its flags, with the running member's variables.
+# Prints a line if the member is running.
 check_flags() {
     local data process pair word value given=() words=() flags=() program='' problem
     local -A variables=()
     data=$(realpath "$2") process=$(find_member "$2")
     [[ $process ]] || return 0 # it is stopped already
+    echo running
     has_log_in "$process" "$data" || fail "the member's log isn't in $data. Move it there, and remove --wal-dir"
 
     while IFS= read -rd '' pair; do
@@ -232,13 +234,15 @@ on_all "$files" >/dev/null || fail "a machine has no data in $data, or has been 
 [ "$to" = coracle ] || on_all 'etcdutl version >/dev/null && ! test "$(command -v etcdutl)" -ef "$(command -v coracle)"' ||
     fail "a machine lacks etcd's own etcdutl"
 on_all "$ready" || fail "a machine isn't prepared to start $to"
-on_all "line=\$(${command_line:-:}
+running=$(on_all "line=\$(${command_line:-:}
     ); bash -s -- $to $data ${command_line:+\"\$line\"} <<'END_OF_CHECK'
 $(declare -f fail find_member has_log_in check_flags)
 set -e; check_flags \"\$@\" </dev/null
-END_OF_CHECK" || fail "$to wouldn't start with a machine's settings"
+END_OF_CHECK") || fail "$to wouldn't start with a machine's settings"
 has_compared=true
 compare_with_cluster || has_compared=false
+! $has_compared || [[ $running ]] ||
+    fail "the cluster responds, but no process uses $data, which may be an old copy. Correct the setting data. If it is right, stop the members yourself"
 
 echo "2. Stopping all members"
 on_all "$stop"

@@ -152,6 +152,15 @@ class MoveScript(e2e.TestCase):
             self.add_to_unit(member, after="$MORE")
             self.assert_script_fails(1, reason)
 
+    def test_an_old_copy_of_the_data_is_rejected_before_anything_stops(self):
+        self.prepare("coracle")
+        for member in self.machines.members:
+            shutil.copytree(member.root / "var/lib/etcd/member", member.root / "var/lib/etcd/copy/member")
+        self.machines.computer.paste("sed 's|^data=/var/lib/etcd|&/copy|' to-coracle.env >wrong.env")
+        done = self.machines.shell(self.machines.computer, "bash /usr/share/coracle/move.sh wrong.env")
+        self.assertIn("may be an old copy", done.stderr)
+        self.assertNotIn("2. ", done.stdout)
+
     def test_incomplete_settings_are_rejected_before_anything_stops(self):
         self.prepare("coracle")
         for change, reason in ("/^start=/d", "must set data, ready"), ("/^data=/d", "must set data, ready"), ("s/^to=coracle/to=Coracle/", "must set to="):

@@ -94,6 +94,7 @@ class KeptFilesTest(BackupCase):
         self.run_ok("put", "key", "value", node=self.node)
         self.run_ok("backup", file, node=self.node)
         self.assert_keeps("it has a higher revision", file, "backup", f"--archive={self.work_dir}/archive")
+        self.assert_keeps("the new backup may be of an earlier time", file, "backup", f"--archive={self.work_dir}/archive", "--format=etcd")
 
 
 class SourcesTest(BackupCase):

@@ -54,7 +54,7 @@ enum error target_open(const char *location, const struct target_options *option
     enum error error = ERR_OK;
     if (strncmp(location, "s3://", 5) == 0) {
         error = bucket_open(location + 5, options->retries, &target->storage, text);
-    } else if (location[0] == '\0' || strstr(location, "://") != NULL) {
+    } else if (location[0] == '\0' || strstr(location, "://") != NULL || strncmp(location, "s3:", 3) == 0) {
         error = error_format(text, ERR_CONFIG,
                              "this kind of target isn't supported; specify a directory or s3://BUCKET/PREFIX");
     } else {

@@ -562,9 +562,8 @@ int archive_command(int argument_count, char **arguments)
             "  check   show what can be restored, or run a restore drill\n"
             "  list    show the archives and the last backup that the cluster has recorded\n"
             "  forget  remove one of these records, which stops its alerts\n",
-        .examples = "  coracle archive /backup/coracle\n"
-                    "  coracle archive s3://backups/coracle --key-file=archive.key --keep=2d,14d,8w "
-                    "--endpoints=10.0.0.1:7777\n",
+        .examples = "  coracle archive /backup/coracle --keep=2d,14d,8w\n"
+                    "  coracle archive s3://backups/coracle --key-file=archive.key --endpoints=10.0.0.1:7777\n",
         OPTION_ROWS(rows),
         .positional_min = 1,
         .positional_max = 1,

@@ -26,7 +26,7 @@ int backup_file_check(const char *path, bool json, struct snapshot_summary *out)
 /* ---- keeping the old file ---- */
 
 /* Returns why the old file must be kept, or NULL if the new one supersedes it. */
-static const char *reason_to_keep(const char *old_path, const char *new_path, const struct buffer *losses)
+static const char *reason_to_keep(const char *old_path, const char *new_path, const struct backup_file *backup)
 {
     struct snapshot_origin old, new;
     if (!snapshot_file_read_origin(old_path, &old)) return "it can't be read as a backup";
@@ -35,8 +35,9 @@ static const char *reason_to_keep(const char *old_path, const char *new_path, co
     if (old.cluster_id != new.cluster_id || old.fork_id != new.fork_id) return "it is from another cluster";
     if (old.revision > new.revision) return "it has a higher revision";
     if (old.revision == new.revision && old.index > new.index) return "it is newer";
+    if (backup->has_jumped) return "the new backup may be of an earlier time";
+    if (backup->losses != NULL && backup->losses->size > 0) return "the new backup lacks data that was corrupt";
     if (new.lacks_users && !old.lacks_users) return "the new backup has no users and roles";
-    if (losses != NULL && losses->size > 0) return "the new backup lacks data that was corrupt";
     return NULL;
 }
 
@@ -80,7 +81,7 @@ static int keep_better_file(const struct backup_file *backup, const struct os_fi
 {
     struct stat status = {0};
     bool is_absent = stat(file->path, &status) == 0 ? status.st_size == 0 : errno == ENOENT;
-    const char *reason = is_absent ? NULL : reason_to_keep(file->path, file->temporary, backup->losses);
+    const char *reason = is_absent ? NULL : reason_to_keep(file->path, file->temporary, backup);
     if (reason == NULL) return CLI_OK;
 
     char *kept = NULL;

@@ -607,9 +607,10 @@ static int run_compare(struct call_run *run)
 }
 
 static const struct option_row compare_flags[] = {
-    OPT_SWITCH("values-only", &values_only,
-               "Compare the current keys and values, ignoring revisions, history and whether authentication is "
-               "enabled. Use it after an undo, or for a copy from `etcdctl make-mirror`."),
+    OPT_SWITCH(
+        "values-only", &values_only,
+        "Compare the current keys and values, ignoring revisions, history and whether authentication is "
+        "enabled. Users and roles are still compared. Use it after an undo, or for a copy from `etcdctl make-mirror`."),
 };
 
 const struct call compare_calls[] = {

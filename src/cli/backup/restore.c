@@ -144,7 +144,8 @@ static int restore_archive(struct restore_request request, const char *key_file,
     struct archive_state *state = request.archived = cli_archive_load(request.source, key_file, point);
     if (state == NULL)
         return cli_fail(CLI_FAILED,
-                        "nothing was restored; choose another point in time with --revision=N or --at=TIME");
+                        "nothing was restored; if only that point in time is the problem, choose another one "
+                        "with --revision=N or --at=TIME");
     const struct archive_point restored = archive_state_point(state);
     char timeline[48] = "";
     if (restored.newest_timeline > 1) snprintf(timeline, sizeof timeline, " --timeline=%" PRIu64, restored.timeline);

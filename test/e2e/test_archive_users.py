@@ -111,7 +111,10 @@ class UsersTest(archiver.TestCase):
         point = self.rotate_secret()
         self.rotate_secret()
         self.archiver().wait_for_base_backups(1).wait_until_safe().stop()
-        self.assertIn("--root-password-file", self.failed_restore(self.target, point, "--allow-old-users"))
+        directory = self.directory()
+        done = e2e.coracle("restore", self.target, point, "--allow-old-users", "--id=one", f"--data-dir={directory}")
+        self.assertEqual((done.returncode, list(directory.rglob("*.snap"))), (1, []), done)
+        self.assertIn("--root-password-file", done.stderr)
         self.assertIn("anyone", self.readers(self.target, point, "--without-users"))
 
     def test_the_change_file_of_a_secret_shows_that_a_user_was_deleted_just_before(self):

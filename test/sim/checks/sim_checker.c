@@ -278,6 +278,8 @@ static void scan_log(struct sim_checker *checker, unsigned node, const struct ra
     raft_index index = raft->last_index, durable_last = checked->durable_last;
     if (restarted && checked->corrupt && durable_last > checked->had_before_corruption)
         checked->had_before_corruption = durable_last;
+    if (restarted && checked->corrupt && raft->recovering)
+        checked->before_loss = sim_checker_acknowledged(checker, node);
     for (;; index--) {
         raft_term term;
         uint32_t chain;
@@ -647,6 +649,7 @@ static void check_restart(struct sim_checker *checker, unsigned node, const stru
     }
     if (checked->stale_undetected) return;
     checked->was_recovering = false;
+    checked->before_loss = (struct log_position){0};
     checked->corrupt = false;
     checked->state_corrupt = false;
 }
@@ -894,13 +897,13 @@ static const struct sim_known_entry *find_entry(const struct sim_checker *checke
 struct log_position sim_checker_acknowledged(const struct sim_checker *checker, unsigned node)
 {
     const struct sim_checked_node *checked = &checker->nodes[node];
-    for (raft_index index = MIN(checked->durable_last, checker->commit); index > 0; index--) {
+    for (raft_index index = MIN(checked->durable_last, checker->commit); index > checked->before_loss.index; index--) {
         uint32_t chain = chain_of(checked, index);
         const struct sim_known_entry *entry = find_entry(checker, index, chain);
         if (entry != NULL && chain == committed_chain(checker, index))
             return (struct log_position){index, entry->term, chain};
     }
-    return (struct log_position){0};
+    return checked->before_loss;
 }
 
 bool sim_checker_knows_state(const struct sim_checker *checker, struct log_position entry, uint64_t apply_hash)

@@ -72,7 +72,8 @@ struct sim_checked_node {
     uint64_t members_sum;             /* of its IDs and roles */
     member_id nonvoters[MEMBERS_MAX]; /* in that configuration; 0 for a voter */
     bool lacks_files;
-    raft_index kept_last;    /* with lacks_files: durable_last when it noticed that */
+    struct log_position before_loss; /* until it has recovered: what it had acknowledged before the corruption */
+    raft_index kept_last;            /* with lacks_files: durable_last when it noticed that */
     raft_index ever_durable; /* the highest durable index of this member, whatever has happened to its disk since */
 
     /* A witness's base and snapshot, as they were on the device after this number of syncs. */

@@ -88,6 +88,7 @@ libcrypt = dependency('libcrypt')
 nghttp2 = dependency('libnghttp2', version: '>=1.52')
 jansson = dependency('jansson', version: '>=2.14')
 lz4 = dependency('liblz4', version: '>=1.9.4')
+zlib = dependency('zlib')
 zstd = dependency('libzstd')
 expat = compiler.find_library('expat', has_headers: 'expat.h') # its pkg-config file would make -lm static
 libcurl = dependency('libcurl', version: '>=7.87')

@@ -2,7 +2,7 @@
 # setup.sh - installs what ./dev needs on a machine. It is sourced in the root of the repository.
 
 readonly BUILD_PACKAGES=(gcc libc6-dev pkg-config meson ninja-build libuv1-dev liburing-dev libyaml-dev libssl-dev libcrypt-dev
-    libcurl4-openssl-dev libexpat1-dev libisal-dev liblz4-dev libzstd-dev libnghttp2-dev libjansson-dev
+    libcurl4-openssl-dev libexpat1-dev libisal-dev liblz4-dev libzstd-dev zlib1g-dev libnghttp2-dev libjansson-dev
     libseccomp-dev libprotobuf-c-dev protobuf-c-compiler)
 readonly TEST_PACKAGES=(libcmocka-dev binutils curl python3 iproute2 sanitizers xz-utils)
 readonly FUZZ_PACKAGES=(clang lld llvm libclang-rt-dev xz-utils)
@@ -60,6 +60,7 @@ python3              python3             command -v python3
 sanitizers           libasan,libubsan    can_link cc -fsanitize=address,undefined
 util-linux           util-linux          command -v unshare
 xz-utils             xz                  command -v xz
+zlib1g-dev           zlib-devel          pkg-config zlib
 '
 
 declare -A installed=() # the packages that `need` has found: each query takes a process

@@ -1,7 +1,6 @@
 codec_sources = files(
     'base64.c',
     'json.c',
-    'kubernetes_object.c',
     'protobuf_message.c',
     'transcode.c',
 )

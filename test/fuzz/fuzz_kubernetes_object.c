@@ -3,8 +3,8 @@
 #include <stdint.h>
 
 #include "base/check.h"
-#include "cli/keys/kubernetes_keys.h"
 #include "codec/kubernetes_object.h"
+#include "undo/kubernetes_keys.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,7 +4,7 @@
 #include "backup/key_pages.h"
 #include "cli/call.h"
 #include "cli/cli.h"
-#include "cli/keys/history.h"
+#include "cli/keys/history_query.h"
 #include "cli/keys/key_requests.h"
 #include "cli/terminal.h"
 #include "codec/json.h"

@@ -3,10 +3,10 @@
 #include <inttypes.h>
 
 #include "cli/cli.h"
-#include "cli/keys/undo_kubernetes.h"
+#include "cli/keys/undo_problems.h"
 #include "cli/terminal.h"
 #include "codec/json.h"
-#include "codec/kubernetes_object.h"
+#include "undo/kubernetes_undo.h"
 
 /* A list has at most this many of the keys that will be re-created, or that Kubernetes' undo can't bring back. Steps
    that discard data or skip a key are always listed. */
@@ -41,11 +41,18 @@ static void count_actions(const struct undo_plan *plan, size_t end, uint64_t cou
     for (size_t i = 0; i < end; i++) counts[plan->steps[i].action]++;
 }
 
+const char *undo_format_name(enum kubernetes_format format)
+{
+    return format == KUBERNETES_ENCRYPTED ? "encrypted" : format == KUBERNETES_CBOR ? "CBOR" : "in an unknown format";
+}
+
 void undo_append_step(const struct undo_step *step, struct buffer *out)
 {
     buffer_append_format(out, "%-10s", actions[step->action].word);
     terminal_append_name(out, step->key);
-    if (step->claim_key.size > 0) {
+    if (step->action == UNDO_UNREADABLE) {
+        buffer_append_format(out, "  (%s)", undo_format_name(step->format));
+    } else if (step->claim_key.size > 0) {
         buffer_append_string(out, "  (the volume of ");
         terminal_append_name(out, step->claim_key);
         buffer_append_byte(out, ')');
@@ -91,15 +98,14 @@ static const struct {
     const char *heading;
 } shortfalls[] = {
     {UNDO_MARKED_VOLUME, false,
-     "Volumes that are being deleted. If a volume's disk still exists and its claim is back, --exact keeps the "
-     "volume:"},
+     "Volumes that are being deleted. If a volume's disk still exists, --exact keeps the volume:"},
     {UNDO_VANISHED_VOLUME, false,
-     "Volumes that have vanished. If a volume's disk still exists and its claim is back, --exact brings the volume "
-     "back:"},
+     "Volumes that have vanished. If a volume's disk still exists, --exact brings the volume back:"},
     {UNDO_OTHER_UID, false, "Objects that were created again, and have another UID now. The new objects stay:"},
     {UNDO_UNREADABLE, false,
-     "Objects that have changed, but are encrypted. They may be new, or marked for deletion. --exact brings the old "
-     "version back:"},
+     "Unchecked objects, which have changed, but can't be read. They may be new, or marked for deletion. --exact "
+     "brings the "
+     "old version back, except that of a volume:"},
     {UNDO_WAS_BEING_DELETED, true, "Objects that were already being deleted. To get them back, go back further:"},
     {UNDO_TOO_NEW, true, "Objects that are being deleted, but didn't exist yet. To keep them, use a later revision:"},
     {UNDO_OUTSIDE, true,
@@ -187,14 +193,14 @@ static void append_kinds(const struct undo_plan *plan, struct buffer *out)
     }
 }
 
-/* Lists keys one by one. Those that endanger data are never cut off. */
+/* Lists keys one by one. */
 static void append_keys_with_action(const struct undo_plan *plan, enum undo_action action, struct buffer *out)
 {
     size_t listed_count = 0, unlisted_count = 0;
     for (size_t i = 0; i < plan->count; i++) {
         const struct undo_step *step = &plan->steps[i];
         if (step->action != action) continue;
-        if (listed_count < LISTED_KEYS_MAX || step->danger != NULL) {
+        if (listed_count < LISTED_KEYS_MAX) {
             undo_append_step(step, out);
             listed_count++;
         } else {
@@ -231,24 +237,50 @@ static void append_shortfalls(const struct undo_plan *plan, const uint64_t count
     }
 }
 
+/* Lists the objects that return although the judge couldn't read them. */
+static void append_unchecked(const struct undo_plan *plan, struct buffer *out)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < plan->count; i++) {
+        const struct undo_step *step = &plan->steps[i];
+        if (!step->is_unchecked || !undo_step_writes(step) || ++count > LISTED_KEYS_MAX) continue;
+        if (count == 1)
+            buffer_append_string(
+                out, "\nThese objects return unchecked, since they can't be read. Their owners may be missing:\n");
+        buffer_append_string(out, "  ");
+        terminal_append_name(out, step->key);
+        buffer_append_format(out, "  (%s)\n", undo_format_name(step->format));
+    }
+    if (count > LISTED_KEYS_MAX)
+        buffer_append_format(out, "  %zu more; --dry-run --json lists all\n", count - LISTED_KEYS_MAX);
+}
+
+static void append_released_volumes(const struct undo_plan *plan, const struct undo_verdict *verdict,
+                                    struct buffer *out)
+{
+    if (!undo_verdict_has(verdict, PROBLEM_NOTE)) return;
+    buffer_append_string(
+        out,
+        "\nThese volumes stay Released, since their claims don't return. If you need one, go back to before its claim "
+        "was deleted:\n");
+    undo_append_problems(plan, verdict, PROBLEM_NOTE, out);
+}
+
 static void append_kubernetes_warnings(const struct undo_plan *plan, struct buffer *out)
 {
     const struct undo_step *encrypted = NULL;
     size_t encrypted_count = 0;
-    bool writes_volume = false;
     for (size_t i = 0; i < plan->count; i++) {
         const struct undo_step *step = &plan->steps[i];
         if (!undo_step_writes(step)) continue;
         if (step->has_unknown_encryption_key && encrypted_count++ == 0) encrypted = step;
-        struct kubernetes_path path = undo_kubernetes_path(plan, step->key);
-        writes_volume = writes_volume || kubernetes_has_kind(&path, KUBERNETES_VOLUMES);
     }
 
     if (plan->kept_change_count > 0) {
         buffer_append_format(out,
                              "Objects that were only changed stay as they are: %" PRIu64
-                             ". If a change such as a scale-down caused the\ndeletion, revert it with --exact before "
-                             "you resume the controllers.\n",
+                             ". If such a change caused the\ndeletion, revert it with --exact before you resume the "
+                             "controllers.\n",
                              plan->kept_change_count);
     }
     if (encrypted != NULL) {
@@ -259,11 +291,6 @@ static void append_kubernetes_warnings(const struct undo_plan *plan, struct buff
                                   "configuration first.\nOne object that it can't decrypt makes every list of that "
                                   "kind fail.\n");
     }
-    if (writes_volume) {
-        buffer_append_string(out, "Warning: a volume returns with its old reclaim policy. If that is Delete, and its "
-                                  "claim is missing,\nKubernetes erases the disk. Set the volume to Retain again right "
-                                  "after the undo.\n");
-    }
     if (undo_plan_change_count(plan) > 0) {
         buffer_append_string(
             out,
@@ -273,15 +300,18 @@ static void append_kubernetes_warnings(const struct undo_plan *plan, struct buff
 
 /* ---- the whole plan ---- */
 
-void undo_append_plan(const struct undo_plan *plan, const char *time, struct buffer *out)
+void undo_append_plan(const struct undo_plan *plan, const struct undo_verdict *verdict, const char *time,
+                      struct buffer *out)
 {
     uint64_t counts[UNDO_ACTION_COUNT];
     count_actions(plan, plan->count, counts);
     bool is_kubernetes = plan->api_prefix.size > 0;
     (is_kubernetes ? append_kinds : undo_append_steps)(plan, out);
+    append_unchecked(plan, out);
     append_shortfalls(plan, counts, out);
+    append_released_volumes(plan, verdict, out);
 
-    buffer_append_string(out, plan->count > 0 ? "\nReverting to " : "Reverting to ");
+    buffer_append_string(out, out->size > 0 ? "\nReverting to " : "Reverting to ");
     if (time != NULL) buffer_append_format(out, "%s, ", time);
     buffer_append_format(out,
                          "revision %" PRId64 ": %" PRIu64 " to recreate, %" PRIu64 " to overwrite, %" PRIu64
@@ -323,7 +353,8 @@ void undo_append_outcome(const struct undo_plan *plan, struct buffer *out)
     buffer_append_string(out, ".\n");
 }
 
-void undo_append_json(const struct undo_plan *plan, struct buffer *out)
+void undo_append_json(const struct undo_plan *plan, const struct undo_verdict *verdict, uint64_t protected_count,
+                      struct buffer *out)
 {
     json_append_format(out, "{'to_revision':%ld,'from_revision':%ld,'done':%hhd,'unchanged':%lu,'keys':[", plan->then,
                        plan->now, (bool)(plan->done == plan->count), plan->unchanged_count);
@@ -336,7 +367,13 @@ void undo_append_json(const struct undo_plan *plan, struct buffer *out)
         if (step->lease != 0) json_append_format(out, ",'lease':'%ld'", step->lease);
         if (step->claim_key.size > 0) json_append_data(out, "claim", step->claim_key);
         if (step->has_unknown_encryption_key) json_append_format(out, ",'unknown_encryption_key':true");
+        if (step->is_unchecked) json_append_format(out, ",'unchecked':%s", undo_format_name(step->format));
         json_append_format(out, "}");
     }
-    json_append_format(out, "]}\n");
+    json_append_format(out, "]");
+    if (plan->api_prefix.size > 0) {
+        json_append_format(out, ",'protected_volumes':%lu", protected_count);
+        undo_append_problems_json(plan, verdict, out);
+    }
+    json_append_format(out, "}\n");
 }

@@ -4,15 +4,21 @@
 #ifndef CORACLE_CLI_KEYS_UNDO_PRINT_H
 #define CORACLE_CLI_KEYS_UNDO_PRINT_H
 
-#include "cli/keys/undo_plan.h"
+#include "undo/result_judge.h"
 
 /* Appends the steps, their totals, and advice. `time` is the point in time that is reverted to, or NULL if only its
    revision is known. The steps must be in the order of their keys. */
-void undo_append_plan(const struct undo_plan *plan, const char *time, struct buffer *out);
+void undo_append_plan(const struct undo_plan *plan, const struct undo_verdict *verdict, const char *time,
+                      struct buffer *out);
 /* Appends one line. */
 void undo_append_step(const struct undo_step *step, struct buffer *out);
 /* Appends one line with the totals of the steps that are done. */
 void undo_append_outcome(const struct undo_plan *plan, struct buffer *out);
-void undo_append_json(const struct undo_plan *plan, struct buffer *out);
+/* `protected_count` is the number of volumes whose policy the command has changed. */
+void undo_append_json(const struct undo_plan *plan, const struct undo_verdict *verdict, uint64_t protected_count,
+                      struct buffer *out);
+
+/* Returns why a value in this format can't be read, such as "encrypted". */
+const char *undo_format_name(enum kubernetes_format format);
 
 #endif

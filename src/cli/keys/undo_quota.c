@@ -60,7 +60,8 @@ static bool would_exceed(const json_t *usage, const char *name, int64_t change, 
 }
 
 /* Checks each prefix that `pattern` stands for, and that the plan adds to. Returns an exit code. */
-static int undo_check_pattern(struct call_run *run, const struct undo_plan *plan, struct bytes pattern)
+static int undo_check_pattern(struct call_run *run, const struct undo_plan *plan, const char *state,
+                              struct bytes pattern)
 {
     bool is_wildcard = pattern.size >= 2 && memcmp(pattern.data + pattern.size - 2, "*/", 2) == 0;
     struct bytes stem = bytes_of(pattern.data, pattern.size - (is_wildcard ? 2 : 0));
@@ -90,11 +91,12 @@ static int undo_check_pattern(struct call_run *run, const struct undo_plan *plan
 
         struct buffer name = {0};
         buffer_append_quoted(&name, prefix);
-        int exit_code = cli_fail_with(run->remote.json, ERR_PREFIX_QUOTA,
-                                      "nothing was changed: afterward, %s would exceed its quota of %" PRId64
-                                      " %s. Delete keys there, or raise the limit with `coracle quota set`",
-                                      buffer_string(&name), json_get_integer(quota, lacks_keys ? "keys" : "bytes"),
-                                      lacks_keys ? "keys" : "bytes");
+        int exit_code =
+            cli_fail_with(run->remote.json, ERR_PREFIX_QUOTA,
+                          "%s: afterward, %s would exceed its quota of %" PRId64
+                          " %s. Delete keys there, or raise the limit with `coracle quota set`",
+                          state, buffer_string(&name), json_get_integer(quota, lacks_keys ? "keys" : "bytes"),
+                          lacks_keys ? "keys" : "bytes");
         buffer_free(&name);
         return exit_code;
     }
@@ -121,7 +123,7 @@ static enum store_kind identify_store(struct call_run *run)
 
 /* An etcd that exceeds its quota rejects the writes of all clients, until an operator clears the alarm. So this check
    errs on the safe side. Every put counts in full, since etcd keeps the old versions. Returns an exit code. */
-static int undo_check_etcd_quota(const struct call_run *run, const struct undo_plan *plan,
+static int undo_check_etcd_quota(const struct call_run *run, const struct undo_plan *plan, const char *state,
                                  const Etcdserverpb__StatusResponse *status)
 {
     int64_t written_bytes = 0;
@@ -138,12 +140,11 @@ static int undo_check_etcd_quota(const struct call_run *run, const struct undo_p
         MAX(used_bytes + ETCD_PAGE_WASTE_FACTOR * written_bytes, file_bytes + MIN(written_bytes, UNDO_TXN_BYTES_MAX));
     if (status->dbsizequota > 0 && needed_bytes > status->dbsizequota) {
         return cli_fail_with(run->remote.json, ERR_QUOTA,
-                             "nothing was changed: etcd's database could grow to %" PRId64
-                             " bytes, but its quota is %" PRId64
+                             "%s: etcd's database could grow to %" PRId64 " bytes, but its quota is %" PRId64
                              ". A full etcd rejects the writes of all clients. Undo fewer keys, or raise its "
                              "--quota-backend-bytes. Don't compact it to make space, unless you have a backup or an "
                              "archive: that would discard the old values",
-                             needed_bytes, status->dbsizequota);
+                             state, needed_bytes, status->dbsizequota);
     }
     if (status->dbsizequota == 0) {
         char why[256], size[CLI_SIZE_TEXT_BYTES];
@@ -156,7 +157,7 @@ static int undo_check_etcd_quota(const struct call_run *run, const struct undo_p
     return CLI_OK;
 }
 
-int undo_check_quotas(struct call_run *run, const struct undo_plan *plan)
+int undo_check_quotas(struct call_run *run, const struct undo_plan *plan, const char *state)
 {
     if (undo_plan_change_count(plan) == 0) return CLI_OK;
     enum store_kind store = identify_store(run);
@@ -164,7 +165,7 @@ int undo_check_quotas(struct call_run *run, const struct undo_plan *plan)
     const Etcdserverpb__StatusResponse *status =
         store != STORE_UNKNOWN ? session_call(run->session, ETCD_STATUS, &request.base, 0) : NULL;
     if (status == NULL) warn_of_failed_request(run);
-    if (store != STORE_CORACLE) return status != NULL ? undo_check_etcd_quota(run, plan, status) : CLI_OK;
+    if (store != STORE_CORACLE) return status != NULL ? undo_check_etcd_quota(run, plan, state, status) : CLI_OK;
 
     struct undo_growth growth = undo_growth_below(plan, bytes_of(NULL, 0), &(size_t){0});
     if (!growth.creates && !growth.enlarges) return CLI_OK;
@@ -176,9 +177,9 @@ int undo_check_quotas(struct call_run *run, const struct undo_plan *plan)
     if (may_not_fit && usage == NULL) warn_of_failed_request(run);
     if (would_exceed(usage, "bytes", growth.bytes, capacity)) {
         return cli_fail_with(run->remote.json, ERR_QUOTA,
-                             "nothing was changed: afterward, the keys would exceed the cluster's capacity of %" PRId64
+                             "%s: afterward, the keys would exceed the cluster's capacity of %" PRId64
                              " bytes. Raise its quota or memory, delete keys, or undo fewer",
-                             capacity);
+                             state, capacity);
     }
     if (capacity > 0 && plan->archived == NULL && growth.bytes > capacity / 4 * 3 - used) {
         cli_flush();
@@ -195,14 +196,14 @@ int undo_check_quotas(struct call_run *run, const struct undo_plan *plan)
         struct buffer pattern = {0};
         buffer_append_string(&pattern, json_get_text(json_array_get(quotas, i), "k"));
         base64_decode_any(bytes_of_string(json_get_text(json_array_get(quotas, i), "k_base64")), &pattern);
-        if (pattern.size > 0) exit_code = undo_check_pattern(run, plan, buffer_bytes(&pattern));
+        if (pattern.size > 0) exit_code = undo_check_pattern(run, plan, state, buffer_bytes(&pattern));
         buffer_free(&pattern);
     }
 
     /* A user who may not list the quotas can still see those of the prefix and its parents. */
     for (size_t size = plan->prefix.size; list == NULL && exit_code == CLI_OK && size > 0; size--) {
         if (size == plan->prefix.size || plan->prefix.data[size - 1] == '/')
-            exit_code = undo_check_pattern(run, plan, bytes_of(plan->prefix.data, size));
+            exit_code = undo_check_pattern(run, plan, state, bytes_of(plan->prefix.data, size));
     }
     return exit_code;
 }

@@ -28,7 +28,7 @@ def linked_objects(text):
 # Objects of shared directories that no member uses: a pod probes the other pods before it has a log (node/pod.h). Only `coracle undo`
 # reads Kubernetes' objects.
 OUTSIDE_MEMBERS = {("replog", "replog_peers_peer_query.c.o")}
-OUTSIDE_MEMBERS |= {("codec", "codec_kubernetes_object.c.o"), ("proto", "meson-generated_.._kubernetes.pb-c.c.o")}
+OUTSIDE_MEMBERS |= {("proto", "meson-generated_.._kubernetes.pb-c.c.o")}
 
 
 def shared_objects(text):

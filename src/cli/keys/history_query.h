@@ -1,13 +1,24 @@
 /*
- * history.h - maps a time to a revision, for history, get --at and undo. The etcd v3 API has no timestamps, so this
+ * history_query.h - queries the history, and maps a time to a revision, for history, get --at and undo. The etcd v3 API has no timestamps, so this
  * uses GET /v1/history or an archive.
  */
-#ifndef CORACLE_CLI_KEYS_HISTORY_H
-#define CORACLE_CLI_KEYS_HISTORY_H
+#ifndef CORACLE_CLI_KEYS_HISTORY_QUERY_H
+#define CORACLE_CLI_KEYS_HISTORY_QUERY_H
 
 #include "backup/timestamp.h"
 #include "cli/backup/archive.h"
 #include "cli/call.h"
+
+#define HISTORY_PAGE_CHANGES 1000u
+
+/* Appends the URL path that requests the first page of changes to a key or a prefix. If `at` isn't NULL, only changes
+   before that time are requested. Records a usage error in `run` if the time is invalid or the key is too long. */
+void history_append_path(struct call_run *run, struct bytes key, bool is_prefix, const char *at, struct buffer *path);
+/* Connects if necessary, and fetches a page of GET /v1/history, allocated in `arena`. On failure, prints the error and
+   returns NULL. */
+const json_t *history_query(struct call_run *run, struct bytes path, struct arena *arena);
+/* Formats the timestamp field `name` of `object` for display. Returns `out`, or NULL if the field is missing. */
+const char *history_time_text(const json_t *object, const char *name, char out[static CALENDAR_TEXT_BYTES]);
 
 /* Fetches a one-item page of GET /v1/history, whose field "revision" is the store's revision at the time `at`. Needs
    read permission for `key`. */

@@ -1,4 +1,4 @@
-#include "cli/keys/undo_plan.h"
+#include "undo/undo_plan.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -6,8 +6,7 @@
 
 #include "backup/key_pages.h"
 #include "base/mem.h"
-#include "cli/keys/kubernetes_keys.h"
-#include "cli/progress.h"
+#include "undo/kubernetes_keys.h"
 
 /* Of the 128 comparisons that Coracle and etcd allow by default, one is kept for the guard key. */
 #define TXN_STEPS_MAX 127u
@@ -165,12 +164,12 @@ bool undo_plan_build(struct undo_plan *plan, struct session *session)
     then.archived = plan->archived;
     const Mvccpb__KeyValue *old, *present;
     while (key_pages_next_pair(&then, &now, &old, &present)) {
-        key_pages_report(&then, &now, cli_observer(), "planning");
+        key_pages_report(&then, &now, plan->observer, "planning");
         undo_plan_compare_histories(plan, old, present);
         undo_notice_kubernetes(plan, proto_bytes(old != NULL ? old->key : present->key));
         if (plan->api_prefix.size == 0) undo_plan_ordinary_key(plan, old, present);
     }
-    observer_progress_end(cli_observer());
+    observer_progress_end(plan->observer);
     plan->cluster_id = now.cluster_id;
     plan->now = now.revision;
     bool good = !then.failed && !now.failed;
@@ -184,7 +183,6 @@ bool undo_plan_build(struct undo_plan *plan, struct session *session)
 void undo_plan_free(struct undo_plan *plan)
 {
     mem_free(plan->steps);
-    mem_free(plan->containers);
     arena_free(&plan->arena);
 }
 
@@ -330,8 +328,6 @@ static bool undo_apply_batch(struct undo_plan *plan, struct session *session)
     size_t count_max = plan->api_prefix.size > 0 && !plan->rehearses ? 1 : TXN_STEPS_MAX;
     for (; end < plan->count && count < count_max; end++) {
         struct undo_step *step = &plan->steps[end];
-        /* The skipped key may be this volume's claim, which has gone since planning. */
-        if (plan->has_conflict && step->claim_key.size > 0 && undo_step_writes(step)) step->action = UNDO_MARKED_VOLUME;
         if (!undo_step_writes(step)) continue;
 
         bytes += 2 * step->key.size + step->value.size;
@@ -348,10 +344,10 @@ bool undo_plan_run(struct undo_plan *plan, struct session *session, bool rehears
     bool good = true;
     plan->rehearses = rehearses;
     while (good && plan->done < plan->count) {
-        observer_progress(cli_observer(), rehearses ? "checking" : "undoing", PROGRESS_KEYS, plan->done, plan->count);
+        observer_progress(plan->observer, rehearses ? "checking" : "undoing", PROGRESS_KEYS, plan->done, plan->count);
         good = undo_apply_batch(plan, session);
     }
-    observer_progress_end(cli_observer());
+    observer_progress_end(plan->observer);
     if (rehearses) plan->done = 0;
     return good;
 }

@@ -10,7 +10,7 @@
  * rehearsed for permissions and alarms. Then the steps that free space go first, so that no intermediate state needs
  * more than the final one. Only the history may have to give way, and with it the target revision; that gets a warning.
  *
- * Kubernetes (undo_kubernetes.h) gets one transaction for each key, since it assumes that no two objects share a revision. Its API server
+ * Kubernetes (kubernetes_undo.h) gets one transaction for each key, since it assumes that no two objects share a revision. Its API server
  * closes the watch of a slow controller after any event, and the controller then resumes after that event's revision.
  * It would never see the other objects of the same transaction.
  *
@@ -19,11 +19,12 @@
  * alive forever. Deleting or overwriting the key could allow a second lock holder. Any leased key might be a lock, so
  * all are skipped unless --include-leased is given.
  */
-#ifndef CORACLE_CLI_KEYS_UNDO_PLAN_H
-#define CORACLE_CLI_KEYS_UNDO_PLAN_H
+#ifndef CORACLE_UNDO_UNDO_PLAN_H
+#define CORACLE_UNDO_UNDO_PLAN_H
 
 #include "backup/archive/point_in_time.h"
 #include "client/blocking/session.h"
+#include "undo/kubernetes_value.h"
 
 /* The size of one transaction, which is within the defaults of Coracle and etcd. A transaction that is still rejected as
    too large is split in half. */
@@ -60,7 +61,8 @@ struct undo_step {
     /* For Kubernetes. */
     int phase;                       /* steps with a lower number are applied first */
     bool cancels_deletion;           /* the current version is marked for deletion */
-    const char *danger;              /* if not NULL, why the undo must not report success; a static string */
+    bool is_unchecked;               /* a version can't be read */
+    enum kubernetes_format format;   /* of that version */
     bool has_unknown_encryption_key; /* no current value is encrypted with the same key as the old value */
     struct bytes claim_key;          /* for a volume: its claim at the target revision, if that is known */
     const char *reason;              /* for UNDO_LEFT_OUT; a static string */
@@ -81,9 +83,10 @@ struct undo_plan {
     store_revision then;
     /* borrowed; the archived keys at the target revision `then`, or NULL to read them from the cluster */
     struct archive_state *archived;
-    bool only_deleted;    /* keys that exist now stay as they are, unless Kubernetes is deleting them */
-    bool includes_leased; /* keys with a lease are changed like others */
-    bool drops_leases;    /* re-create keys whose lease has expired, without a lease */
+    const struct observer *observer; /* may be NULL */
+    bool only_deleted;               /* keys that exist now stay as they are, unless Kubernetes is deleting them */
+    bool includes_leased;            /* keys with a lease are changed like others */
+    bool drops_leases;               /* re-create keys whose lease has expired, without a lease */
 
     /* The prefix of the Kubernetes API server whose keys are chosen; empty if there is none. */
     struct bytes api_prefix;
@@ -91,9 +94,6 @@ struct undo_plan {
     /* If this key isn't empty, each write is conditional on its having this mod revision. */
     struct bytes guard_key;
     store_revision guard_revision;
-    /* The keys of the Namespaces and CustomResourceDefinitions that the chosen objects need, and that no step writes. */
-    struct bytes *containers;
-    size_t container_count, container_capacity;
 
     uint64_t cluster_id;     /* of the cluster that the plan is for */
     store_revision now;      /* the revision at planning time */

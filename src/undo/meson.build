@@ -1,0 +1,13 @@
+undo_sources = files(
+    'kubernetes_keys.c',
+    'kubernetes_object.c',
+    'kubernetes_rules.c',
+    'kubernetes_undo.c',
+    'kubernetes_value.c',
+    'object_lifetime.c',
+    'object_table.c',
+    'result_judge.c',
+    'undo_plan.c',
+    'volume_protection.c',
+)
+undo_dependencies = [zlib]

@@ -76,13 +76,17 @@ bool kubernetes_append_definition_name(struct buffer *out, const struct kubernet
     return true;
 }
 
-static void append_plural(struct buffer *out, struct bytes kind)
+static void append_lowercase(struct buffer *out, struct bytes kind)
 {
     for (size_t i = 0; i < kind.size; i++) {
         uint8_t letter = kind.data[i];
         buffer_append_byte(out, letter >= 'A' && letter <= 'Z' ? (uint8_t)(letter - 'A' + 'a') : letter);
     }
+}
 
+static void append_plural(struct buffer *out, struct bytes kind)
+{
+    append_lowercase(out, kind);
     uint8_t last = kind.size > 1 ? kind.data[kind.size - 1] : 0, before = kind.size > 1 ? kind.data[kind.size - 2] : 0;
     if (last == 'y' && memchr("aeiou", before, 5) == NULL) {
         out->size--;
@@ -106,17 +110,30 @@ static const char *irregular_kind_of(struct bytes kind)
     return NULL;
 }
 
+/* A built-in group has no dot, or ends with ".k8s.io". `group` includes its slash. */
+static bool may_be_built_in(struct bytes group)
+{
+    struct bytes ending = bytes_of_string(".k8s.io/");
+    if (bytes_through(group, '.').size == 0) return true;
+    return group.size > ending.size && bytes_equal(bytes_after(group, group.size - ending.size), ending);
+}
+
 void kubernetes_append_owner_key(struct buffer *out, struct bytes api_prefix, struct bytes namespace,
                                  const struct kubernetes_owner *owner, unsigned variant)
 {
-    bool is_built_in = variant >= 2, has_namespace = variant % 2 == 0;
+    /* The first two variants are those of a custom kind. The others are those of a built-in one, or else of a custom kind
+       that is its own plural, such as Redis. */
     struct bytes group = bytes_through(owner->api_version, '/');
+    bool is_built_in = variant >= 2 && may_be_built_in(group), has_namespace = variant % 2 == 0;
     const char *irregular = is_built_in || group.size == 0 ? irregular_kind_of(owner->kind) : NULL;
 
     struct buffer kind = {0};
     if (!is_built_in) buffer_append(&kind, group.data, group.size);
     if (irregular != NULL) {
         buffer_append_string(&kind, irregular);
+    } else if (variant >= 2 && !is_built_in) {
+        append_lowercase(&kind, owner->kind);
+        buffer_append_byte(&kind, '/');
     } else {
         append_plural(&kind, owner->kind);
     }

@@ -25,7 +25,7 @@ static struct bytes inflate_body(struct bytes body, struct arena *arena)
     z_stream stream = {
         .next_in = body.data + at, .avail_in = (uInt)(body.size - at), .next_out = plain, .avail_out = (uInt)size};
     bool is_complete = inflateInit2(&stream, -MAX_WBITS) == Z_OK && inflate(&stream, Z_FINISH) == Z_STREAM_END &&
-                       stream.avail_out == 0;
+                       stream.avail_in == 0 && stream.avail_out == 0;
     inflateEnd(&stream);
     return bytes_of(plain, is_complete ? size : 0);
 }

@@ -63,8 +63,10 @@ static bool is_pod(const struct kubernetes_owner *owner)
 /* A StatefulSet calls its claim TEMPLATE-POD, whereas a pod calls the claim of an ephemeral volume POD-VOLUME. */
 static bool is_stateful_claim_of(const struct undo_object *object, const struct kubernetes_owner *pod)
 {
-    struct bytes name = object->path.name;
+    struct bytes name = object->path.name, set_name;
+    int64_t ordinal;
     if (!kubernetes_has_kind(&object->path, KUBERNETES_CLAIMS) || name.size <= pod->name.size) return false;
+    if (!kubernetes_split_ordinal(pod->name, &set_name, &ordinal)) return false;
 
     size_t at = name.size - pod->name.size;
     return name.data[at - 1] == '-' && bytes_equal(bytes_of(name.data + at, pod->name.size), pod->name);

@@ -50,6 +50,34 @@ static bool has_same_uid(const struct kubernetes_object *object, struct bytes ui
     return object != NULL && (!object->is_readable || bytes_equal(object->uid, uid));
 }
 
+/* Returns true unless the object that existed at the target revision is known to be gone afterward. */
+static bool is_old_object(const struct undo_object *object)
+{
+    const struct kubernetes_object *then = object->then.object;
+    return then->is_readable ? has_same_uid(object->final, then->uid) : object->final != NULL;
+}
+
+/* Unlike FATE_UNREADABLE, this includes an object whose container was being deleted. */
+static bool has_unreadable_change(const struct undo_object *object)
+{
+    const struct kubernetes_object *then = object->then.object, *now = object->now.object;
+    return then != NULL && now != NULL && !object->has_same_value && !(then->is_readable && now->is_readable);
+}
+
+/* Returns true if the chosen objects may need this container, claim or volume. Only for a single key is that known. */
+static bool may_be_needed(const struct judge *judge, const struct undo_object *object)
+{
+    const struct object_table *table = judge->table;
+    if (!table->plan->is_exact || object->is_chosen) return true;
+    const struct undo_object *chosen = object_table_find_key(table, table->plan->prefix);
+    if (chosen == NULL || chosen->final == NULL) return false;
+
+    if (kubernetes_has_kind(&object->path, KUBERNETES_VOLUMES) && kubernetes_has_kind(&chosen->path, KUBERNETES_CLAIMS))
+        return !chosen->final->is_readable || bytes_equal(chosen->final->volume_name, object->path.name);
+    if (kubernetes_has_kind(&object->path, KUBERNETES_DEFINITIONS) && chosen->final->owner_count > 0) return true;
+    return object == object_table_namespace_of(table, chosen) || object == object_table_definition_of(table, chosen);
+}
+
 /* ---- will it last? ---- */
 
 static void judge_lifetime(const struct judge *judge, const struct undo_object *object)
@@ -86,19 +114,17 @@ static bool is_for_other_claim(const struct kubernetes_volume *volume, struct by
     return !bytes_equal(volume->claim_namespace, namespace) || !bytes_equal(volume->claim_name, name);
 }
 
-static void judge_volume_of_claim(const struct judge *judge, const struct undo_object *claim)
+/* `uid` is the claim's. `volume` is NULL if it exists at neither revision. */
+static void judge_binding(const struct judge *judge, const struct undo_object *claim, struct bytes uid,
+                          const struct undo_object *volume)
 {
-    struct bytes name = claim->final->volume_name;
-    if (name.size == 0) return;
-    const struct undo_object *volume = object_table_find(judge->table, KUBERNETES_VOLUMES, bytes_of(NULL, 0), name);
-
     /* A claim that had lost its volume before, and is left alone, isn't the undo's business. */
     bool is_brought_back = claim->is_written || has_returned(judge, claim);
     if (!is_brought_back && (volume == NULL || volume->has_same_value)) return;
 
     if (volume == NULL || volume->final == NULL) {
         add_pair(judge, PROBLEM_VANISHED_VOLUME, claim, volume);
-    } else if (is_for_other_claim(&volume->final->volume, claim->path.namespace, claim->path.name, claim->final->uid)) {
+    } else if (is_for_other_claim(&volume->final->volume, claim->path.namespace, claim->path.name, uid)) {
         add_pair(judge, PROBLEM_VOLUME_TAKEN, claim, volume);
     } else if (volume->final->is_marked && (volume->fate == FATE_MARKED || is_brought_back)) {
         add_pair(judge, PROBLEM_MARKED_VOLUME, claim, volume);
@@ -109,16 +135,35 @@ static void judge_chosen_claim(const struct judge *judge, const struct undo_obje
 {
     if (object_goes_with_pod(claim, claim->then.object) || object_goes_with_pod(claim, claim->final)) return;
 
-    if (claim->final == NULL) {
-        if (claim->fate == FATE_WAS_BEING_DELETED) add_pair(judge, PROBLEM_WAS_BEING_DELETED, claim, claim);
+    if (claim->fate == FATE_WAS_BEING_DELETED && !is_old_object(claim)) {
+        add_pair(judge, PROBLEM_WAS_BEING_DELETED, claim, claim);
         return;
     }
+    if (claim->final == NULL) {
+        bool has_gone_meanwhile = claim->fate != FATE_NEW && claim->now.object != NULL;
+        if (has_gone_meanwhile) add_pair(judge, PROBLEM_DELETED_AGAIN, claim, claim);
+        return;
+    }
+
     judge_lifetime(judge, claim);
+    struct bytes name = claim->final->volume_name;
     if (claim->fate == FATE_REPLACED) {
         add_pair(judge, PROBLEM_REPLACED, claim, claim);
-    } else {
-        judge_volume_of_claim(judge, claim);
+    } else if (name.size > 0) {
+        judge_binding(judge, claim, claim->final->uid,
+                      object_table_find(judge->table, KUBERNETES_VOLUMES, bytes_of(NULL, 0), name));
     }
+}
+
+/* A claim doesn't name its volume if it can't be read, or was still being bound. But the volume's old version names it. */
+static void judge_unnamed_binding(const struct judge *judge, const struct undo_object *volume)
+{
+    const struct undo_object *claim = object_table_claim_of(judge->table, volume->then.object);
+    if (claim == NULL || !claim->is_chosen || object_goes_with_pod(claim, claim->final)) return;
+
+    struct bytes uid = volume->then.object->volume.claim_uid;
+    if (uid.size > 0 && has_same_uid(claim->final, uid) && claim->final->volume_name.size == 0)
+        judge_binding(judge, claim, uid, volume);
 }
 
 static bool is_claim_chosen(const struct judge *judge, const struct kubernetes_volume *volume)
@@ -143,7 +188,8 @@ static void judge_released_volume(const struct judge *judge, const struct undo_o
     bool is_chosen = is_claim_chosen(judge, final);
     bool was_released =
         volume->then.object != NULL && bytes_equal(volume->then.object->volume.claim_uid, final->claim_uid);
-    if (is_chosen && claim == NULL && !was_released) {
+    bool is_newer = claim == NULL || (claim->fate == FATE_NEW && !has_same_uid(claim->now.object, final->claim_uid));
+    if (is_chosen && is_newer && !was_released) {
         add_pair(judge, PROBLEM_NEWER_CLAIM, volume, volume);
     } else if (is_chosen || volume->is_chosen) {
         add_pair(judge, PROBLEM_STAYS_RELEASED, volume, volume);
@@ -159,7 +205,7 @@ static void judge_lost_volume(const struct judge *judge, const struct undo_objec
         bool was_bound =
             claim != NULL && has_same_uid(claim->then.object, then->claim_uid) && claim->fate != FATE_WAS_BEING_DELETED;
         if (!was_bound || object_goes_with_pod(claim, claim->then.object)) return; /* it was meant to go */
-        if (claim->is_chosen && claim->then.object->volume_name.size > 0 && claim->fate != FATE_REPLACED) return;
+        if (claim->is_chosen && claim->fate != FATE_REPLACED) return;
     }
     add_pair(judge, volume->final == NULL ? PROBLEM_VANISHED_VOLUME : PROBLEM_MARKED_VOLUME, volume, volume);
 }
@@ -177,11 +223,12 @@ static void judge_volume(const struct judge *judge, const struct undo_object *vo
     /* Nobody can tell whose an unreadable volume was. */
     if (undo_object_is_lost(volume) && !is_back) {
         if (!then->is_readable) {
-            if (volume->is_chosen || !judge->table->plan->is_exact) add_pair(judge, PROBLEM_UNREADABLE, volume, volume);
+            if (may_be_needed(judge, volume)) add_pair(judge, PROBLEM_UNREADABLE, volume, volume);
         } else if (volume->is_chosen) {
             judge_lost_volume(judge, volume);
         }
     }
+    judge_unnamed_binding(judge, volume);
     if (volume->final != NULL) judge_released_volume(judge, volume);
 }
 
@@ -229,9 +276,9 @@ static void judge_addresses(const struct judge *judge)
 
 static void judge_object(const struct judge *judge, const struct undo_object *object)
 {
-    bool is_exact = judge->table->plan->is_exact, is_exact_key = is_exact && object->is_chosen;
+    bool is_exact_key = judge->table->plan->is_exact && object->is_chosen;
     bool is_chosen_claim = object->is_chosen && kubernetes_has_kind(&object->path, KUBERNETES_CLAIMS);
-    if (object->is_written && object->final == NULL) {
+    if (object->is_written && !is_old_object(object)) {
         add_pair(judge, PROBLEM_DELETED_AGAIN, object, object);
     } else if (is_chosen_claim) {
         judge_chosen_claim(judge, object);
@@ -245,8 +292,9 @@ static void judge_object(const struct judge *judge, const struct undo_object *ob
         judge_containers(judge, object);
     }
 
-    bool is_unchecked = object->fate == FATE_UNREADABLE && !object->is_written && (object->is_chosen || !is_exact);
-    if (is_unchecked && kubernetes_holds_data(&object->path)) add_pair(judge, PROBLEM_UNREADABLE, object, object);
+    bool is_unchecked = has_unreadable_change(object) && !object->is_written;
+    if (is_unchecked && kubernetes_holds_data(&object->path) && may_be_needed(judge, object))
+        add_pair(judge, PROBLEM_UNREADABLE, object, object);
     if (kubernetes_has_kind(&object->path, KUBERNETES_VOLUMES)) judge_volume(judge, object);
 }
 

@@ -17,6 +17,7 @@ unit_folders = [
     'client',
     'node',
     'backup',
+    'undo',
     'cli',
     'sim',
 ]
@@ -34,6 +35,7 @@ subdir('os')
 subdir('client')
 subdir('node')
 subdir('backup')
+subdir('undo')
 subdir('cli')
 subdir('sim')
 

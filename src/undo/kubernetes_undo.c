@@ -57,13 +57,17 @@ static bool read_system_namespace(struct undo_plan *plan, struct session *sessio
 }
 
 /* Returns the last revision from `low` to plan->then at which the key had this UID and wasn't marked. Returns 0 if there
-   is none, or the source's history no longer has it. */
+   is none, or the source's history no longer has it.
+
+   The search goes back in doubling steps before it bisects. An object that an earlier undo has brought back was alive
+   twice, and a plain bisection could end in its first life, long before this accident. */
 static store_revision last_revision_alive(struct undo_plan *plan, struct session *session, struct bytes key,
                                           struct bytes uid, store_revision low)
 {
     store_revision found = 0;
-    for (store_revision high = plan->then; low <= high;) {
-        store_revision middle = low + (high - low) / 2;
+    for (store_revision high = plan->then, step = 0; low <= high; step = 2 * step + 1) {
+        if (step > (high - low) / 2) step = (high - low) / 2;
+        store_revision middle = high - step;
         struct read_key version;
         bool is_read = read_version(plan, session, key, middle, &version);
         if (!is_read && plan->archived == NULL && session_error(session) != ERR_COMPACTED) break;
@@ -187,7 +191,7 @@ bool undo_kubernetes_await_pause(struct undo_plan *plan, struct session *session
 
 /* ---- revisions that would help ---- */
 
-/* Searches for the last revision at which a missing owner was alive. It was when its dependent was created, or soon after. */
+/* Searches for the last revision at which a missing owner was alive. It was when it created or adopted its dependent. */
 static store_revision last_revision_of_owner(struct undo_plan *plan, struct session *session,
                                              const struct undo_problem *problem)
 {
@@ -201,8 +205,10 @@ static store_revision last_revision_of_owner(struct undo_plan *plan, struct sess
     for (unsigned i = 0; found == 0 && i < KUBERNETES_OWNER_KEY_COUNT; i++) {
         buffer_clear(&key);
         kubernetes_append_owner_key(&key, plan->api_prefix, dependent->path.namespace, problem->owner, i);
-        found = last_revision_alive(plan, session, buffer_bytes(&key), problem->owner->uid,
-                                    dependent->then.stored->create_revision);
+        struct bytes uid = problem->owner->uid;
+        found = last_revision_alive(plan, session, buffer_bytes(&key), uid, dependent->then.stored->create_revision);
+        if (found == 0)
+            found = last_revision_alive(plan, session, buffer_bytes(&key), uid, dependent->then.stored->mod_revision);
     }
     buffer_free(&key);
     return found;

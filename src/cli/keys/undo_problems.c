@@ -103,7 +103,11 @@ static void append_no_owner(const struct undo_problem *problem, struct buffer *o
     bool had_this_uid = was_alive(owner) &&
                         (!owner->then.object->is_readable || bytes_equal(owner->then.object->uid, problem->owner->uid));
     bool is_pod = bytes_equal(problem->owner->kind, bytes_of_string("Pod"));
-    if (dependent->fate == FATE_CHANGED && !dependent->is_written && (is_pod || !had_this_uid)) {
+    bool is_newer = dependent->fate == FATE_NEW || (dependent->fate == FATE_REPLACED && !dependent->is_written);
+    if (is_newer && !had_this_uid) {
+        append_named(out, "", dependent->key, " is newer than that revision. ");
+        buffer_append_string(out, "Delete it first, or use a later revision if you need it; " SEE_GUIDE);
+    } else if (dependent->fate == FATE_CHANGED && !dependent->is_written && (is_pod || !had_this_uid)) {
         append_named(out, "Revert ", dependent->key, " with --exact first, or remove its metadata.ownerReferences");
     } else if (!had_this_uid || is_pod) {
         append_earlier_source(problem, out);

@@ -30,7 +30,8 @@ CHART = pathlib.Path(__file__).resolve().parent / "testdata/shop"
 # These only describe the present, so they differ after each undo.
 TRANSIENT = {"componentstatuses", "endpoints", "endpointslices", "events", "ipaddresses", "leases", "pods"}
 PODS = {"shop": ["db", "web", "web"], "blog": ["db", "web", "web"], "cert-manager": ["cert-manager"], "local-path-storage": ["local-path-provisioner"]}
-PROTECT_VOLUMES = "cd ~/undo\nkubectl get pv --"  # only step 2 has this text
+OLD_POLICY = "coracle/old-reclaim-policy"
+PROTECT_VOLUMES = f'"{OLD_POLICY}":"Delete"'  # only step 2 has this text
 CRICTL = 'crictl() { [ "$1" = ps ] || "${@:3}"; }'
 
 
@@ -226,9 +227,11 @@ class UndoCase(e2e.TestCase):
         self.archiver.wait_until_safe()
         self.paste("CORACLE_ENDPOINTS")
         self.paste(source)
+        self.shell(self.page.block("before=--rev").replace("90209", str(self.revision_of(first_change) - 1)))
+
+    def revision_of(self, first_change):
         revisions = map(int, re.findall(rf"(?m)^ *(\d+) .* {first_change}", self.paste("coracle history")))
-        first = min(revision for revision in revisions if revision > self.revision)
-        self.shell(self.page.block("before=--rev").replace("90209", str(first - 1)))
+        return min(revision for revision in revisions if revision > self.revision)
 
     def choose(self, namespace=None, prefix="/registry/"):
         if namespace:
@@ -245,22 +248,18 @@ class UndoCase(e2e.TestCase):
         print(f"{output}the undo took {time.monotonic() - began:.1f} s", flush=True)
         return output
 
-    def prepare_to_resume(self):
-        """The end of step 7."""
-        self.assertNotRegex(self.shell(self.undo_command() + " --dry-run"), r"(?m)^(recreate|overwrite) ")
-
-    def resume(self):
-        self.prepare_to_resume()
+    def resume(self, code=0):
         self.paste('"holderIdentity":""')
-        self.check_the_result()
+        self.check_the_result(code)
 
-    def check_the_result(self):
-        """Steps 9 and 10."""
+    def check_the_result(self, code=0):
+        """Steps 9 and 10. `code` is the exit code of the dry run."""
         self.wait_for_applications()
         print(f"all pods were ready {time.monotonic() - self.began:.0f} s after step 1", flush=True)
         self.wait_for_controllers()
-        self.assertNotRegex(self.paste("--dry-run"), r"(?m)^(recreate|overwrite) ")
-        self.paste("grep -Fxf")
+        self.assertNotRegex(self.paste("--dry-run", code=code), r"(?m)^(recreate|overwrite) ")
+        self.assertEqual({volume["spec"]["persistentVolumeReclaimPolicy"] for volume in items("/api/v1/persistentvolumes")}, {"Retain"})
+        self.paste("read -r volume policy")
         print(f"{self.command_count} blocks were pasted", flush=True)
 
     # ---- The accidents ----
@@ -275,8 +274,8 @@ class UndoCase(e2e.TestCase):
         self.stop_the_deletion()
         self.find_the_accident(r"change .*/namespaces/blog$")
         self.choose("blog")
-        self.assertIn(erased, self.undo().partition("doesn't bring back")[2])
-        self.resume()
+        self.assertIn(f"{erased}, which has vanished", self.undo(code=1).partition("not everything is back")[2])
+        self.resume(code=1)
 
         del self.objects["PersistentVolume", "", erased], self.old_data[erased]
         self.wait_for_phase("/api/v1/namespaces/blog/persistentvolumeclaims/cache", "Lost")
@@ -302,7 +301,8 @@ class UndoCase(e2e.TestCase):
         self.resume()
 
         del self.objects["PersistentVolumeClaim", "blog", "old"]
-        self.objects["PersistentVolume", "", released]["spec"]["persistentVolumeReclaimPolicy"] = "Retain"
+        volume = self.objects["PersistentVolume", "", released]
+        volume["spec"]["persistentVolumeReclaimPolicy"], volume["metadata"]["annotations"][OLD_POLICY] = "Retain", "Delete"
         self.wait_for_phase(f"/api/v1/persistentvolumes/{released}", "Released")
         self.assert_cluster_is_as_before(same_pods=["blog"])
 
@@ -322,14 +322,16 @@ class UndoCase(e2e.TestCase):
         self.assert_cluster_is_as_before(same_pods=[])
 
     def helm_release_is_uninstalled(self):
-        """Nobody has heard of Coracle, so there is only the snapshot of step 3."""
+        """Nobody has heard of Coracle, so there is only the snapshot of step 3. An unusable one is left from an earlier accident."""
+        (self.root / "undo").mkdir()
+        (self.root / "undo/snapshot-2001-01-01-000000.db").touch()
         self.remember_the_cluster()
         run("helm", "uninstall", "shop", "--namespace=shop")
         claim = "/api/v1/namespaces/shop/persistentvolumeclaims/data-db-0"
         eventually(lambda: self.assertIn("deletionTimestamp", api("GET", claim)[1]["metadata"]))
 
         self.stop_the_deletion()
-        self.find_the_accident(r"change .*/sh\.helm\.release", source="ls snapshot-")
+        self.find_the_accident(r"change .*/sh\.helm\.release", source="${snapshot:?}")
         self.choose()
         self.undo()
         self.resume()
@@ -366,6 +368,9 @@ class UndoCase(e2e.TestCase):
         self.assert_cluster_is_as_before(same_pods=["shop", "blog"])
 
     def administrator_is_locked_out(self):
+        """Step 2 is impossible, so the undo protects the volumes. One has the policy Recycle, which the last step must set again."""
+        recycled = self.create_claim("default", "recycled")
+        kubectl(f'patch pv {recycled} --patch={{"spec":{{"persistentVolumeReclaimPolicy":"Recycle"}}}}')
         self.remember_the_cluster()
         kubectl("delete --raw=/apis/rbac.authorization.k8s.io/v1/clusterrolebindings")
 
@@ -376,8 +381,7 @@ class UndoCase(e2e.TestCase):
         self.paste("snapshot save")
         self.find_the_accident(r"delete .*/clusterrolebindings/")
         self.choose(prefix="/registry/clusterrolebindings/")
-        self.undo()
-        self.prepare_to_resume()
+        self.assertIn("Protected 2 volumes", self.undo())
         self.paste("kubectl delete pods")
         self.paste('"holderIdentity":""')
         for machine in MACHINES:
@@ -410,7 +414,7 @@ class UndoCase(e2e.TestCase):
         self.assert_cluster_is_as_before(same_pods=["shop"])
 
     def owner_was_replaced(self):
-        """The claim is terminating, and belongs to the old StatefulSet. The user keeps the new one."""
+        """The claim is terminating, and belongs to the old StatefulSet. Kubernetes would delete it again as long as the new one has that name."""
         self.remember_the_cluster()
         old = self.objects["StatefulSet", "shop", "db"]
         new = {**old, "metadata": {name: value for name, value in old["metadata"].items() if name != "uid"}}
@@ -422,12 +426,35 @@ class UndoCase(e2e.TestCase):
         self.assertEqual(api("POST", "/apis/apps/v1/namespaces/shop/statefulsets", new)[0], 201)
         self.find_the_accident(r"delete .*/statefulsets/shop/db$")
         self.choose("shop")
-        self.assertIn("statefulsets/shop/db doesn't return with its old UID", self.undo(code=1))
-        kubectl('patch pvc data-db-0 --namespace=shop --patch={"metadata":{"ownerReferences":null}}')
+        self.assertRegex(self.undo(code=1), r"wouldn't last:\n.*/data-db-0 .*/statefulsets/shop/db was created again")
+        self.assertIn("deletionTimestamp", api("GET", claim)[1]["metadata"])
+        kubectl("delete statefulset db --namespace=shop")
+        self.undo()
         self.resume()
+        self.assert_cluster_is_as_before(same_pods=["blog"])
 
-        self.assertEqual(api("GET", claim)[1]["metadata"]["uid"], self.objects["PersistentVolumeClaim", "shop", "data-db-0"]["metadata"]["uid"])
-        self.assertEqual(self.data(), self.old_data)
+    def user_skips_the_first_steps(self):
+        """The user begins with the undo, with a revision that is too late, and then only pastes what it prints. The driver runs all along."""
+        self.remember_the_cluster()
+        volume = self.objects["PersistentVolumeClaim", "shop", "data-db-0"]["spec"]["volumeName"]
+        kubectl("delete statefulset db --namespace=shop")
+
+        self.began = time.monotonic()
+        self.shell("pki=/etc/kubernetes/pki/etcd")
+        self.paste("CORACLE_ENDPOINTS")
+        late = self.revision_of(r"delete .*/statefulsets/shop/db$")
+        self.shell(f"before=--rev={late}")
+        self.choose("shop")
+        pause = re.search(r"(?m)^  (kubectl .*)", self.undo(code=1))[1]
+        self.wait_for_phase(f"/api/v1/persistentvolumes/{volume}", "Released")
+        self.shell(pause)
+
+        # The earlier accidents have deleted the same StatefulSet, and must not mislead the advice.
+        self.assertIn(f"Go back to --rev={late - 1} ", self.undo(code=1))
+        self.shell(f"before=--rev={late - 1}")
+        self.shell(self.undo().rpartition("Resume the controllers with: ")[2])
+        self.check_the_result()
+        self.assert_cluster_is_as_before(same_pods=["blog"])
 
     def secret_is_overwritten(self):
         self.remember_the_cluster()
@@ -505,7 +532,13 @@ class OnCoracle(UndoCase):
     def test_the_guide_undoes_accidents(self):
         self.page = Page(None, "guides/kubernetes-undo")
         self.start_cluster(e2e.BINARY, e2e.BINARY)
-        self.have_accidents(self.claim_goes_while_the_driver_runs, self.claim_was_created_again, self.undo_is_interrupted, self.owner_was_replaced)
+        self.have_accidents(
+            self.claim_goes_while_the_driver_runs,
+            self.claim_was_created_again,
+            self.owner_was_replaced,
+            self.user_skips_the_first_steps,
+            self.undo_is_interrupted,
+        )
 
 
 if __name__ == "__main__":

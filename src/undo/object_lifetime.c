@@ -174,7 +174,7 @@ static struct object_lifetime lifetime_with_owner(struct object_lifetimes *lifet
 /* Returns the longest lifetime that any owner grants. */
 static struct object_lifetime lifetime_with_owners(struct object_lifetimes *lifetimes, const struct undo_object *object)
 {
-    struct object_lifetime longest = {LIFETIME_LASTS};
+    struct object_lifetime longest = {.end = LIFETIME_LASTS};
     for (size_t i = 0; i < object->final->owner_count; i++) {
         struct object_lifetime lifetime = lifetime_with_owner(lifetimes, object, &object->final->owners[i]);
         if (lifetime.end == LIFETIME_LASTS) return lifetime;

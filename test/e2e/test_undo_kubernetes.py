@@ -6,21 +6,48 @@ import calendar
 import json
 import subprocess
 import time
+import zlib
 
 from support import archiver
 from support import cluster as e2e
-from support.protobuf import field
+from support.peer import crc32c
+from support.protobuf import field, varint
 
 LEASE = "leases/kube-system/kube-controller-manager"
 CLAIM, VOLUME = "persistentvolumeclaims/shop/data", "persistentvolumes/pvc-1"
 DEFINITION = "apiextensions.k8s.io/customresourcedefinitions/widgets.example.org"
 MARKED_AT = "2026-12-24T13:02:17Z"
+OLD_POLICY = "coracle/old-reclaim-policy"
 
 
-def stored(uid, marked=False, rest=b""):
-    """Returns an object of a built-in kind."""
+def texts(*pairs):
+    return b"".join(field(number, text.encode()) for number, text in pairs)
+
+
+def stored(uid, marked=False, rest=b"", spec=b"", metadata=b""):
+    """Returns an object of a built-in kind. `rest` becomes a field that the undo doesn't know."""
     deletion = field(9, field(1, calendar.timegm(time.strptime(MARKED_AT, "%Y-%m-%dT%H:%M:%SZ")))) if marked else b""
-    return b"k8s\0" + field(1, field(1, b"v1")) + field(2, field(1, field(1, b"name") + field(5, uid.encode()) + deletion) + field(2, rest))
+    body = field(1, texts((1, "name"), (5, uid)) + deletion + metadata) + field(2, spec + field(99, rest))
+    return b"k8s\0" + field(1, field(1, b"v1")) + field(2, body)
+
+
+def volume(policy="Retain", old_policy=None, claim_uid="claim-uid", claim_name="data", uid="volume", **more):
+    reference = field(4, texts((2, "shop"), (3, claim_name), (4, claim_uid))) if claim_uid else b""
+    annotation = field(12, texts((1, OLD_POLICY), (2, old_policy))) if old_policy else b""
+    return stored(uid, spec=reference + texts((5, policy)), metadata=annotation, **more)
+
+
+def claim(uid="claim-uid", marked=False, metadata=b""):
+    return stored(uid, marked, spec=texts((3, "pvc-1")), metadata=metadata)
+
+
+def owned_by(kind, name, uid, api_version="apps/v1"):
+    return field(13, texts((1, kind), (3, name), (4, uid), (5, api_version)))
+
+
+def compressed(value):
+    head, body = b"\0k8s\1", varint(len(value)) + zlib.compress(value, wbits=-15)
+    return head + crc32c(head + body).to_bytes(4, "little") + body
 
 
 def custom(uid, marked=False, **rest):
@@ -126,11 +153,11 @@ class RuleTest(KubernetesCase):
     def test_some_kinds_return_only_with_exact(self):
         paths = ["pods/shop/a", "events/shop/a", "leases/shop/a", "ipaddresses/10.0.0.1", "volumeattachments/a", "endpointslices/shop/a", "minions/a", VOLUME]
         paths += ["mutatingwebhookconfigurations/a", "validatingwebhookconfigurations/a"]
-        before = {path: stored(path) for path in paths} | {"namespaces/shop": stored("shop")}
+        before = {path: stored(path) for path in paths} | {"namespaces/shop": stored("shop"), VOLUME: volume(claim_uid=None)}
         for form in ["/registry/", "--only-deleted"], ["/registry/"], ["--namespace=shop"], ["--all"], ["/reg", "--only-deleted"], ["/registry"]:
             with self.subTest(form):
                 self.accident(before, {"pods/shop/new": stored("new")})
-                self.undo(*form)
+                self.undo(*form, code=0 if form == ["--namespace=shop"] else 1)  # the volume has vanished
                 self.assertEqual(list(self.written()), ["namespaces/shop"])
                 self.assertIn("pods/shop/new", self.versions())
                 self.put({"pods/shop/new": None})
@@ -139,7 +166,6 @@ class RuleTest(KubernetesCase):
         for path in paths:
             done = self.undo(self.prefix + path, "--exact")
             self.assertIn("doesn't check whether Kubernetes' controllers are paused", done.stderr)
-            self.assertEqual("old reclaim policy" in done.stdout, path == VOLUME)
         self.assertEqual(self.written(), before)
 
     def test_objects_stay_out_if_their_namespace_or_definition_was_being_deleted(self):
@@ -187,8 +213,9 @@ class ContainerTest(KubernetesCase):
         self.harmed = self.put({self.WIDGET: None, **changes})
 
     def assert_fails_until_it_is_back(self, container, *form):
-        for more in ["--dry-run"], [], ["--dry-run"]:
+        for more in ["--dry-run"], []:
             self.assertRegex(self.undo(*form, *more, code=1).stderr, f"{container} is missing or being deleted.*--exact")
+        self.assertEqual(self.written(), {})
         self.undo(self.prefix + container, "--exact")
         self.undo(*form)
 
@@ -220,79 +247,117 @@ class ContainerTest(KubernetesCase):
         self.assertIn("shop is missing or being deleted", self.undo("--namespace=shop", code=1, endpoint=proxy.endpoint).stderr)
 
 
-class VolumeTest(KubernetesCase):
-    BOUND = {CLAIM: stored("claim-uid"), VOLUME: stored("volume", rest=b"claim-uid"), "namespaces/shop": stored("shop")}
-    MARKED_VOLUME = stored("volume", True, b"claim-uid")
+class VolumeCase(KubernetesCase):
+    BOUND = {CLAIM: claim(), VOLUME: volume(), "namespaces/shop": stored("shop")}
+    MARKED_VOLUME = volume(marked=True)
 
-    def harm(self, changes):
-        self.then = self.put(self.BOUND)
+    def harm(self, changes, before=None):
+        self.then = self.put(self.BOUND | (before or {}))
         self.harmed = self.put(changes)
 
+
+class ProtectionTest(VolumeCase):
+    OTHER, PROTECTED = "persistentvolumes/other", volume("Retain", "Delete")
+
+    def test_all_volumes_are_protected_first_and_each_keeps_its_other_fields(self):
+        def in_json(policy, **metadata):
+            return {"kind": "PersistentVolume", "metadata": {"uid": "json", **metadata}, "spec": {"persistentVolumeReclaimPolicy": policy, "new": [1, None]}}
+
+        others = {self.OTHER: volume("Recycle", claim_uid=None, rest=b"unknown"), "persistentvolumes/kept": volume(claim_uid=None)}
+        others |= {"persistentvolumes/json": json.dumps(in_json("Delete")).encode()}
+        self.harm({CLAIM: None}, {VOLUME: compressed(volume("Delete")), **others})
+        lines = self.undo("--namespace=shop").stdout.splitlines()
+        self.assertIn("Protected 3 volumes", lines[0])
+        self.assertRegex(lines[-1], "still protected.*Resume the controllers with: kubectl")
+
+        written = self.written()
+        self.assertEqual(json.loads(written.pop("persistentvolumes/json")), in_json("Retain", annotations={OLD_POLICY: "Delete"}))
+        expected = [(self.OTHER, volume("Retain", "Recycle", claim_uid=None, rest=b"unknown")), (VOLUME, self.PROTECTED), (CLAIM, claim())]
+        self.assertEqual(list(written.items()), expected)
+
+    def test_protection_needs_no_confirmation_pause_or_valid_source(self):
+        command = ["undo", "/registry/secrets/", f"--endpoints={self.node.endpoint()}"]
+        held = stored("lease", spec=texts((1, "manager")) + field(2, 600) + field(4, field(1, int(time.time()))))
+        for lease, flags, message in (None, [], "can't prompt"), (None, ["--archive=/missing"], "/missing"), (held, [], "controllers are running"):
+            with self.subTest(message):
+                self.harm({"secrets/shop/a": None, LEASE: lease}, {VOLUME: volume("Delete"), "secrets/shop/a": stored("a")})
+                done = e2e.coracle(*command, f"--rev={self.then}", *flags)
+                self.assertIn(message, done.stderr)
+                self.assertNotEqual(done.returncode, 0)
+                self.assertEqual(self.written(), {VOLUME: self.PROTECTED})
+
+    def test_a_dry_run_and_a_single_secret_leave_the_volumes_alone(self):
+        lost = {"secrets/shop/a": stored("a"), "configmaps/shop/a": stored("b")}
+        self.harm(dict.fromkeys(lost), {VOLUME: volume("Delete"), **lost})
+        self.undo("/registry/", "--dry-run")
+        for path in lost:
+            self.undo(self.prefix + path, "--exact")
+        self.assertEqual(self.written(), lost)
+
+    def test_a_volume_that_changes_meanwhile_is_read_again(self):
+        self.harm({CLAIM: None}, {VOLUME: volume("Delete")})
+        changes = [volume("Delete", rest=b"newer")]
+        proxy = e2e.Interceptor(self.node, "KV/Txn", lambda *_: not changes or self.put({VOLUME: changes.pop()}))
+        self.undo("--namespace=shop", endpoint=proxy.endpoint)
+        self.assertEqual(self.written()[VOLUME], volume("Retain", "Delete", rest=b"newer"))
+
+    def test_unreadable_volumes_are_never_written_and_need_the_users_word(self):
+        for value, name in (encrypted("first", "Delete"), "encrypted"), (b"\xd9\xd9\xf7\xa0", "CBOR"):
+            with self.subTest(name):
+                self.harm({CLAIM: None}, {VOLUME: value})
+                for more in [], ["--force"]:
+                    self.assertRegex(self.undo("--namespace=shop", *more, code=1).stderr, f"{name}.*--volumes-protected:\n  kubectl get pv.*{OLD_POLICY}")
+                self.assertEqual(self.written(), {})
+
+                self.undo("--namespace=shop", "--volumes-protected")
+                self.put({VOLUME: None})
+                self.assertIn("can't be read", self.undo(self.prefix + VOLUME, "--exact", "--volumes-protected", "--force", code=1).stderr)
+                self.assertEqual(list(self.written()), [CLAIM])
+
+    def test_no_volume_returns_with_the_policy_delete(self):
+        for now, expected in (None, self.PROTECTED), (volume("Delete", marked=True), self.PROTECTED), (volume(marked=True), volume()):
+            for more in [], ["--force"]:
+                with self.subTest(now=now, more=more):
+                    self.harm({VOLUME: now}, {VOLUME: volume("Delete")})
+                    self.undo(self.prefix + VOLUME, "--exact", *more)
+                    self.assertEqual(self.written(), {VOLUME: expected})
+
+
+class VolumeTest(VolumeCase):
     def test_a_marked_volume_returns_after_its_claim(self):
-        self.harm({CLAIM: stored("claim-uid", True), VOLUME: self.MARKED_VOLUME})
-        self.assertEqual(self.actions("--namespace=shop"), {CLAIM: "overwrite", VOLUME: "marked_volume"})
+        self.harm({CLAIM: claim(marked=True), VOLUME: self.MARKED_VOLUME})
+        self.assertEqual(self.actions("--namespace=shop", code=1), {CLAIM: "overwrite", VOLUME: "marked_volume"})
         self.undo("/registry/", "--only-deleted")
         self.assertEqual(list(self.written().items()), [(CLAIM, self.BOUND[CLAIM]), (VOLUME, self.BOUND[VOLUME])])
 
     def test_a_marked_volume_may_have_been_erased_once_its_claim_was_gone(self):
         self.harm({CLAIM: None, VOLUME: self.MARKED_VOLUME})
         for _ in range(2):
-            self.assertIn(f"(the volume of /registry/{CLAIM})", self.undo("/registry/", "--only-deleted").stdout)
+            self.assertIn(f"(the volume of /registry/{CLAIM})", self.undo("/registry/", "--only-deleted", code=1).stdout)
             self.assertEqual(list(self.written()), [CLAIM])
 
-    def test_a_marked_volume_stays_out_if_its_claim_goes_after_the_plan(self):
-        self.harm({CLAIM: stored("claim-uid", True), VOLUME: self.MARKED_VOLUME})
+    def test_a_claim_that_goes_after_the_plan_leaves_its_volume_protected(self):
+        self.harm({CLAIM: claim(marked=True), VOLUME: self.MARKED_VOLUME}, {VOLUME: volume("Delete")})
         proxy = e2e.Interceptor(self.node, "KV/Txn", lambda *_: self.put({CLAIM: None}))
         self.assertIn("Keep the controllers paused", self.undo("/registry/", "--only-deleted", code=1, endpoint=proxy.endpoint).stdout)
-        self.assertEqual(self.written(), {})
+        self.assertEqual(self.written(), {VOLUME: volume("Retain")})
 
-    def test_a_marked_volume_stays_out_if_its_claim_will_go(self):
-        self.harm({CLAIM: stored("claim-uid", True), VOLUME: self.MARKED_VOLUME})
-        self.undo("/registry/persistentvolumes/", "--only-deleted")
-        self.assertEqual(self.written(), {})
-
-        self.harm({"namespaces/shop": stored("new", True), VOLUME: self.MARKED_VOLUME})
-        self.undo("/registry/", "--only-deleted", code=1)
-        self.assertEqual(self.written(), {})
-
-    def test_exact_writes_a_volume_only_once_its_claim_is_back(self):
-        for volume in None, self.MARKED_VOLUME, stored("volume", rest=b"claim-uid Retain"):
-            for harm in {CLAIM: None}, {CLAIM: stored("new")}, {CLAIM: stored("claim-uid", True)}, {"namespaces/shop": stored("shop", True)}:
-                with self.subTest(volume=volume, harm=harm):
-                    self.harm({VOLUME: volume, **harm})
-                    self.assertIn("Bring back the claim", self.undo(self.prefix + VOLUME, "--exact", code=1).stderr)
-                    self.assertEqual(self.written(), {})
-
-                    if harm == {CLAIM: stored("new")}:
-                        self.put({CLAIM: None})
-                    for path in *harm, VOLUME:
-                        self.undo(self.prefix + path, "--exact")
-                    self.assertEqual(self.written()[VOLUME], self.BOUND[VOLUME])
-
-    def test_exact_writes_no_volume_that_was_about_to_be_erased(self):
-        self.accident({VOLUME: stored("volume", rest=b"PersistentVolumeClaim claim-uid Delete")}, {})
-        self.assertIn("had already lost its claim then", self.undo(self.prefix + VOLUME, "--exact", code=1).stderr)
-        self.assertEqual(self.written(), {})
-
-        for harmless in b"PersistentVolumeClaim claim-uid Retain", b"Delete":
-            self.accident({VOLUME: stored("volume", rest=harmless)}, {})
-            self.undo(self.prefix + VOLUME, "--exact")
-            self.assertEqual(list(self.written()), [VOLUME])
-
-    def test_exact_is_no_success_if_encryption_hides_the_claim(self):
-        for path in CLAIM, VOLUME:
-            with self.subTest(path):
-                self.accident({**self.BOUND, path: encrypted("first", "old")}, {})
-                self.assertIn("Set it to Retain", self.undo(self.prefix + VOLUME, "--exact", code=1).stderr)
-                self.assertEqual(list(self.written()), [VOLUME])
-
-    def test_a_vanished_volume_is_listed_with_its_claim(self):
+    def test_a_vanished_volume_is_a_failure_until_it_is_back(self):
         self.harm({CLAIM: None, VOLUME: None})
-        self.assertRegex(self.undo("--namespace=shop").stdout, rf"have vanished.*\nleave +/registry/{VOLUME}  \(the volume of /registry/{CLAIM}\)")
-        self.assertEqual(list(self.written()), [CLAIM])
+        for _ in range(2):
+            done = self.undo("--namespace=shop", code=1)
+            self.assertRegex(done.stderr, f"{CLAIM} needs the volume /registry/{VOLUME}, which has vanished.*--exact")
+            self.assertIn("Only once all that you need is back, resume", done.stdout.splitlines()[-1])
+        self.undo(self.prefix + VOLUME, "--exact")
+        self.undo("--namespace=shop")
+        self.assertEqual(list(self.written()), [CLAIM, VOLUME])
+
+    def test_the_plan_names_a_volume_that_stays_released(self):
+        self.harm({CLAIM: None, VOLUME: None})
+        self.assertRegex(self.undo(self.prefix + VOLUME, "--exact").stdout, rf"Released.*\n +/registry/{VOLUME}  \(its claim was shop/data\)")
 
     def test_a_new_claim_is_a_failure(self):
-        self.harm({CLAIM: stored("new"), VOLUME: self.MARKED_VOLUME, "namespaces/shop": None})
+        self.harm({CLAIM: stored("new"), "namespaces/shop": None})
         self.undo("/registry/", "--only-deleted", "--dry-run", code=1)
         self.assertIn("is a new claim", self.undo("/registry/", "--only-deleted", code=1).stderr)
         self.assertEqual(list(self.written()), ["namespaces/shop"])
@@ -301,83 +366,102 @@ class VolumeTest(KubernetesCase):
         """Kubernetes would erase the volume of the new claim, or delete the claims that the new StatefulSet owns."""
         for path in CLAIM, VOLUME, "statefulsets/shop/db":
             with self.subTest(path):
-                self.put({"statefulsets/shop/db": stored("old")})
-                self.harm({path: stored("new")})
-                self.assertIn("See 'What doesn't return'", self.undo(self.prefix + path, "--exact", code=1).stderr)
+                self.harm({path: stored("new")}, {"statefulsets/shop/db": stored("old")})
+                self.assertIn("see 'What doesn't return'", self.undo(self.prefix + path, "--exact", "--force", code=1).stderr)
                 self.undo("/registry/", code=1 if path == CLAIM else 0)
                 self.assertEqual(self.written(), {})
 
-    def test_a_volume_that_another_claim_has_bound_is_a_failure(self):
-        for uid, marked in ("volume", False), ("volume", True), ("new", False):
-            with self.subTest(uid=uid, marked=marked):
-                self.harm({CLAIM: None, VOLUME: stored(uid, marked, b"PersistentVolumeClaim neighbor-uid")})
-                self.undo("/registry/secrets/", "--only-deleted")
-                for form in ["--namespace=shop"], [self.prefix + VOLUME, "--exact"]:
-                    self.assertIn("bound to another claim now", self.undo(*form, code=1).stderr)
-                self.assertEqual(list(self.written()), [CLAIM])
-
-        for rest in b"PersistentVolumeClaim claim-uid Released", b"Available":
-            self.harm({CLAIM: None, VOLUME: stored("volume", rest=rest)})
-            self.undo("--namespace=shop")
-
-    def test_a_claim_whose_owner_does_not_return_is_a_failure(self):
-        claim = stored("claim-uid", rest=b"owner-uid")
-        for owner in "statefulsets/shop/db", "acme.io/databases/shop/db", "acme.io/tenants/db":
-            for new, form in (stored("new"), ["/registry/"]), (stored("new"), [self.prefix + CLAIM]), (None, [self.prefix + CLAIM]):
-                with self.subTest(owner=owner, new=new, form=form):
-                    namespace = {"namespaces/shop": stored("shop")}
-                    self.accident({CLAIM: claim, owner: stored("owner-uid")} | namespace, {owner: new} | namespace)
-                    for more in [], ["--dry-run"]:
-                        self.assertIn(f"{owner} doesn't return with its old UID", self.undo(*form, "--only-deleted", *more, code=1).stderr)
-
-                    self.put({CLAIM: stored("claim-uid")})  # the user removes the reference
-                    self.undo(*form, "--only-deleted")
-
-                    self.put({CLAIM: None, owner: None})  # or deletes the new owner
-                    self.undo("/registry/", "--only-deleted")
-                    self.put({owner: None})
-
-    def test_exact_gives_no_claim_an_owner_that_is_gone(self):
-        owner = "statefulsets/shop/db"
-        self.accident({CLAIM: stored("claim-uid", rest=b"owner-uid"), owner: stored("owner-uid")}, {CLAIM: stored("claim-uid")})
-        self.assertIn("its owner isn't back", self.undo(self.prefix + CLAIM, "--exact", code=1).stdout)
+    def test_a_volume_that_another_claim_has_bound_is_refused(self):
+        self.harm({CLAIM: None, VOLUME: volume(claim_uid="other", claim_name="neighbor"), "persistentvolumeclaims/shop/neighbor": claim("other")})
+        self.undo("/registry/secrets/", "--only-deleted")
+        for form in ["--namespace=shop"], [self.prefix + VOLUME, "--exact"]:
+            self.assertIn("bound to another claim now, shop/neighbor", self.undo(*form, code=1).stderr)
         self.assertEqual(self.written(), {})
 
-        for path in owner, CLAIM:
-            self.undo(self.prefix + path, "--exact")
-        self.assertEqual(list(self.written()), [owner, CLAIM])
+    def test_a_claim_that_is_newer_than_the_source_is_refused_with_a_better_revision(self):
+        self.then = self.put({"namespaces/shop": stored("shop"), "secrets/shop/a": stored("a")})
+        self.put({CLAIM: claim(), VOLUME: volume()})
+        self.harmed = self.put({CLAIM: None, "secrets/shop/a": None})
+        (problem,) = json.loads(self.undo("--namespace=shop", "--json", code=1).stdout)["problems"]
+        self.assertEqual((problem["problem"], self.written()), ("newer_claim", {}))
+        self.undo("--namespace=shop", target=[f"--rev={problem['better_revision']}"])
+        self.assertEqual(list(self.written()), [CLAIM, "secrets/shop/a"])
+
+    def test_a_claim_whose_owner_does_not_return_is_refused(self):
+        owners = {"statefulsets/shop/db": ("StatefulSet", "apps/v1"), "acme.io/databases/shop/db": ("Database", "acme.io/v1")}
+        for owner, (kind, api_version) in (owners | {"acme.io/tenants/db": ("Tenant", "acme.io/v1")}).items():
+            owned = claim(metadata=owned_by(kind, "db", "owner-uid", api_version))
+            for new, form in (stored("new"), "/registry/"), (stored("new"), self.prefix + CLAIM), (None, self.prefix + CLAIM):
+                with self.subTest(owner=owner, new=new, form=form):
+                    self.harm({CLAIM: None, owner: new}, {CLAIM: owned, owner: stored("owner-uid")})
+                    for more in [], ["--dry-run"]:
+                        self.assertRegex(self.undo(form, "--only-deleted", *more, code=1).stderr, f"deleted with its owner, the {kind} db.*{owner}")
+                    self.assertEqual(self.written(), {})
+
+                    self.put({owner: None})
+                    self.undo("/registry/", "--only-deleted")
+                    self.assertCountEqual(self.written(), [CLAIM, owner])
+                    self.put({owner: None})
+
+    def test_a_revision_after_the_owners_deletion_is_refused_with_a_better_one(self):
+        owner = "statefulsets/shop/db"
+        self.put(self.BOUND | {owner: stored("owner-uid")})
+        good = self.put({CLAIM: claim(metadata=owned_by("StatefulSet", "db", "owner-uid"))})
+        self.then = self.put({owner: None})
+        self.harmed = self.put({CLAIM: None})
+        self.assertRegex(self.undo("--namespace=shop", code=1).stderr, f"Go back to --rev={good} or earlier.\n.*--force")
+        self.assertEqual(self.written(), {})
+
+        self.assertIn("Because of --force", self.undo("--namespace=shop", "--force").stderr)
+        self.assertEqual(list(self.written()), [CLAIM])
+
+    def test_a_service_whose_address_or_port_is_taken_is_refused(self):
+        def service(uid, address, port):
+            return stored(uid, spec=field(1, field(5, port)) + texts((3, address)))
+
+        old, new = "services/specs/shop/old", "services/specs/blog/new"
+        for address, port, taken in ("10.0.0.1", 30002, "10.0.0.1"), ("10.0.0.2", 30001, "30001"):
+            self.harm({old: None, new: service("new", address, port)}, {old: service("old", "10.0.0.1", 30001), new: None})
+            self.assertIn(f"{taken}, which /registry/{new} has", self.undo("--namespace=shop", code=1).stderr)
+            self.assertEqual(self.written(), {})
+        self.harmed = self.put({new: service("new", "10.0.0.10", 30010)})
+        self.undo("--namespace=shop")
+        self.assertEqual(list(self.written()), [old])
 
     def test_a_volume_that_was_created_again_is_listed_with_its_claim(self):
-        self.harm({CLAIM: None, VOLUME: stored("new")})
+        self.harm({CLAIM: None, VOLUME: volume(uid="new", claim_uid=None)})
         self.assertRegex(self.undo("--namespace=shop").stdout, rf"created again.*\nleave +/registry/{VOLUME}  \(the volume of /registry/{CLAIM}\)")
 
-    def test_one_failure_hides_no_other(self):
-        scratch, owner = "persistentvolumeclaims/blog/scratch", "statefulsets/shop/db"
-        self.accident({scratch: stored("a"), CLAIM: stored("b", rest=b"owner-uid"), owner: stored("owner-uid")}, {scratch: stored("c"), owner: stored("d")})
-        self.assertRegex(self.undo("/registry/", "--only-deleted", code=1).stderr, f"{scratch} is a new claim.*\n.*{owner} doesn't return")
-
     def test_the_owners_of_other_claims_and_pods_are_no_failure(self):
-        other_claim = {"persistentvolumeclaims/blog/data": stored("a", rest=b"set-uid")}
-        shop = {"namespaces/shop": stored("shop"), "pods/shop/job": stored("pod-uid"), CLAIM: stored("b", rest=b"pod-uid")}
+        other_claim = {"persistentvolumeclaims/blog/data": stored("a", metadata=owned_by("StatefulSet", "db", "set-uid"))}
+        shop = {"namespaces/shop": stored("shop"), "pods/shop/job": stored("pod-uid"), CLAIM: stored("b", metadata=owned_by("Pod", "job", "pod-uid", "v1"))}
         self.accident({"statefulsets/blog/db": stored("set-uid")} | other_claim | shop, other_claim)
         self.undo("--namespace=shop")
+
+    def test_a_snapshot_that_does_not_reach_the_accident_is_a_failure(self):
+        snapshot = self.directory() / "snapshot"
+        self.harm({"secrets/shop/a": None}, {"secrets/shop/a": stored("a")})
+        self.succeeds("backup", snapshot, "--format=etcd", f"--endpoints={self.node.endpoint()}")
+        self.assertIn("doesn't reach back to the accident", self.undo("--namespace=shop", code=1, target=[f"--archive={snapshot}"]).stderr)
+        for _ in range(2):
+            self.undo("--namespace=shop", f"--archive={snapshot}")
 
     def test_an_unreadable_change_is_a_failure(self):
         for path in self.BOUND:
             with self.subTest(path):
                 self.harm({path: encrypted("first", "may be marked")})
                 for form in ["/registry/", "--only-deleted"], ["--namespace=shop"], ["/registry/persistentvolumeclaims/shop/", "--only-deleted"]:
-                    self.assertIn(f"{path} has changed, but can't be read", self.undo(*form, code=1).stderr)
+                    self.assertIn(f"{path} has changed, but can't be read", self.undo(*form, "--volumes-protected", code=1).stderr)
                 self.assertEqual(self.written(), {})
 
     def test_a_full_revert_deletes_no_new_claim_or_container(self):
         new = {"persistentvolumeclaims/blog/new": stored("a"), "namespaces/blog": stored("b"), DEFINITION: custom("c")}
-        self.harm({CLAIM: stored("claim-uid", True), "configmaps/blog/new": stored("d"), **new})
+        self.harm({CLAIM: claim(marked=True), "configmaps/blog/new": stored("d"), **new})
         self.assertEqual(self.actions("/registry/"), {CLAIM: "overwrite", "configmaps/blog/new": "delete", **dict.fromkeys(new, "left_out")})
         self.assertIn("add --only-deleted", self.undo("/registry/", "--dry-run").stdout)
 
     def test_a_full_revert_keeps_the_policy_of_a_volume(self):
-        self.harm({VOLUME: stored("volume", rest=b"claim-uid Retain"), "persistentvolumes/new": stored("new")})
+        self.harm({VOLUME: volume(rest=b"newer"), "persistentvolumes/new": stored("new")}, {VOLUME: volume("Delete")})
         self.assertEqual(self.actions("/registry/"), {VOLUME: "left_out", "persistentvolumes/new": "left_out"})
 
 
@@ -401,6 +485,12 @@ class PauseTest(KubernetesCase):
         self.assertIn("never writes the Lease", self.undo(self.prefix + LEASE, "--exact", code=1).stderr)
         self.undo("/registry/configmaps/a/0", "--exact")
         self.assertEqual(list(self.written()), [LEASE, "configmaps/a/0"])
+
+    def test_a_lease_that_a_manager_holds_is_no_pause_until_it_expires(self):
+        for age_s, code in (0, 1), (700, 0):
+            self.harmed = self.put({LEASE: stored("lease", spec=texts((1, "manager")) + field(2, 600) + field(4, field(1, int(time.time()) - age_s)))})
+            self.undo("/registry/", "--only-deleted", code=code)
+            self.assertEqual(self.written(), {} if code else self.objects)
 
     def test_it_stops_when_the_controllers_resume(self):
         def resume_after_two_writes(*_):

@@ -11,6 +11,7 @@
 #include "base/types.h"
 #include "codec/json.h"
 #include "os/file.h"
+#include "os/text_file.h"
 
 char *cli_executable_path(void)
 {
@@ -170,12 +171,26 @@ void cli_print_and_free(struct buffer *text)
     buffer_free(text);
 }
 
+static bool fail_to_read(const char *path, size_t bytes_max)
+{
+    const char *name = strcmp(path, "-") == 0 ? "stdin" : path;
+    if (errno == EFBIG) return cli_error("%s is larger than %zu bytes", name, bytes_max);
+    return cli_error("%s: %s", name, strerror(errno));
+}
+
 bool cli_read_file(const char *path, size_t bytes_max, struct buffer *out)
 {
     bool is_stdin = strcmp(path, "-") == 0;
-    if (is_stdin ? os_read_all(STDIN_FILENO, bytes_max, out) : os_file_read(path, 0, bytes_max, out)) return true;
-    if (errno == EFBIG) return cli_error("%s is larger than %zu bytes", path, bytes_max);
-    return cli_error("%s: %s", path, strerror(errno));
+    return (is_stdin ? os_read_all(STDIN_FILENO, bytes_max, out) : os_file_read(path, 0, bytes_max, out)) ||
+           fail_to_read(path, bytes_max);
+}
+
+bool cli_read_text(const char *path, size_t bytes_max, struct buffer *out)
+{
+    bool is_stdin = strcmp(path, "-") == 0;
+    if (!text_file_read(is_stdin ? NULL : path, 0, bytes_max, out)) return fail_to_read(path, bytes_max);
+    return strlen(buffer_string(out)) == out->size ||
+           cli_error("%s " TEXT_FILE_HAS_ZERO_BYTE, is_stdin ? "stdin" : path);
 }
 
 int cli_run_subcommand(const char *command, const char *about, const struct cli_subcommand *rows, size_t row_count,

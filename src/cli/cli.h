@@ -87,5 +87,7 @@ void cli_print_table(struct buffer *text, enum table_style style);
 
 /* Appends a file's content to `out`. The path "-" means stdin. Returns false after printing the reason. */
 bool cli_read_file(const char *path, size_t bytes_max, struct buffer *out);
+/* Like that, but replaces `out` with a text (os/text_file.h), and rejects a zero byte. */
+bool cli_read_text(const char *path, size_t bytes_max, struct buffer *out);
 
 #endif

@@ -10,6 +10,8 @@
 
 #include "base/types.h"
 #include "cli/cli.h"
+#include "kv/users.h"
+#include "os/text_file.h"
 
 /* ==== reading passwords ==== */
 
@@ -129,14 +131,20 @@ void password_read_as_etcdctl(const char *prompt, struct buffer *out)
 
 bool password_read(const char *path, struct buffer *out)
 {
-    buffer_clear(out);
-    if (!cli_read_file(path, PASSWORD_BYTES_MAX, out)) return false;
-    size_t size = strcspn(buffer_string(out), "\r\n");
+    if (!cli_read_text(path, PASSWORD_BYTES_MAX, out)) return false;
+    size_t size = text_file_first_line(buffer_bytes(out)).size;
     out->size = size;
     buffer_append_byte(out, '\0');
     if (size > 0) return true;
     return cli_error("%s: the first line is empty; it must contain the password",
                      strcmp(path, "-") == 0 ? "stdin" : path);
+}
+
+bool password_read_new(const char *path, struct buffer *out)
+{
+    if (!password_read(path, out)) return false;
+    return !users_password_is_ambiguous(buffer_string(out)) ||
+           cli_error("%s: " USERS_AMBIGUOUS_PASSWORD_TEXT, strcmp(path, "-") == 0 ? "stdin" : path);
 }
 
 void password_warn(const char *flag, const char *instead)

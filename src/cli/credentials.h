@@ -67,6 +67,8 @@ bool credentials_find(const struct credentials_options *options, struct client_c
 bool password_prompt(const char *user, bool is_new, const char *instead, struct buffer *out);
 /* Reads the first line of a file. The path "-" means stdin. */
 bool password_read(const char *path, struct buffer *out);
+/* Like that, for a password that will be stored. Rejects one that is ambiguous (users_password_is_ambiguous). */
+bool password_read_new(const char *path, struct buffer *out);
 
 /*
  * Stores a NUL-terminated password in `out`, which may be empty. Like etcdctl, it prints the prompt on stdout, and reads

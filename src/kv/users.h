@@ -23,6 +23,15 @@ struct users;
 /* bcrypt uses only this many bytes of a password, so longer passwords are rejected. */
 #define USERS_PASSWORD_BYTES_MAX 72u
 
+/* An editor doesn't show a space at the end of a line, so nobody can tell whether it was meant. Such a password is never
+   stored from a file, but logging in with one works. */
+#define USERS_AMBIGUOUS_PASSWORD_TEXT "the password ends with a space or a tab, which may not be meant; remove it"
+static inline bool users_password_is_ambiguous(const char *password)
+{
+    size_t size = strlen(password);
+    return size > 0 && (password[size - 1] == ' ' || password[size - 1] == '\t');
+}
+
 /*
  * Auth tokens are signed with a random secret. A login proposes one if there is none, as after turning authentication
  * on or restoring a backup, or if the secret is revoked.

@@ -14,6 +14,7 @@
 #include "base/options.h"
 #include "os/crypto/bcrypt.h"
 #include "os/file.h"
+#include "os/text_file.h"
 #include "replog/entry/entry.h"
 #include "replog/files/disk_tools.h"
 
@@ -913,7 +914,7 @@ void settings_file_unreadable(enum settings_file file, const char *path, int fai
 
 bool settings_file_read(enum settings_file file, const char *path, struct buffer *out, struct buffer *problems)
 {
-    bool good = os_file_read(path, 0, FILE_BYTES_MAX, out);
+    bool good = text_file_read(path, 0, FILE_BYTES_MAX, out);
     if (!good) settings_file_unreadable(file, path, errno, problems);
     return good;
 }
@@ -922,8 +923,10 @@ json_t *settings_file_parse(enum settings_file file, const char *path, struct by
                             struct buffer *problems)
 {
     struct buffer why = {0};
-    if (text.size > 3 && memcmp(text.data, "\xEF\xBB\xBF", 3) == 0) /* a byte order mark, as Windows editors write */
-        text = bytes_of(text.data + 3, text.size - 3);
+    if (text.size > 0 && memchr(text.data, 0, text.size) != NULL) {
+        buffer_append_format(problems, "%s: \"%s\" " TEXT_FILE_HAS_ZERO_BYTE "\n", settings_files[file].field, path);
+        return NULL;
+    }
     json_t *root = json_parse(text, arena, &why);
     if (root == NULL) {
         buffer_append_format(problems, "%s: is not valid JSON (\"%s\", %.*s); correct the file\n",

@@ -241,6 +241,8 @@ static void config_apply_file(struct config *config, const char *file, struct bu
         config_add_problem(problems, "config_file: isn't a JSON object (\"%s\"); write {\"node_id\": …}", file);
     }
     json_object_foreach (root, field, value) config_apply_field(config, file, field, value, problems);
+    /* The file probably has the node's name, so don't also say that it is missing. */
+    if (!json_is_object(root)) config_set(config, &config->node_id, "unknown", CONFIG_DEFAULT, file);
     arena_free(&arena);
     buffer_free(&text);
 }

@@ -1,11 +1,11 @@
 #include "node/credentials.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 #include "os/crypto/crypto.h"
+#include "os/text_file.h"
 #include "replog/join/join_token.h"
 
 #define SECRET_FILE_BYTES_MAX 4096u
@@ -22,24 +22,28 @@ static bool has_raft_state(const struct config *config)
     return config->raft_state_file != NULL && access(config->raft_state_file, F_OK) == 0;
 }
 
-/* Reads the beginning of a file into `content`, and points *out to it. `setting` is for the message. */
-static enum error read_secret_file(const char *setting, const char *path, uint8_t content[static SECRET_FILE_BYTES_MAX],
-                                   struct bytes *out, char text[static ERROR_TEXT_BYTES])
+/* Reads the beginning of a file. `setting` is for the message. */
+static enum error read_secret_file(const char *setting, const char *path, struct buffer *out,
+                                   char text[static ERROR_TEXT_BYTES])
 {
-    FILE *file = fopen(path, "re");
-    *out = bytes_of(content, file != NULL ? fread(content, 1, SECRET_FILE_BYTES_MAX, file) : 0);
-    enum error error = ERR_OK;
-    if (file == NULL || ferror(file))
-        error = error_format(text, ERR_CONFIG, "%s: can't be read: %.500s: %s", setting, path, strerror(errno));
-    if (file != NULL) fclose(file);
-    return error;
+    if (text_file_read(path, 0, SECRET_FILE_BYTES_MAX - 1, out) || errno == EFBIG) return ERR_OK;
+    return error_format(text, ERR_CONFIG, "%s: can't be read: %.500s: %s", setting, path, strerror(errno));
 }
 
-static struct bytes first_line_of(struct bytes text)
+static enum error copy_root_password(const char *path, struct bytes password,
+                                     char out[static ROOT_PASSWORD_BYTES_MAX + 1], char text[static ERROR_TEXT_BYTES])
 {
-    size_t size = 0;
-    while (size < text.size && text.data[size] != '\n' && text.data[size] != '\r') size++;
-    return bytes_of(text.data, size);
+    if (password.size > 0 && memchr(password.data, 0, password.size) != NULL)
+        return error_format(text, ERR_CONFIG, "root_password_file: %.500s " TEXT_FILE_HAS_ZERO_BYTE, path);
+    if (password.size == 0 || password.size > ROOT_PASSWORD_BYTES_MAX) {
+        return error_format(text, ERR_CONFIG,
+                            "root_password_file: the first line of %.500s must be a password of 1 to %u bytes; "
+                            "generate one with `openssl rand -hex 16`",
+                            path, ROOT_PASSWORD_BYTES_MAX);
+    }
+    memcpy(out, password.data, password.size);
+    out[password.size] = '\0';
+    return ERR_OK;
 }
 
 /* Whitespace is part of the password, as in the --password-file of client commands. */
@@ -50,34 +54,19 @@ enum error credentials_load_root_password(const struct config *config, char out[
     out[0] = '\0';
     if (path == NULL) return ERR_OK;
 
-    uint8_t content[SECRET_FILE_BYTES_MAX];
-    struct bytes all;
-    if (read_secret_file("root_password_file", path, content, &all, text) != ERR_OK) return ERR_CONFIG;
-
-    struct bytes password = first_line_of(all);
-    if (password.size == 0 || password.size > ROOT_PASSWORD_BYTES_MAX || memchr(password.data, 0, password.size)) {
-        return error_format(text, ERR_CONFIG,
-                            "root_password_file: the first line of %.500s must be a password of 1 to %u bytes, without "
-                            "NUL; generate one with `openssl rand -hex 16`",
-                            path, ROOT_PASSWORD_BYTES_MAX);
-    }
-    memcpy(out, password.data, password.size);
-    out[password.size] = '\0';
-    return ERR_OK;
+    struct buffer content = {0};
+    enum error error = read_secret_file("root_password_file", path, &content, text);
+    if (error == ERR_OK) error = copy_root_password(path, text_file_first_line(buffer_bytes(&content)), out, text);
+    buffer_free(&content);
+    return error;
 }
 
-/* Loads the cluster secret, which is the first nonblank line of cluster_secret_file. */
-static enum error load_cluster_secret(const struct config *config, struct node_credentials *out,
-                                      char text[static ERROR_TEXT_BYTES])
+/* The cluster secret is the first nonblank line of its file. */
+static enum error derive_cluster_secret(const struct config *config, struct bytes content, struct node_credentials *out,
+                                        char text[static ERROR_TEXT_BYTES])
 {
     const char *path = config->cluster_secret_file;
-    if (path == NULL) return ERR_OK;
-
-    uint8_t content[SECRET_FILE_BYTES_MAX];
-    struct bytes all;
-    if (read_secret_file("cluster_secret_file", path, content, &all, text) != ERR_OK) return ERR_CONFIG;
-
-    struct bytes secret = trim_credential(first_line_of(trim_credential(all)));
+    struct bytes secret = trim_credential(text_file_first_line(trim_credential(content)));
     if (secret.size < CLUSTER_SECRET_BYTES_MIN) {
         return error_format(
             text, ERR_CONFIG,
@@ -91,6 +80,18 @@ static enum error load_cluster_secret(const struct config *config, struct node_c
     out->secret = os_key_derive(secret);
     out->has_secret = true;
     return ERR_OK;
+}
+
+static enum error load_cluster_secret(const struct config *config, struct node_credentials *out,
+                                      char text[static ERROR_TEXT_BYTES])
+{
+    if (config->cluster_secret_file == NULL) return ERR_OK;
+
+    struct buffer content = {0};
+    enum error error = read_secret_file("cluster_secret_file", config->cluster_secret_file, &content, text);
+    if (error == ERR_OK) error = derive_cluster_secret(config, buffer_bytes(&content), out, text);
+    buffer_free(&content);
+    return error;
 }
 
 static enum error load_join_token(const struct config *config, struct node_credentials *out,

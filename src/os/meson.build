@@ -7,6 +7,7 @@ os_sources = files(
     'disk.c',
     'disk_queue.c',
     'file.c',
+    'text_file.c',
     'limits.c',
     'log_output.c',
     'loop.c',

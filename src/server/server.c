@@ -73,6 +73,7 @@ enum root_state {
     ROOT_PAUSED,   /* an attempt has failed */
     ROOT_CHECKING, /* authentication is on, and the password is being compared with root's */
     ROOT_CHECKED,
+    ROOT_REJECTED, /* authentication is off, and the password is ambiguous */
 };
 
 struct server {
@@ -326,8 +327,16 @@ static void enforce_root_password(struct server *server)
     const struct users *users = kv_users(server->kv);
     enum root_state state = server->root_state;
     if (users->enabled) {
-        if (state == ROOT_IDLE || state == ROOT_HASHED)
+        if (state == ROOT_IDLE || state == ROOT_HASHED || state == ROOT_REJECTED)
             submit_root_password(server, user_password_hash(users_find(users, bytes_of_string(USERS_ROOT))));
+    } else if ((state == ROOT_IDLE || state == ROOT_CHECKED) &&
+               users_password_is_ambiguous(server->config.root_password)) {
+        server->root_state = ROOT_REJECTED;
+        logger_error(
+            server->ports.logger,
+            "can't enable authentication with root_password_file, so no data is served: " USERS_AMBIGUOUS_PASSWORD_TEXT
+            ", and restart the node",
+            "node=%s", server->config.member.node_id);
     } else if (state == ROOT_IDLE || state == ROOT_CHECKED) {
         submit_root_password(server, bytes_of(NULL, 0));
     } else if (state == ROOT_HASHED) {

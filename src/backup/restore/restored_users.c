@@ -44,6 +44,8 @@ static enum error create_root(const struct config *config, uint64_t snapshot_id,
     char password[ROOT_PASSWORD_BYTES_MAX + 1], hash[PASSWORD_HASH_BYTES];
     enum error error = credentials_load_root_password(config, password, text);
     if (error != ERR_OK) return error;
+    if (users_password_is_ambiguous(password))
+        return error_format(text, ERR_CONFIG, "root_password_file: " USERS_AMBIGUOUS_PASSWORD_TEXT);
 
     uint8_t id[sizeof snapshot_id], digest[SHA256_BYTES];
     put_u64(id, snapshot_id);

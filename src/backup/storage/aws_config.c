@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "os/file.h"
+#include "os/text_file.h"
 
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
@@ -34,7 +35,7 @@ const char *aws_variable(const char *name)
 
 bool aws_read_file(const char *path, struct buffer *out)
 {
-    return os_file_read(path, O_NONBLOCK, AWS_FILE_BYTES_MAX, out);
+    return text_file_read(path, O_NONBLOCK, AWS_FILE_BYTES_MAX, out);
 }
 
 static char *trim_characters(char *text, const char *characters)
@@ -95,7 +96,6 @@ unsigned aws_config_parse(struct aws_config *config, enum aws_file file, struct 
 {
     config->files_hash = bytes_hash(content, config->files_hash + file);
     char *rest = arena_copy(&config->arena, content.data, content.size);
-    if (strncmp(rest, "\xef\xbb\xbf", 3) == 0) rest += 3; /* a byte order mark */
 
     struct aws_section section = {SECTION_OTHER, ""};
     /* The latest setting without a value; settings that are indented further are nested in it. */

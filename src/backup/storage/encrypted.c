@@ -35,6 +35,7 @@
 #include "base/types.h"
 #include "os/crypto/crypto.h"
 #include "os/loop.h"
+#include "os/text_file.h"
 
 #define CHUNK_BYTES 65536u
 #define SEALED_CHUNK_BYTES (CHUNK_BYTES + AEAD_TAG_BYTES)
@@ -265,26 +266,29 @@ static enum error encrypted_remove(struct storage *storage, const char *name, ch
     return inner->remove(inner, name, text);
 }
 
+#define KEY_FILE_BYTES_MAX 4096u
+
 static enum error read_archive_key(const char *path, uint8_t secret[static AEAD_KEY_BYTES], char *text)
 {
-    char digits[4 * AEAD_KEY_BYTES];
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        return error_format(text, ERR_CONFIG, "the key file %.200s can't be read: %s", path, strerror(errno));
-    }
-    size_t size = fread(digits, 1, sizeof digits, file), digit_count = 0;
-    fclose(file);
+    struct buffer content = {0};
+    bool is_read = text_file_read(path, 0, KEY_FILE_BYTES_MAX, &content);
+    int reason = errno;
 
     /* The file may be written by hand, so whitespace and uppercase digits are accepted. */
-    for (size_t i = 0; i < size; i++) {
-        if (!isspace((unsigned char)digits[i])) digits[digit_count++] = (char)tolower((unsigned char)digits[i]);
+    size_t digit_count = 0;
+    for (size_t i = 0; i < content.size; i++) {
+        if (!isspace(content.data[i])) content.data[digit_count++] = (uint8_t)tolower(content.data[i]);
     }
-    if (size == sizeof digits || !hex_decode(bytes_of(digits, digit_count), secret, AEAD_KEY_BYTES)) {
-        return error_format(
-            text, ERR_CONFIG,
-            "the key file %.200s must have 64 hexadecimal digits; generate a key with `openssl rand -hex 32`", path);
-    }
-    return ERR_OK;
+    bool is_key = is_read && hex_decode(bytes_of(content.data, digit_count), secret, AEAD_KEY_BYTES);
+    buffer_free(&content);
+    if (is_key) return ERR_OK;
+
+    if (!is_read && reason != EFBIG)
+        return error_format(text, ERR_CONFIG, "the key file %.200s can't be read: %s", path, strerror(reason));
+    return error_format(text, ERR_CONFIG,
+                        "the key file %.200s must have 64 hexadecimal digits, saved as UTF-8; generate a key with "
+                        "`openssl rand -hex 32`",
+                        path);
 }
 
 /* Fails if the key file no longer contains the encryption key that this process loaded at startup. Otherwise, the

@@ -12,6 +12,7 @@
 #include "os/file.h"
 #include "os/net/net.h"
 #include "os/net/tls.h"
+#include "os/text_file.h"
 
 #define PENDING_SIGNALS_MAX 8u
 
@@ -106,9 +107,12 @@ static const char *reload_password_file(void *user)
     bool exists = stat(credentials->password_file, &status) == 0;
     if (exists && !S_ISREG(status.st_mode)) return NULL; /* a pipe can be read only once */
 
-    char text[sizeof session->password] = "";
-    if (os_file_read_text(credentials->password_file, text, sizeof text)) text[strcspn(text, "\r\n")] = '\0';
-    if (text[0] != '\0') memcpy(session->password, text, sizeof text);
+    struct buffer text = {0};
+    text_file_read(credentials->password_file, O_NONBLOCK, sizeof session->password - 2, &text);
+    struct bytes line = text_file_first_line(buffer_bytes(&text));
+    if (line.size > 0)
+        snprintf(session->password, sizeof session->password, "%.*s", (int)line.size, (const char *)line.data);
+    buffer_free(&text);
     return session->password[0] != '\0' ? session->password : credentials->password;
 }
 

@@ -67,7 +67,7 @@ TEST(profiles_are_read_as_by_the_aws_cli)
                        "  aws_access_key_id = of-config\n"
                        "[profile other]\nmalformed\nregion = other";
     assert_int_equal(aws_config_parse(&config, AWS_FILE_CONFIG, bytes_of_string(file)), 0);
-    file = "\xef\xbb\xbf[my work]\naws_access_key_id: a#b=c\nmalformed";
+    file = "[my work]\naws_access_key_id: a#b=c\nmalformed";
     assert_int_equal(aws_config_parse(&config, AWS_FILE_CREDENTIALS, bytes_of_string(file)), 3);
 
     assert_null(aws_config_get(&config, AWS_FILE_ANY, "output"));

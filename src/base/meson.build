@@ -22,6 +22,7 @@ base_sources = files(
     'shares.c',
     'sort.c',
     'types.c',
+    'shell_word.c',
     'utf8.c',
     'work.c',
 )

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/shell_word.h"
 #include "cli/commands.h"
 #include "cli/run/local_cluster.h"
 #include "cli/terminal.h"
@@ -199,7 +200,7 @@ static void append_flag(const char *flag, const char *value, struct buffer *out)
 {
     if (value == NULL) return;
     buffer_append_format(out, " --%s=", flag);
-    terminal_append_shell_word(out, value);
+    shell_append_word(out, value);
 }
 
 /* Returns `path` if it comes from a flag, and otherwise NULL. As in remote_choose_endpoints, the pointers tell. */
@@ -254,12 +255,17 @@ static void append_suggestion(const struct remote_options *options, const struct
                               struct buffer *out)
 {
     buffer_append_format(out, "; %s`coracle %s", suggestion->effect == NULL ? "see " : "", suggestion->command);
-    if (suggestion->argument[0] != '\0') {
+    bool looks_like_flag = suggestion->argument[0] == '-';
+    if (suggestion->argument[0] != '\0' && !looks_like_flag) {
         buffer_append_byte(out, ' ');
-        terminal_append_shell_word(out, suggestion->argument);
+        shell_append_word(out, suggestion->argument);
     }
     if (suggestion->flag != NULL) buffer_append_format(out, " %s", suggestion->flag);
     remote_append_flags(options, out);
+    if (looks_like_flag) {
+        buffer_append_string(out, " -- ");
+        shell_append_word(out, suggestion->argument);
+    }
     buffer_append_byte(out, '`');
     if (suggestion->effect != NULL) buffer_append_format(out, " %s", suggestion->effect);
 }

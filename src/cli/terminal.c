@@ -176,30 +176,3 @@ void terminal_print_name(const char *name)
     fwrite(line.data, 1, line.size, stdout);
     buffer_free(&line);
 }
-
-bool terminal_is_plain_for_shell(const char *text, const char *others)
-{
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:,@+=";
-    while (*text != '\0' && (strchr(plain, *text) != NULL || strchr(others, *text) != NULL)) text++;
-    return *text == '\0';
-}
-
-void terminal_append_shell_word(struct buffer *out, const char *text)
-{
-    if (text[0] != '\0' && terminal_is_plain_for_shell(text, "")) {
-        buffer_append_string(out, text);
-        return;
-    }
-
-    /* The fish shell interprets backslashes inside single quotes. So a backslash, like a single quote, is escaped
-       outside the quotes. */
-    buffer_append_byte(out, '\'');
-    for (; *text != '\0'; text++) {
-        if (*text == '\'' || *text == '\\') {
-            buffer_append_format(out, "'\\%c'", *text);
-        } else {
-            buffer_append_byte(out, (uint8_t)*text < ' ' ? '?' : (uint8_t)*text);
-        }
-    }
-    buffer_append_byte(out, '\'');
-}

@@ -32,9 +32,4 @@ void terminal_append_name(struct buffer *out, struct bytes name);
 /* Prints the name as terminal_append_name formats it, followed by a newline. */
 void terminal_print_name(const char *name);
 
-/* Returns true if the text needs no quoting in a POSIX shell. The characters in `others` are also accepted. */
-bool terminal_is_plain_for_shell(const char *text, const char *others);
-/* Appends the text as one shell word, quoted if necessary, for a command that the operator might paste. */
-void terminal_append_shell_word(struct buffer *out, const char *text);
-
 #endif

@@ -218,8 +218,7 @@ static store_revision find_better_revision(struct undo_plan *plan, struct sessio
                                            const struct undo_problem *problem)
 {
     const struct undo_object *other = problem->other;
-    if (problem->type == PROBLEM_NEWER_CLAIM)
-        return other->now.stored != NULL ? other->now.stored->create_revision : 0;
+    if (problem->type == PROBLEM_NEWER_CLAIM) return other->now.stored != NULL ? other->now.stored->create_revision : 0;
     if (problem->type == PROBLEM_NO_OWNER) {
         bool was_alive = other != NULL && other->then.object != NULL && !other->then.object->is_marked &&
                          bytes_equal(other->then.object->uid, problem->owner->uid);

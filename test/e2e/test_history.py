@@ -280,7 +280,7 @@ class UndoTest(HistoryCase):
         back = self.out("undo", "app/", to, "--yes", "--include-leased").splitlines()[-1]
         self.assertEqual(self.contents("app"), {"apple": "new"} | {f"app/{k}": "old" for k in ("same", "changed", "deleted", "leased")})
         self.assertIn("app/leased", self.out("lease", "ttl", alive, "--keys"))
-        self.assertRegex(back, r"^To revert this undo: coracle undo --rev=12 --endpoints=\S+ --include-leased 'app/'$")
+        self.assertRegex(back, r"^To revert this undo: coracle undo --rev=12 --endpoints=\S+ --include-leased app/$")
         self.out("undo", "--rev=12", "--include-leased", "app/", "--yes")
         self.assertEqual(self.contents("app"), present)
 
@@ -424,7 +424,7 @@ class UndoTest(HistoryCase):
         then = self.node.cluster()["revision"]
         self.out("del", "app/", "--prefix")
         said = self.out("undo", "app/", f"--rev={then}", "--yes")
-        self.assertRegex(said, f"interruption, .* --rev={then} .*\nTo revert this undo: coracle undo --rev={then + 1} --endpoints=[^ ]+ 'app/'\nDone: 300")
+        self.assertRegex(said, f"interruption, .* --rev={then} .*\nTo revert this undo: coracle undo --rev={then + 1} --endpoints=[^ ]+ app/\nDone: 300")
 
     def test_it_does_not_begin_without_permissions_or_under_an_alarm(self):
         self.begin(**{"bcrypt-cost": 4})

@@ -6,6 +6,7 @@
 
 #include "backup/archive/archiver_monitor.h"
 #include "base/mem.h"
+#include "base/shell_word.h"
 
 /* The background jobs prefetch less than a restore does, to save memory. */
 #define JOB_READ_AHEAD_BYTES (4u << 20)
@@ -39,12 +40,13 @@ static void track_target_past(struct archiver *archiver, const struct feed_statu
 
 static void await_archive(struct archiver *archiver)
 {
-    char *text = archiver->archive->text, remedy[BACKUP_TARGET_BYTES + 32] = "restart the archiver";
+    char *text = archiver->archive->text, remedy[sizeof(struct shell_word) + 32] = "restart the archiver";
     if (archiver->target_past == PAST_ARCHIVE_RECORDED)
-        snprintf(remedy, sizeof remedy, "run `coracle archive forget %s`", archiver->options->recorded_name);
+        snprintf(remedy, sizeof remedy, "run `coracle archive forget %s`",
+                 shell_word_of(archiver->options->recorded_name).text);
     snprintf(text, ERROR_TEXT_BYTES,
              "the target had an archive, but is empty or missing; mount it, or put the files back. To start a new "
-             "archive there, %s",
+             "archive there, %.800s",
              remedy);
 
     archiver->status.awaits_archive = true;

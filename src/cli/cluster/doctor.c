@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/release.h"
+#include "base/shell_word.h"
 #include "cli/backup/new_file.h"
 #include "cli/call.h"
 #include "cli/cli.h"
@@ -328,11 +329,11 @@ static bool takes_connection_flags(const char *command)
 static void append_suggested_command(const struct remote_options *options, const char *command, struct buffer *out)
 {
     buffer_append_format(out, "%*s$ ", TEXT_INDENT, "");
-    if (terminal_is_plain_for_shell(command, " '")) {
+    if (shell_is_plain(command, " '")) {
         buffer_append_string(out, command);
         if (takes_connection_flags(command)) remote_append_flags(options, out);
     } else {
-        terminal_append_shell_word(out, command);
+        shell_append_word(out, command);
     }
     buffer_append_byte(out, '\n');
 }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/release.h"
+#include "base/shell_word.h"
 #include "cli/cli.h"
 #include "cli/terminal.h"
 #include "codec/base64.h"
@@ -237,7 +238,7 @@ static const char *address_to_join(const json_t *now, const char *replaced_id)
     for (size_t i = 0; (member = member_json_at(now, i)) != NULL; i++) {
         const char *address = json_get_text(member, "rpc_address");
         bool is_usable = json_get_flag(member, "reachable") && json_get_text(member, "key_id")[0] != '\0';
-        if (!is_usable || !terminal_is_plain_for_shell(address, "[]")) continue;
+        if (!is_usable || !shell_is_plain(address, "[]")) continue;
         if (strcmp(json_get_text(member, "member_id"), replaced_id) != 0) return address;
         last_resort = address;
     }
@@ -248,7 +249,7 @@ static const char *address_to_join(const json_t *now, const char *replaced_id)
 static void explain_lost_token(const struct call_run *run, const json_t *member)
 {
     const char *id = json_get_text(member, "member_id");
-    if (member_has_started(member) || !terminal_is_plain_for_shell(id, "")) return;
+    if (member_has_started(member) || !shell_is_plain(id, "")) return;
     struct buffer flags = {0};
     remote_append_flags(&run->remote, &flags);
     fprintf(

@@ -7,6 +7,7 @@
 
 #include "base/calendar.h"
 #include "base/mem.h"
+#include "base/shell_word.h"
 #include "cli/terminal.h"
 #include "codec/base64.h"
 #include "codec/json.h"
@@ -47,10 +48,10 @@ static json_t *change_new(struct bytes key, int64_t revision, bool is_deletion, 
 void history_append_archive_check(const struct history_archive *archive, struct buffer *out)
 {
     buffer_append_string(out, "`coracle archive check ");
-    terminal_append_shell_word(out, archive->location);
+    shell_append_word(out, archive->location);
     if (archive->key_file != NULL) {
         buffer_append_string(out, " --key-file=");
-        terminal_append_shell_word(out, archive->key_file);
+        shell_append_word(out, archive->key_file);
     }
     buffer_append_byte(out, '`');
 }

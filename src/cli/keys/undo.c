@@ -8,6 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/shell_word.h"
 #include "cli/keys/undo_kubernetes.h"
 #include "cli/keys/undo_print.h"
 #include "cli/keys/undo_quota.h"
@@ -22,16 +23,6 @@ static struct undo_flags flags;
 
 /* ---- applying the plan ---- */
 
-static void append_for_shell(struct bytes text, struct buffer *out)
-{
-    buffer_append_byte(out, '\'');
-    for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] == '\'') buffer_append_string(out, "'\\'");
-        buffer_append_byte(out, text.data[i]);
-    }
-    buffer_append_byte(out, '\'');
-}
-
 static void undo_append_way_back(const struct call_run *run, const struct undo_plan *plan, struct buffer *out)
 {
     /* For Kubernetes, the command would also revert all that the controllers have done since. */
@@ -44,7 +35,7 @@ static void undo_append_way_back(const struct call_run *run, const struct undo_p
     if (flags.exact) buffer_append_string(out, "--exact ");
     if (flags.all) buffer_append_string(out, "--all");
     if (!flags.all && plan->prefix.data[0] == '-') buffer_append_string(out, "-- ");
-    if (!flags.all) append_for_shell(plan->prefix, out);
+    if (!flags.all) shell_append_word(out, run->arguments[0]);
     buffer_append_byte(out, '\n');
 }
 

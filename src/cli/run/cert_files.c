@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "base/shell_word.h"
 #include "cli/cli.h"
 #include "os/disk.h"
 
@@ -305,7 +306,7 @@ int cert_files_open(struct cert_files *files)
     if (!cert_file_exists(certificate)) {
         exit_code =
             cli_fail_with(files->json, ERR_NO_FILE, "%s not found; create a CA with `coracle cert init --cert-dir=%s`",
-                          certificate, files->directory);
+                          certificate, shell_word_of(files->directory).text);
     } else if (!cert_file_exists(key)) {
         exit_code = cli_fail_with(files->json, ERR_NO_FILE,
                                   "the CA key %s is missing, so nothing can be signed; put it back, "
@@ -367,7 +368,7 @@ static int check_ca_renewable(const struct cert_files *files, const char *path)
         exit_code = cli_fail_with(files->json, ERR_CONFIG,
                                   "%s was created by another tool; renew it with that tool, and then renew the other "
                                   "certificates with `coracle cert node|client NAME --renew --cert-dir=%s`",
-                                  path, files->directory);
+                                  path, shell_word_of(files->directory).text);
     }
     certificate_free(old);
     return exit_code;

@@ -13,6 +13,7 @@
 
 #include "backup/restore/slots_file.h"
 #include "base/mem.h"
+#include "base/shell_word.h"
 #include "base/types.h"
 #include "cli/cluster/node_view.h"
 #include "cli/run/local_cluster.h"
@@ -349,7 +350,7 @@ static int run_cluster(struct local_cluster *cluster, bool detach)
     if (local_cluster_running_count(cluster) == cluster->members.count) {
         return cli_fail(CLI_FAILED,
                         "the cluster is already running; stop it with `coracle cluster down --cluster-dir=%s`",
-                        cluster->directory);
+                        shell_word_of(cluster->directory).text);
     }
     sigemptyset(&signals);
     sigaddset(&signals, SIGINT);
@@ -369,9 +370,9 @@ static int run_cluster(struct local_cluster *cluster, bool detach)
                  cluster->directory);
     }
     if (detach && outcome != LEADER_INTERRUPTED) {
-        return cli_fail(CLI_FAILED,
-                        "%u of %u nodes are running; stop them with `coracle cluster down --cluster-dir=%s`",
-                        local_cluster_running_count(cluster), cluster->members.count, cluster->directory);
+        return cli_fail(
+            CLI_FAILED, "%u of %u nodes are running; stop them with `coracle cluster down --cluster-dir=%s`",
+            local_cluster_running_count(cluster), cluster->members.count, shell_word_of(cluster->directory).text);
     }
     forget_others(cluster);
     local_cluster_stop(cluster, STOP_GRACE_MS);
@@ -413,7 +414,7 @@ static int cluster_up_command(int argument_count, char **arguments)
         exit_code = cli_fail(CLI_FAILED,
                              "the cluster is running; stop it with `coracle cluster down --cluster-dir=%s` "
                              "before you change its ports",
-                             directory);
+                             shell_word_of(directory).text);
     } else if (moves && !set_ports(&cluster.members, api_port_start, rpc_port_start)) {
         exit_code = CLI_USAGE;
     } else if (moves && !local_cluster_write_ports(&cluster)) {
@@ -497,7 +498,7 @@ static int inject_node_fault(struct local_cluster *cluster, struct remote_option
     if (cuts && cluster->nodes[i].is_cut) {
         return cli_fail(CLI_FAILED,
                         "%s is already partitioned; reconnect it with `coracle cluster start %s --cluster-dir=%s`",
-                        name, name, cluster->directory);
+                        name, name, shell_word_of(cluster->directory).text);
     }
     time_ns begin = clock_now();
     if (!(cuts ? local_cluster_set_cut(cluster, i, true) : local_cluster_kill_node(cluster, i))) return CLI_FAILED;

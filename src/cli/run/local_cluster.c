@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "base/shell_word.h"
 #include "cli/cli.h"
 #include "cli/run/cert_files.h"
 #include "codec/json.h"
@@ -214,7 +215,7 @@ static bool check_no_cluster_exists(const char *cluster_file, const char *direct
 {
     if (access(cluster_file, F_OK) != 0) return true;
     return cli_error("a cluster already exists in %s; start it with `coracle cluster up --cluster-dir=%s`", directory,
-                     directory);
+                     shell_word_of(directory).text);
 }
 
 static bool check_file_is_new(const char *directory, const char *first, const char *second)
@@ -410,7 +411,7 @@ bool local_cluster_read(const char *directory, struct local_cluster *out, struct
     if (!good) {
         buffer_append_format(problems,
                              "no cluster found in %s; create one with `coracle cluster init --cluster-dir=%s`\n",
-                             directory, directory);
+                             directory, shell_word_of(directory).text);
     } else if (directory == implicit_directory) {
         good = read_implicit_members(file, out, problems);
     } else {

@@ -123,6 +123,8 @@ static const char *rest_read_operation(const char *path)
 static struct suggestion suggest(const char *command, const char *argument, const char *effect)
 {
     struct suggestion suggestion = {.command = command, .effect = effect};
+    if (strlen(argument) >= sizeof suggestion.argument)
+        return (struct suggestion){0}; /* it would name something else */
     text_format(suggestion.argument, sizeof suggestion.argument, "%s", argument);
     return suggestion;
 }

@@ -140,14 +140,14 @@ class RootPasswordTest(AccessTest):
             self.restart(node, remove=[self.flag])
         nodes[0].kill()
         self.assertEqual(status_of(nodes[1], ROOT, "GET", "/v1/data/intruder"), 404)
-        self.provision(off, "--wait=1s", code=4)
+        self.provision(off, "--wait=1s", "--prune", code=4)
         self.assertEqual(status_of(nodes[1], None, "GET", "/v1/data/intruder"), 401)
         nodes[0].flags.remove(self.flag)
         nodes[0].start()
         self.provision(off)
         for node in nodes:
             e2e.wait_until(lambda node=node: status_of(node, None, "GET", "/v1/data/intruder") == 404, "authentication is off")
-        self.provision({"auth": "on"}, "--wait=1s", code=4)
+        self.provision({"auth": "on"}, "--wait=1s", "--prune", code=4)
 
         # The first member that gets the setting enables authentication for all, with the password in the file.
         self.write("root", "new secret")
@@ -156,6 +156,21 @@ class RootPasswordTest(AccessTest):
         self.assertEqual(status_of(nodes[2], None, "GET", "/v1/data/intruder"), 401)
         self.assertEqual(status_of(nodes[2], ROOT, "GET", "/v1/data/intruder"), 401)
         self.assertEqual(status_of(nodes[2], "app:secret", "PUT", "/v1/data//app/key", b"value"), 200)
+
+    def test_a_password_that_ends_with_a_space_is_not_stored_but_stops_no_existing_cluster(self):
+        self.write("root", "\ufeffroot secret \r\n")
+        [node] = self.begin(1, self.flag)
+        e2e.wait_until(lambda: "ends with a space" in node.log(), "the node says why it isn't ready")
+        self.assertEqual(send(node, None, "GET", "/readyz").status, 503)
+
+        self.write("root", "\ufeffroot secret\r\n")
+        self.restart(node)
+        self.assertEqual(status_of(node, ROOT, "GET", "/v1/data/key"), 404)
+        self.coracle("user", "passwd", "root", "--new-user-password=root secret ")
+        self.write("root", "root secret \n")
+        self.restart(node)
+        self.assertEqual(status_of(node, ROOT + " ", "GET", "/v1/data/key"), 404)
+        self.coracle("user", "list")
 
     def test_an_unusable_file_stops_the_node(self):
         for path in (self.write("empty", "\nsecret"), self.write("long", "x" * 73), self.write("nul", "a\0b"), self.files / "absent"):
@@ -208,7 +223,7 @@ class ProvisionTest(AccessTest):
             self.coracle("user", "add", name, f"--new-user-password-file={self.write('old', 'old')}")
             self.coracle("quota", "set", f"/{name}/", "--keys=1")
         declared = {"users": [changed, self.user("adopted", read="/app/")], "quotas": [{"prefix": p, "keys": 5} for p in ("/app/", "/adopted/")]}
-        self.assertIn('deleted user "auditor"', json.loads(self.provision(declared, "--json"))["changes"])
+        self.assertIn('deleted user "auditor"', json.loads(self.provision(declared, "--json", "--prune"))["changes"])
         self.assertEqual(self.quotas(), {"/app/": {"keys": 5}, "/adopted/": {"keys": 5}, "/manual/": {"keys": 1}})
         self.assertEqual(read_with_token(), 401)
         self.assertEqual(status_of(node, "app:new", "GET", "/v1/data//app/key"), 200)
@@ -222,11 +237,34 @@ class ProvisionTest(AccessTest):
         self.assertEqual((result.returncode, re.findall('user "(.*)" also has the role "(.*)"', result.stderr)), (0, [("adopted", "root")]))
         self.coracle("user", "revoke-role", "adopted", "root")
 
-        self.provision({})
+        self.provision({}, "--prune")
         self.assertEqual(self.coracle("user", "list").split(), ["adopted", "manual", "root"])
         self.assertEqual(self.coracle("role", "list").split(), ["coracle-provision", "root"])
         self.assertEqual(self.quotas().keys(), {"/adopted/", "/manual/"})
         self.assertEqual(status_of(node, "adopted:secret", "GET", "/v1/data//app/key"), 403)
+
+    def test_a_second_file_deletes_nothing_unless_it_is_meant_to(self):
+        self.begin(1, self.flag, "--api-timeout=30000")
+        self.provision({"auth": "on", "users": [self.user("first", read="/a/")], "quotas": [{"prefix": "/a/", "keys": 1}]})
+        second = {"users": [self.user("second", read="/b/")], "quotas": [{"prefix": "/b/", "keys": 1}]}
+        before = self.coracle("auth", "status"), self.quotas()
+        for flags in [], ["--dry-run"]:
+            self.assertRegex(self.provision(second, *flags, code=1), '--prune.*--keep-others.*the quota of "/a/".*the user "first"')
+        self.provision(second, "--prune", "--keep-others", code=2)
+        planned = self.provision(second, "--prune", "--dry-run")
+        self.assertEqual((self.coracle("auth", "status"), self.quotas()), before)
+
+        self.assertEqual(self.provision(second, "--prune"), planned.replace("would have ", ""))
+        self.provision({"users": [self.user("third")]}, "--keep-others")
+        self.assertEqual((self.coracle("user", "list").split(), self.quotas().keys()), (["root", "second", "third"], {"/b/"}))
+
+    def test_a_password_that_ends_with_a_space_is_kept_but_never_stored(self):
+        self.begin(1, self.flag, "--api-timeout=30000")
+        declared = {"auth": "on", "users": [self.user("plain"), self.user("app", "secret \n")]}
+        self.assertIn("ends with a space", self.provision(declared, code=1))
+        self.assertEqual(self.coracle("user", "list").split(), ["root"])
+        self.coracle("user", "add", "app:secret ")
+        self.assertNotIn("set the password", self.provision(declared))
 
     def test_a_file_that_would_stop_halfway_changes_nothing(self):
         [node] = self.begin(1, self.flag, "--api-timeout=30000")
@@ -239,17 +277,17 @@ class ProvisionTest(AccessTest):
                 self.assertEqual(client.request("PUT", f"/v1/quotas?prefix=/manual/{number}/&keys=1").status, 200)
         before = self.coracle("auth", "status"), self.quotas()
 
-        self.assertIn("at most 256 quotas", self.provision({"quotas": quotas}, code=1))
+        self.assertIn("at most 256 quotas", self.provision({"quotas": quotas}, "--prune", code=1))
         as_admin = "--user=admin", f"--password-file={self.write('current', 'secret')}"
         for users in ([], [self.user("admin", "another")]):
-            self.assertIn("use --user=root", self.provision({"users": users}, *as_admin, code=1))
+            self.assertIn("use --user=root", self.provision({"users": users}, *as_admin, "--prune", code=1))
         self.assertEqual((self.coracle("auth", "status"), self.quotas()), before)
 
-        self.provision({"users": [self.user("admin")], "quotas": quotas[1:]}, *as_admin)
+        self.provision({"users": [self.user("admin")], "quotas": quotas[1:]}, *as_admin, "--prune")
         self.assertEqual(len(self.quotas()), 256)
 
         # Authentication can't be disabled while the node has a root password.
-        self.assertIn("to finish, run the same command again", self.provision({"auth": "off"}, "--wait=1s", code=4))
+        self.assertIn("to finish, run the same command again", self.provision({"auth": "off"}, "--wait=1s", "--prune", code=4))
 
     def test_a_restored_cluster_keeps_what_came_with_the_data(self):
         self.begin(1, self.flag, "--api-timeout=30000")
@@ -267,7 +305,7 @@ class ProvisionTest(AccessTest):
 
         # What this cluster's file has declared is deleted with its declaration.
         self.assertEqual(self.provision({"users": users[1:], "quotas": quotas[1:]}), "nothing to change\n")
-        self.provision({})
+        self.provision({}, "--prune")
         self.assertEqual(self.coracle("user", "list").split(), ["kept", "root"])
         self.assertEqual(self.coracle("role", "list").split(), ["coracle-provision", "coracle-provision/kept", "root"])
         self.assertEqual(self.quotas().keys(), {"/kept/"})

@@ -34,6 +34,7 @@
 #define WAIT_MS_MAX (24u * 3600 * 1000)
 
 static const char *provision_wait = "4m";
+static bool prunes, keeps_others, is_dry_run;
 
 struct provision {
     struct session *session;
@@ -67,7 +68,7 @@ static const char *name_after(const char *text, const char *prefix)
 static void report_change(struct provision *provision, const char *what, const char *name)
 {
     size_t begin = provision->changes.size;
-    buffer_append_format(&provision->changes, "%s%s", what, name != NULL ? " " : "");
+    buffer_append_format(&provision->changes, "%s%s%s", is_dry_run ? "would have " : "", what, name != NULL ? " " : "");
     if (name != NULL) buffer_append_quoted(&provision->changes, bytes_of_string(name));
     buffer_append_byte(&provision->changes, '\n');
     if (!provision->prints_json) cli_print(bytes_of(provision->changes.data + begin, provision->changes.size - begin));
@@ -75,7 +76,7 @@ static void report_change(struct provision *provision, const char *what, const c
 
 static bool request_change(struct provision *provision, enum client_method method, const ProtobufCMessage *request)
 {
-    return session_call(provision->session, method, request, 0) != NULL;
+    return is_dry_run || session_call(provision->session, method, request, 0) != NULL;
 }
 
 /* Returns a response that is valid until the end of the pass. */
@@ -245,6 +246,7 @@ static bool provision_user(struct provision *provision, const struct provision_u
 static bool request_quota(struct provision *provision, const struct prefix_quota *quota)
 {
     struct buffer path = {0};
+    if (is_dry_run) return true;
     buffer_append_string(&path, "/v1/quotas?prefix=");
     buffer_append_for_url(&path, quota->pattern);
     if (quota->limit.keys != 0) buffer_append_format(&path, "&keys=%" PRIu64, quota->limit.keys);
@@ -344,7 +346,7 @@ static bool warn_about_restored_user(struct provision *provision, const char *na
     return true;
 }
 
-/* Deletes what an entry of this cluster records, unless it is declared. Adopts another cluster's entry if it is. */
+/* With --prune, deletes what an entry of this cluster records, unless it is declared. Adopts another cluster's entry if it is. */
 static bool prune_entry(struct provision *provision, const Authpb__Permission *entry)
 {
     static const struct {
@@ -365,7 +367,7 @@ static bool prune_entry(struct provision *provision, const Authpb__Permission *e
         if (name == NULL) continue;
 
         bool is_declared = kinds[i].declares(&provision->file, name);
-        if (is_own && !is_declared)
+        if (is_own && !is_declared && prunes)
             return kinds[i].prune(provision, name) && revoke_permission(provision, INVENTORY_ROLE, entry);
         if (!is_own && is_declared)
             return add_to_inventory(provision, kinds[i].kind, name) &&
@@ -388,6 +390,62 @@ static bool inventory_has(struct provision *provision, const Etcdserverpb__AuthR
     return false;
 }
 
+static void append_undeclared(const char *what, const char *name, struct buffer *out)
+{
+    buffer_append_format(out, "%s %s ", out->size > 0 ? "," : "", what);
+    buffer_append_quoted(out, bytes_of_string(name));
+}
+
+/* A second file lacks what the first has created, and so does a file from which something was removed on purpose. */
+static bool check_undeclared(struct provision *provision, const Etcdserverpb__AuthRoleGetResponse *inventory)
+{
+    struct buffer names = {0};
+    for (size_t i = 0; !prunes && !keeps_others && i < inventory->n_perm; i++) {
+        const char *key = arena_copy(&provision->arena, inventory->perm[i]->key.data, inventory->perm[i]->key.len);
+        const char *entry = name_after(key, provision->entry_prefix);
+        if (entry == NULL) continue;
+
+        const char *user = name_after(entry, USER_ENTRY), *role = name_after(entry, ROLE_ENTRY);
+        const char *quota = name_after(entry, QUOTA_ENTRY);
+        if (user != NULL && !declares_user(&provision->file, user)) {
+            append_undeclared("the user", user, &names);
+        } else if (role != NULL && !declares_user(&provision->file, role)) {
+            append_undeclared("the permissions of", role, &names);
+        } else if (quota != NULL && !declares_quota(&provision->file, quota)) {
+            append_undeclared("the quota of", quota, &names);
+        }
+    }
+    if (names.size > 0) {
+        provision->obstacle =
+            join_names(provision,
+                       "nothing was changed, because the file lacks what an earlier run has created. Add "
+                       "--prune to delete that, or --keep-others to keep it:",
+                       buffer_string(&names));
+    }
+    buffer_free(&names);
+    return provision->obstacle == NULL;
+}
+
+/* An ambiguous password is accepted only if the user has it already. */
+static bool check_ambiguous_passwords(struct provision *provision)
+{
+    for (uint32_t i = 0; i < provision->file.user_count; i++) {
+        Etcdserverpb__AuthenticateRequest login = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
+        login.name = (char *)provision->file.users[i].name;
+        login.password = (char *)provision->passwords[i];
+        if (!users_password_is_ambiguous(login.password) ||
+            session_call(provision->session, ETCD_AUTHENTICATE, &login.base, 0) != NULL)
+            continue;
+
+        enum error error = session_error(provision->session);
+        if (error == ERR_BAD_PASSWORD || error == ERR_AUTH_DISABLED)
+            provision->obstacle =
+                join_names(provision, provision->file.users[i].password_file, ": " USERS_AMBIGUOUS_PASSWORD_TEXT);
+        return false;
+    }
+    return true;
+}
+
 /* Also fails if the cluster has no quotas at all, as an etcd. */
 static bool check_quota_count(struct provision *provision, const Etcdserverpb__AuthRoleGetResponse *inventory)
 {
@@ -397,7 +455,8 @@ static bool check_quota_count(struct provision *provision, const Etcdserverpb__A
     const json_t *list = session_call_json(provision->session, "GET", "/v1/quotas", "", "quotas", &provision->arena);
     json_array_foreach (json_object_get(list, "quotas"), index, item) {
         const char *prefix = json_get_text(item, "k");
-        count += !declares_quota(&provision->file, prefix) && !inventory_has(provision, inventory, QUOTA_ENTRY, prefix);
+        count += !declares_quota(&provision->file, prefix) &&
+                 !(prunes && inventory_has(provision, inventory, QUOTA_ENTRY, prefix));
     }
     if (count > PREFIX_QUOTAS_MAX) provision->obstacle = error_text(ERR_TOO_MANY_QUOTAS);
     return list != NULL && provision->obstacle == NULL;
@@ -410,11 +469,11 @@ static bool check_own_user(struct provision *provision, const Etcdserverpb__Auth
     login.name = (char *)session_options_of(provision->session)->credentials.user;
     if (login.name == NULL) return true;
 
-    bool locks_out = inventory_has(provision, inventory, USER_ENTRY, login.name);
+    bool locks_out = prunes && inventory_has(provision, inventory, USER_ENTRY, login.name);
     for (uint32_t i = 0; i < provision->file.user_count; i++) {
         if (strcmp(provision->file.users[i].name, login.name) != 0) continue;
         login.password = (char *)provision->passwords[i];
-        locks_out = !request_change(provision, ETCD_AUTHENTICATE, &login.base);
+        locks_out = session_call(provision->session, ETCD_AUTHENTICATE, &login.base, 0) == NULL;
         if (locks_out && session_error(provision->session) != ERR_BAD_PASSWORD) return false;
     }
     if (locks_out)
@@ -449,6 +508,7 @@ static bool run_provision_pass(struct provision *provision)
     const struct provision_file *file = &provision->file;
     arena_reset(&provision->arena);
     provision->awaited = NULL;
+    if (is_dry_run) buffer_clear(&provision->changes);
 
     Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
     const Etcdserverpb__AuthStatusResponse *auth = request_state(provision, ETCD_AUTH_STATUS, &request.base);
@@ -462,7 +522,9 @@ static bool run_provision_pass(struct provision *provision)
              auth->header != NULL ? auth->header->cluster_id : 0);
 
     const Etcdserverpb__AuthRoleGetResponse *inventory = read_role(provision, INVENTORY_ROLE);
-    if (inventory == NULL || !check_quota_count(provision, inventory)) return false;
+    if (inventory == NULL || !check_undeclared(provision, inventory) || !check_quota_count(provision, inventory))
+        return false;
+    if (!check_ambiguous_passwords(provision)) return false;
     if (auth->enabled && !check_own_user(provision, inventory)) return false;
 
     /* Delete first, so that a quota can replace another at PREFIX_QUOTAS_MAX. */
@@ -538,7 +600,7 @@ static int run_provision_passes(struct provision *provision, time_ns wait)
 static bool load_provision_file(const char *path, struct arena *arena, struct provision *provision)
 {
     struct buffer text = {0}, problem = {0};
-    bool good = cli_read_file(path, PROVISION_FILE_BYTES_MAX, &text);
+    bool good = cli_read_text(path, PROVISION_FILE_BYTES_MAX, &text);
     if (good && !provision_file_parse(buffer_bytes(&text), arena, &provision->file, &problem))
         good = cli_error("%s: %s", path, buffer_string(&problem));
 
@@ -562,12 +624,13 @@ static int run_provision(struct call_run *run)
     if (wait_ms == 0 || wait_ms > WAIT_MS_MAX)
         return cli_fail(CLI_USAGE, "--wait: invalid duration \"%s\"; use one from 1s to 1d, such as 10m",
                         provision_wait);
+    if (prunes && keeps_others) return cli_fail(CLI_USAGE, "--prune and --keep-others are mutually exclusive");
     if (!load_provision_file(run->arguments[0], &run->arena, &provision)) return CLI_USAGE;
     if (!call_connect(run, true)) return run->exit_code;
 
     provision.session = run->session;
     int exit_code = run_provision_passes(&provision, (time_ns)wait_ms * TIME_NS_PER_MS);
-    if (exit_code != CLI_OK && provision.changes.size > 0)
+    if (exit_code != CLI_OK && provision.changes.size > 0 && !is_dry_run)
         cli_error("the file was applied only in part; to finish, run the same command again");
     arena_free(&provision.arena);
     buffer_free(&provision.changes);
@@ -575,6 +638,10 @@ static int run_provision(struct call_run *run)
 }
 
 static const struct option_row provision_flags[] = {
+    OPT_SWITCH("prune", &prunes, "Delete the users and quotas that an earlier run has created, but FILE lacks."),
+    OPT_SWITCH("keep-others", &keeps_others,
+               "Keep those users and quotas, as when several files describe one cluster."),
+    OPT_SWITCH("dry-run", &is_dry_run, "Only print what would change."),
     OPT_TEXT("wait", &provision_wait, "TIME", "Keep retrying for this long while the cluster isn't ready."),
 };
 
@@ -592,8 +659,9 @@ const struct call provision_calls[] = {
          "With \"auth\": \"on\", the command waits until authentication is on before it changes anything. With\n"
          "\"auth\": \"off\", it disables authentication as its last step, once all members run without\n"
          "--root-password-file. Without \"auth\", it neither waits for authentication nor disables it.\n\n"
-         "If you remove a user or quota from FILE, the command deletes it, provided that this command created\n"
-         "it. So use only one FILE for a cluster. The command owns the roles\n" INVENTORY_ROLE " and " USER_ROLE "*.\n"
+         "If FILE lacks a user or quota that this command has created, it changes nothing and fails, unless\n"
+         "--prune or --keep-others says what you mean. The command owns the roles\n" INVENTORY_ROLE " and " USER_ROLE
+         "*.\n"
          "Users and quotas that came from a restored backup are kept, unless a FILE has listed them since.\n",
      .examples = "  coracle provision access.json --user=root --password-file=root.password\n",
      .flags = CALL_FLAGS(provision_flags),

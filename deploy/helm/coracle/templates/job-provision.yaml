@@ -25,7 +25,7 @@ template:
     containers:
       - name: provision
         {{- include "coracle.containerSettings" $ | nindent 8 }}
-        args: [provision, /etc/coracle/provision.json]
+        args: [provision, /etc/coracle/provision.json, --prune]
         env:
           {{- include "coracle.clientEnv" $ | nindent 10 }}
         resources:

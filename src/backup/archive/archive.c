@@ -245,6 +245,7 @@ static size_t object_bytes_max(const struct archive *archive, struct archive_obj
         const struct listed_object *listed = &archive->listing[i];
         if (listed->object.kind != object.kind || listed->object.first != object.first) break;
         if (listed->object.last != object.last) continue;
+        if (listed->size_bytes > CHANGE_FILE_BYTES_MAX) return 0; /* it can't be valid, so none of it is kept */
         return MIN(listed->size_bytes, CHANGE_FILE_BYTES_MAX - LISTED_SIZE_SLACK_BYTES) + LISTED_SIZE_SLACK_BYTES;
     }
     return CHANGE_FILE_BYTES_MAX;

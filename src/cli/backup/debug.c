@@ -580,12 +580,21 @@ static bool map_snapshot(const char *path, struct bytes *out)
     return true;
 }
 
+/* Well above what a node writes. */
+#define SEGMENT_FILE_BYTES_MAX ((size_t)2 << 30)
+#define SMALL_FILE_BYTES_MAX ((size_t)16 << 20)
+
 static int debug_print_file(const struct debug_print_options *options, const char *path)
 {
     struct buffer content = {0}, out = {0};
     struct bytes file = {0};
+    struct stat status;
+    size_t bytes_max = options->kind == DEBUG_PRINT_LOG ? SEGMENT_FILE_BYTES_MAX : SMALL_FILE_BYTES_MAX;
+    if (options->kind != DEBUG_PRINT_SNAPSHOT && stat(path, &status) == 0 && (uint64_t)status.st_size > bytes_max)
+        return cli_fail(CLI_FAILED, "%s is larger than %zu bytes, so it is no file of this kind", path, bytes_max);
+
     bool read_all =
-        options->kind == DEBUG_PRINT_SNAPSHOT ? map_snapshot(path, &file) : cli_read_file(path, SIZE_MAX - 1, &content);
+        options->kind == DEBUG_PRINT_SNAPSHOT ? map_snapshot(path, &file) : cli_read_file(path, bytes_max, &content);
     if (options->kind != DEBUG_PRINT_SNAPSHOT) file = buffer_bytes(&content);
     bool good = (read_all || file.size > 0) && debug_print(options, file, &out);
     cli_print_and_free(&out);

@@ -119,6 +119,7 @@ if unit_tests
             'permissions',
             'progress',
             'provision',
+            'input',
             'quotas',
             'ranges',
             'readme',

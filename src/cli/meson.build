@@ -54,6 +54,8 @@ cli_sources = files(
     'keys/put.c',
     'keys/subprocess.c',
     'keys/txn.c',
+    'keys/txn_json.c',
+    'keys/txn_text.c',
     'keys/undo.c',
     'keys/undo_kubernetes.c',
     'keys/undo_print.c',

@@ -24,6 +24,7 @@ struct json_transcoder {
     size_t header_count, header_capacity;
     size_t header_bytes;   /* encoded size of the headers of completed submessages */
     struct buffer decoded; /* scratch buffer for base64 decoding */
+    bool is_strict;
     struct buffer *problem;
 };
 
@@ -85,7 +86,8 @@ static bool encode_json_value(struct json_transcoder *encoder, const ProtobufCFi
     } else if (field->type == PROTOBUF_C_TYPE_ENUM && text.data != NULL) {
         const ProtobufCEnumValue *named =
             protobuf_c_enum_descriptor_get_value_by_name(field->descriptor, json_text(value));
-        if (named == NULL || strlen(named->name) != text.size) return true; /* an unknown name counts as absent */
+        if (named == NULL || strlen(named->name) != text.size) /* an unknown name counts as absent */
+            return !encoder->is_strict || reject_json_field(encoder, field, "has an unknown value");
         number = (uint64_t)(int64_t)named->value;
     } else if (!read_json_integer(field, value, &number)) {
         bool is_enum = field->type == PROTOBUF_C_TYPE_ENUM;
@@ -123,6 +125,8 @@ static bool encode_json_object(struct json_transcoder *encoder, const ProtobufCM
     json_object_foreach (object, name, value) {
         unsigned index = 0;
         while (index < type->n_fields && !matches_field_name(type->fields[index].name, name)) index++;
+        if (index == type->n_fields && encoder->is_strict)
+            return buffer_fail(encoder->problem, "%s has no field \"%.100s\"", type->short_name, name);
         if (index == type->n_fields) continue;
 
         const ProtobufCFieldDescriptor *field = &type->fields[index];
@@ -145,29 +149,41 @@ static bool encode_json_object(struct json_transcoder *encoder, const ProtobufCM
     return true;
 }
 
-bool transcode_from_json(const ProtobufCMessageDescriptor *type, struct bytes text, size_t *used_bytes,
-                         struct buffer *out, struct buffer *problem)
+static bool encode_json_root(struct json_transcoder *encoder, const ProtobufCMessageDescriptor *type, json_t *root,
+                             struct buffer *out)
 {
-    struct arena arena = {0};
-    struct json_transcoder encoder = {.problem = problem};
-    json_t *root = json_parse_request(text, used_bytes, &arena, problem);
-    if (root != NULL && !json_is_object(root) && problem != NULL)
-        buffer_append_string(problem, "expected a JSON object");
-    bool good = json_is_object(root) && encode_json_object(&encoder, type, root);
-    arena_free(&arena);
+    if (root != NULL && !json_is_object(root) && encoder->problem != NULL)
+        buffer_append_string(encoder->problem, "expected a JSON object");
+    bool good = json_is_object(root) && encode_json_object(encoder, type, root);
 
-    for (size_t i = 0, offset = 0; good && i <= encoder.header_count; i++) {
-        const struct submessage_header *submessage_header = i < encoder.header_count ? &encoder.headers[i] : NULL;
-        size_t end = submessage_header != NULL ? submessage_header->offset : encoder.content.size;
-        if (end > offset) buffer_append(out, encoder.content.data + offset, end - offset);
+    for (size_t i = 0, offset = 0; good && i <= encoder->header_count; i++) {
+        const struct submessage_header *submessage_header = i < encoder->header_count ? &encoder->headers[i] : NULL;
+        size_t end = submessage_header != NULL ? submessage_header->offset : encoder->content.size;
+        if (end > offset) buffer_append(out, encoder->content.data + offset, end - offset);
         if (submessage_header != NULL)
             protobuf_append_message_header(out, submessage_header->field_number, submessage_header->size);
         offset = end;
     }
-    buffer_free(&encoder.content);
-    buffer_free(&encoder.decoded);
-    mem_free(encoder.headers);
+    buffer_free(&encoder->content);
+    buffer_free(&encoder->decoded);
+    mem_free(encoder->headers);
     return good;
+}
+
+bool transcode_from_json(const ProtobufCMessageDescriptor *type, struct bytes text, size_t *used_bytes,
+                         struct buffer *out, struct buffer *problem)
+{
+    struct arena arena = {0};
+    json_t *root = json_parse_request(text, used_bytes, &arena, problem);
+    bool good = encode_json_root(&(struct json_transcoder){.problem = problem}, type, root, out);
+    arena_free(&arena);
+    return good;
+}
+
+bool transcode_from_json_strictly(const ProtobufCMessageDescriptor *type, json_t *root, struct buffer *out,
+                                  struct buffer *problem)
+{
+    return encode_json_root(&(struct json_transcoder){.is_strict = true, .problem = problem}, type, root, out);
 }
 
 /* ---- protobuf to JSON; the message is validated first, so writing can't fail ---- */

@@ -24,6 +24,7 @@
 #include <protobuf-c/protobuf-c.h>
 
 #include "base/bytes.h"
+#include "codec/json.h"
 
 /*
  * Appends the message as a JSON object. `message` may have at most PROTOBUF_DEPTH_MAX levels.
@@ -57,5 +58,9 @@ void transcode_parts_end(struct transcode_parts *parts, struct buffer *out);
  */
 bool transcode_from_json(const ProtobufCMessageDescriptor *type, struct bytes text, size_t *used_bytes,
                          struct buffer *out, struct buffer *problem);
+
+/* Like that, for a parsed text that a person has written. Rejects unknown names. `problem` must not be NULL. */
+bool transcode_from_json_strictly(const ProtobufCMessageDescriptor *type, json_t *root, struct buffer *out,
+                                  struct buffer *problem);
 
 #endif

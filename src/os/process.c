@@ -335,18 +335,20 @@ static size_t count_strings(char *const *list)
 
 static bool defines_variable(char *const *variables, const char *variable)
 {
-    size_t size = strcspn(variable, "=") + 1;
+    size_t size = strcspn(variable, "=");
     for (; *variables != NULL; variables++) {
-        if (strncmp(*variables, variable, size) == 0) return true;
+        if (strcspn(*variables, "=") == size && strncmp(*variables, variable, size) == 0) return true;
     }
     return false;
 }
 
 static char **environment_with(char *const *variables)
 {
-    size_t count = count_strings(variables);
-    char **all = mem_alloc((count + count_strings(environ) + 1) * sizeof *all);
-    memcpy(all, variables, count * sizeof *all);
+    size_t count = 0;
+    char **all = mem_alloc((count_strings(variables) + count_strings(environ) + 1) * sizeof *all);
+    for (char *const *variable = variables; *variable != NULL; variable++) {
+        if (strchr(*variable, '=') != NULL) all[count++] = *variable;
+    }
     for (char **inherited = environ; *inherited != NULL; inherited++) {
         if (!defines_variable(variables, *inherited)) all[count++] = *inherited;
     }

@@ -15,7 +15,7 @@ struct os_process;
 typedef void os_process_exited(void *user, int exit_code);
 
 /*
- * Runs `arguments`, searching PATH, with this process's environment plus `variables` ("NAME=VALUE"). Both lists are
+ * Runs `arguments`, searching PATH, with this process's environment plus `variables` ("NAME=VALUE", or "NAME" to unset one). Both lists are
  * NULL-terminated. `stop_at` and `kill_at` are the initial deadlines (os_process_set_deadlines), or TIME_NS_NEVER.
  * Errors: ERR_NO_FILE if the executable doesn't exist, ERR_NO_PERMISSION if it can't be executed, otherwise ERR_IO.
  */

@@ -11,7 +11,8 @@
 #include "backup/timestamp.h"
 #include "base/check.h"
 #include "cli/etcd/etcd_config_file.h"
-#include "cli/keys/txn.h"
+#include "cli/keys/txn_json.h"
+#include "cli/keys/txn_text.h"
 #include "cli/users/provision_file.h"
 #include "client/endpoints.h"
 #include "node/config.h"
@@ -100,7 +101,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     read_etcd_file(text, &problems);
 
     struct arena arena = {0};
-    check_problems(txn_text_read(text, &arena, &problems) != NULL, &problems);
+    check_problems(txn_text_read(text, text.size % 2 == 0, &arena, &problems) != NULL, &problems);
+    buffer_clear(&problems);
+    check_problems(txn_json_read(text, &arena, &problems) != NULL, &problems);
     struct provision_file declared;
     bool is_valid = provision_file_parse(text, &arena, &declared, &problems);
     check_problems(is_valid, &problems);

@@ -34,9 +34,6 @@ static void check_deletion(struct call_run *run)
     } else if (!all && run->arguments[0][0] == '\0') {
         call_reject(run, CTL_BAD_ARGUMENTS,
                     "KEY is empty; is a shell variable unset? To delete all keys, give --all instead of KEY");
-    } else if (range->end != NULL && range->end[0] == '\0') {
-        call_reject(run, CTL_BAD_ARGUMENTS,
-                    "--range is empty; is a shell variable unset? To delete all keys from KEY on, use --from-key");
     }
 }
 
@@ -62,6 +59,7 @@ static void print_del(const struct call_run *run, bool one, const Etcdserverpb__
 static int run_del(struct call_run *run)
 {
     Etcdserverpb__DeleteRangeRequest *request = NULL;
+    del_options.range.as_etcdctl = run->as_etcdctl;
     check_deletion(run);
     if (all) {
         del_options.range.from_key = true;

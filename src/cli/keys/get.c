@@ -196,6 +196,7 @@ static int run_get(struct call_run *run)
 {
     bool level = separator != NULL && separator[0] != '\0';
     Etcdserverpb__RangeRequest *request = NULL;
+    get_options.range.as_etcdctl = run->as_etcdctl;
     range_check_ctl_key(run, &get_options.range);
     if (level) get_options.range.prefix = get_options.keys_only = true;
     if (run->problem.size == 0) {

@@ -35,14 +35,18 @@ bool range_read(const struct range_options *options, const char *const *keys, si
         return buffer_fail(problem, "--prefix, --from-key and the end of a range are mutually exclusive");
     }
     const char *last = second != NULL ? second : options->end;
-    bool open = options->from_key || (last != NULL && last[0] == '\0');
-    if (key->len == 0 && !options->prefix && !open) {
+    if (last != NULL && last[0] == '\0' && !options->as_etcdctl) {
+        return buffer_fail(
+            problem,
+            "the end of the range is empty; is a shell variable unset? For all keys from KEY on, use --from-key");
+    }
+    if (key->len == 0 && !options->prefix && !options->from_key) {
         return buffer_fail(problem, "the key is empty; for all keys, add --prefix");
     }
     struct buffer text = {0};
     if (options->prefix) {
         range_append_prefix_end(proto_bytes(*key), &text);
-    } else if (open) {
+    } else if (options->from_key) {
         buffer_append_byte(&text, 0);
     } else if (last != NULL) {
         buffer_append_string(&text, last);
@@ -150,7 +154,7 @@ void watch_request(const struct watch_flag_values *options, const char *const *k
     const char *variables[] = {getenv("ETCDCTL_WATCH_KEY"), getenv("ETCDCTL_WATCH_RANGE_END")};
     if (key_count == 0 && variables[0] != NULL) {
         keys = variables;
-        key_count = variables[1] != NULL ? 2 : 1;
+        key_count = variables[1] != NULL && variables[1][0] != '\0' ? 2 : 1;
     }
     if (key_count == 0) {
         buffer_append_string(problem, "no key to watch; specify KEY, or set ETCDCTL_WATCH_KEY");

@@ -15,6 +15,7 @@
 struct range_options {
     bool prefix, from_key;
     const char *end;
+    bool as_etcdctl; /* an empty END is then no END; otherwise it is an error */
 };
 
 #define PREFIX_ROWS(options)                                                                                           \

@@ -34,8 +34,10 @@ static bool read_put_value(struct call_run *run, struct buffer *content, struct 
         return false;
     }
     *value = content->size > 0 ? buffer_bytes(content) : bytes_of("", 0);
-    if (run->as_etcdctl && value->size == 0)
-        call_reject(run, CTL_BAD_ARGUMENTS, "the value is missing; pass it as an argument or on stdin");
+    if (value->size == 0 && file == NULL) {
+        call_reject(run, CTL_BAD_ARGUMENTS,
+                    "the value is missing; pass it as an argument or on stdin. For an empty value, pass \"\"");
+    }
     return true;
 }
 

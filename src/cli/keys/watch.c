@@ -13,7 +13,7 @@
 #include "cli/cli.h"
 #include "cli/keys/key_requests.h"
 #include "cli/keys/subprocess.h"
-#include "cli/keys/txn.h"
+#include "cli/keys/txn_text.h"
 #include "cli/keys/watch.h"
 #include "client/response_text.h"
 #include "codec/json.h"
@@ -44,10 +44,8 @@ bool watch_position_is_continued(const struct watch_position *position, const Et
 
 /* ==== a resumable watch ==== */
 
-/* The size limit of a value that is passed to the child command in an environment variable. Linux limits a variable to
-   128 KiB, including its name. */
-#define VARIABLE_BYTES_MAX (60u * 1024)
-#define QUOTED_BYTES_MAX (2 * VARIABLE_BYTES_MAX)
+/* Linux limits an environment variable to 128 KiB, including its name. */
+#define VARIABLE_BYTES_MAX (127u * 1024)
 
 static const char *event_type_name(const Mvccpb__Event *event)
 {
@@ -56,20 +54,32 @@ static const char *event_type_name(const Mvccpb__Event *event)
 
 /* ---- a command for each event ---- */
 
+/* Returns NAME=VALUE, which the caller frees. If no variable can hold the value, returns only NAME, which unsets it. */
 static char *format_variable(const char *name, struct bytes value)
 {
-    return mem_format("%s=%.*s", name, (int)value.size, value.size > 0 ? (const char *)value.data : "");
+    if (value.size == 0) return mem_format("%s=", name);
+    if (value.size > VARIABLE_BYTES_MAX || memchr(value.data, 0, value.size) != NULL) return mem_copy_string(name);
+    return mem_format("%s=%.*s", name, (int)value.size, (const char *)value.data);
 }
 
-/* Returns NAME="VALUE" with a quoted value, as etcdctl sets it. The caller frees the result. */
+/* Like that, with the value in quotes, as etcdctl sets it. */
 static char *format_quoted_variable(const char *name, struct bytes value)
 {
     struct buffer quoted = {0};
     response_text_quote(value, &quoted);
-    char *variable =
-        format_variable(name, quoted.size <= QUOTED_BYTES_MAX ? buffer_bytes(&quoted) : bytes_of("\"\"", 2));
+    char *variable = format_variable(name, buffer_bytes(&quoted));
     buffer_free(&quoted);
     return variable;
+}
+
+/* Returns false after printing an error if the variable couldn't be set. */
+static bool check_variable(const char *variable, const Mvccpb__Event *event)
+{
+    return strchr(variable, '=') != NULL ||
+           cli_error("the command didn't run for revision %" PRId64
+                     ", because %s would have a zero byte or exceed %u KiB. "
+                     "To get such changes, read the output of `coracle watch --json` instead of giving a command",
+                     event->kv->mod_revision, variable, VARIABLE_BYTES_MAX / 1024);
 }
 
 /* Runs the child command for one event. Returns its exit code, or CLI_FAILED if it can't be started. */
@@ -79,21 +89,23 @@ static int watch_run_child(struct resumable_watch *watch, const Mvccpb__Event *e
     struct bytes key = proto_bytes(event->kv->key), value = proto_bytes(event->kv->value);
     char revision[24];
     snprintf(revision, sizeof revision, "%" PRId64, event->kv->mod_revision);
-    bool has_value = value.size <= VARIABLE_BYTES_MAX;
+    enum { KEY, VALUE, ETCD_KEY, ETCD_VALUE };
     char *variables[] = {
+        [KEY] = format_variable("CORACLE_WATCH_KEY", key),
+        [VALUE] = format_variable("CORACLE_WATCH_VALUE", value),
+        [ETCD_KEY] = format_quoted_variable("ETCD_WATCH_KEY", key),
+        [ETCD_VALUE] = format_quoted_variable("ETCD_WATCH_VALUE", value),
         format_variable("CORACLE_WATCH_TYPE", bytes_of_string(event_type_name(event))),
         format_variable("CORACLE_WATCH_REVISION", bytes_of_string(revision)),
         format_variable("ETCD_WATCH_REVISION", bytes_of_string(revision)),
         format_quoted_variable("ETCD_WATCH_EVENT_TYPE", bytes_of_string(event_type_name(event))),
-        format_variable("CORACLE_WATCH_KEY", key),
-        format_quoted_variable("ETCD_WATCH_KEY", key),
-        has_value ? format_variable("CORACLE_WATCH_VALUE", value) : NULL,
-        has_value ? format_quoted_variable("ETCD_WATCH_VALUE", value) : NULL,
         NULL,
     };
+    bool has_event = check_variable(variables[watch->as_etcdctl ? ETCD_KEY : KEY], event) &&
+                     check_variable(variables[watch->as_etcdctl ? ETCD_VALUE : VALUE], event);
     struct subprocess child;
     int exit_code = CLI_FAILED;
-    if (subprocess_start(&child, session, watch->command, variables, TIME_NS_NEVER, TIME_NS_NEVER)) {
+    if (has_event && subprocess_start(&child, session, watch->command, variables, TIME_NS_NEVER, TIME_NS_NEVER)) {
         while (!child.exited) {
             subprocess_forward_signal(&child);
             session_wait(session, TIME_NS_NEVER);
@@ -269,6 +281,7 @@ static void interactive_add_watch(struct interactive_watches *watches, int count
     struct resumable_watch *watch = &watches->items[watches->count];
     *watch = *watches->like;
     watch->command = child;
+    options.range.as_etcdctl = watch->as_etcdctl;
     watch_request(&options, keys, key_count, &watches->run->arena, &watch->create, problem);
     if (problem->size == 0) watch_open_stream(&watches->items[watches->count++]);
 }
@@ -379,9 +392,11 @@ static int print_events(void *user, const Etcdserverpb__WatchResponse *response)
 static int run_watch(struct call_run *run)
 {
     struct resumable_watch watch = {.create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT,
+                                    .as_etcdctl = run->as_etcdctl,
                                     .print = run->child == NULL || run->as_etcdctl ? print_events : NULL,
                                     .user = run,
                                     .command = run->child};
+    options.range.as_etcdctl = run->as_etcdctl;
     if (!interactive)
         watch_request(&options, run->arguments, run->argument_count, &run->arena, &watch.create, &run->problem);
     if (!call_connect(run, !run->as_etcdctl)) return run->exit_code;
@@ -413,8 +428,8 @@ const struct call watch_calls[] = {
          "were compacted, or the cluster was restored, the command fails with a message.\n\n"
          "With a COMMAND, runs COMMAND for each change instead of printing the change. Only one COMMAND runs\n"
          "at a time, and the watch stops if COMMAND fails. COMMAND gets the environment variables\n"
-         "CORACLE_WATCH_TYPE, CORACLE_WATCH_KEY, CORACLE_WATCH_VALUE and CORACLE_WATCH_REVISION. If a value\n"
-         "exceeds 60 KiB, CORACLE_WATCH_VALUE isn't set.\n",
+         "CORACLE_WATCH_TYPE, CORACLE_WATCH_KEY, CORACLE_WATCH_VALUE and CORACLE_WATCH_REVISION. A variable\n"
+         "can't hold a zero byte or more than 127 KiB, so the watch fails at such a key or value.\n",
      .examples = "  coracle watch config/ --prefix\n"
                  "  coracle watch config/app -- systemctl reload app\n"
                  "  coracle watch jobs/ --prefix --rev=1200 --json\n",

@@ -29,7 +29,8 @@ struct resumable_watch {
     /* Handles a response, usually by printing it. Returns CLI_OK to continue, or the exit code. May be NULL. */
     int (*print)(void *user, const Etcdserverpb__WatchResponse *response);
     void *user;
-    char **command; /* argv to run for each event, after `print`; or NULL */
+    char **command;  /* argv to run for each event, after `print`; or NULL */
+    bool as_etcdctl; /* the command needs etcdctl's variables, and not Coracle's */
 
     /* Internal state; the caller zeroes it. */
     struct session_stream *stream;

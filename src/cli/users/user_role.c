@@ -115,6 +115,7 @@ static void fill_grant_permission(struct call_run *run, void *message)
     request->perm = arena_alloc(&run->arena, sizeof *request->perm);
     authpb__permission__init(request->perm);
     request->perm->permtype = (Authpb__Permission__Type)type;
+    range.as_etcdctl = run->as_etcdctl;
     range_read(&range, run->arguments + 2, run->argument_count - 2, &run->arena, &request->perm->key,
                &request->perm->range_end, &run->problem);
 }
@@ -122,6 +123,7 @@ static void fill_grant_permission(struct call_run *run, void *message)
 static void fill_revoke_permission(struct call_run *run, void *message)
 {
     Etcdserverpb__AuthRoleRevokePermissionRequest *request = message;
+    range.as_etcdctl = run->as_etcdctl;
     range_read(&range, run->arguments + 1, run->argument_count - 1, &run->arena, &request->key, &request->range_end,
                &run->problem);
 }
@@ -273,8 +275,8 @@ static bool read_new_password(struct call_run *run, const char *after_name, stru
         return cli_error("--new-user-password and --new-user-password-file are mutually exclusive");
     }
     if (password != NULL) return new_password_from_argument("--new-user-password", password, out);
-    if (password_file != NULL) return password_read(password_file, out);
-    return interactive ? password_prompt(user, true, PASSWORD_INSTEAD, out) : password_read("-", out);
+    if (password_file != NULL) return password_read_new(password_file, out);
+    return interactive ? password_prompt(user, true, PASSWORD_INSTEAD, out) : password_read_new("-", out);
 }
 
 /* ---- add, passwd ---- */

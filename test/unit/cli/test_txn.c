@@ -4,14 +4,14 @@
 
 #include "../unit.h"
 #include "base/types.h"
-#include "cli/keys/txn.h"
+#include "cli/keys/txn_text.h"
 #include "codec/transcode.h"
 
 static void check(const char *text, const char *json, const char *expected_problem)
 {
     struct arena arena = {0};
     struct buffer problem = {0}, packed = {0}, out = {0};
-    Etcdserverpb__TxnRequest *request = txn_text_read(bytes_of_string(text), &arena, &problem);
+    Etcdserverpb__TxnRequest *request = txn_text_read(bytes_of_string(text), false, &arena, &problem);
     buffer_append_byte(&problem, '\0');
     assert_string_equal((char *)problem.data, expected_problem);
     assert_int_equal(request != NULL, json != NULL);
@@ -71,6 +71,18 @@ TEST(quotes_and_escapes)
           "{\"success\":[{\"request_put\":{\"key\":\"aw==\",\"value\":\"Qf/DpPCfmIAH\"}}]}", "");
 }
 
+TEST(an_escape_may_stand_for_any_byte)
+{
+    check("val(\"\\x00\") = \"\\001\\x00\"\n\nput \"\\x00\\x01\" \"\\u0000\\x02\"\ndel \"a\\x00\" --prefix\nget "
+          "\"a\\x01\" --prefix\nget \"\\x01\" --from-key",
+          "{\"compare\":[{\"target\":\"VALUE\",\"key\":\"AA==\",\"value\":\"AQA=\"}],"
+          "\"success\":[{\"request_put\":{\"key\":\"AAE=\",\"value\":\"AAI=\"}},"
+          "{\"request_delete_range\":{\"key\":\"YQA=\",\"range_end\":\"YQE=\"}},"
+          "{\"request_range\":{\"key\":\"YQE=\",\"range_end\":\"YQI=\"}},"
+          "{\"request_range\":{\"key\":\"AQ==\",\"range_end\":\"AA==\"}}]}",
+          "");
+}
+
 TEST(mistakes_are_named_with_their_line)
 {
     static const char *const cases[][2] = {
@@ -81,10 +93,9 @@ TEST(mistakes_are_named_with_their_line)
         {"mod(k) = x", "line 1: \"x\" isn't a valid number (mod(k) = x)"},
         {"lease(k) = x", "line 1: \"x\" isn't a valid lease (lease(k) = x)"},
         {"mod(\"k) = 3", "line 1: unterminated quote (\") (mod(\"k) = 3)"},
-        {"\nput k \"\\x00\"",
-         "line 2: invalid escape sequence, or an escaped NUL byte; write \\\\ for a backslash (put k \"\\x00\")"},
-        {"\nput k \"\\ud800\"",
-         "line 2: invalid escape sequence, or an escaped NUL byte; write \\\\ for a backslash (put k \"\\ud800\")"},
+        {"mod(k) = 99999999999999999999",
+         "line 1: \"99999999999999999999\" isn't a valid number (mod(k) = 99999999999999999999)"},
+        {"\nput k \"\\ud800\"", "line 2: invalid escape sequence; write \\\\ for a backslash (put k \"\\ud800\")"},
         {"\nlook k", "line 2: unknown operation \"look\"; use put, get or del (look k)"},
         {"\nput k v --leese=1", "line 2: --leese: unknown flag; did you mean --lease? (put k v --leese=1)"},
         {"\nget k --help", "line 2: --help can't be used in a transaction (get k --help)"},

@@ -1,0 +1,132 @@
+#include "cli/keys/txn_json.h"
+
+#include <inttypes.h>
+
+#include "base/types.h"
+#include "client/client.h"
+#include "codec/transcode.h"
+
+/* ---- REST's format; it is rewritten in the gateway's ---- */
+
+static const struct {
+    const char *name, *gateway_name;
+} rest_lists[] = {{"if", "compare"}, {"then", "success"}, {"else", "failure"}};
+
+static bool has_field(const json_t *item, const char *name)
+{
+    return json_object_get(item, name) != NULL;
+}
+
+/* Appends the key or the value of an item, which has it either as text or in base64. */
+static bool append_rest_bytes(const json_t *item, const char *name, const char *base64_name, struct buffer *out,
+                              struct buffer *problem)
+{
+    struct bytes text = json_bytes(json_object_get(item, name)),
+                 base64 = json_bytes(json_object_get(item, base64_name));
+    if ((text.data != NULL) == (base64.data != NULL))
+        return buffer_fail(problem, "it needs either \"%s\" or \"%s\", as a string", name, base64_name);
+
+    if (text.data != NULL) {
+        json_append_base64(out, text);
+    } else {
+        json_append_value(out, json_object_get(item, base64_name), "");
+    }
+    return true;
+}
+
+static bool append_rest_value(const json_t *item, struct buffer *out, struct buffer *problem)
+{
+    buffer_append_string(out, ",\"value\":");
+    return append_rest_bytes(item, "v", "v_base64", out, problem);
+}
+
+/* These two leave the object open. */
+static bool append_rest_condition(const json_t *item, struct buffer *out, struct buffer *problem)
+{
+    const json_t *revision = json_object_get(item, "revision");
+    buffer_append_string(out, "{\"key\":");
+    if (!append_rest_bytes(item, "k", "k_base64", out, problem)) return false;
+    if (json_object_size(item) != 2 || (revision == NULL && !has_field(item, "v") && !has_field(item, "v_base64")))
+        return buffer_fail(problem, "a condition has a key, either a \"revision\" or a value, and no other field");
+    if (revision == NULL) {
+        buffer_append_string(out, ",\"target\":\"VALUE\"");
+        return append_rest_value(item, out, problem);
+    }
+
+    if (!json_is_integer(revision) || json_integer_value(revision) < 0)
+        return buffer_fail(problem, "\"revision\" must be a whole number, 0 or more");
+    buffer_append_format(out, ",\"target\":\"MOD\",\"mod_revision\":%" PRId64, (int64_t)json_integer_value(revision));
+    return true;
+}
+
+static bool append_rest_operation(const json_t *item, struct buffer *out, struct buffer *problem)
+{
+    static const char *const names[] = {"put", "delete", "get"}, *const requests[] = {"put", "delete_range", "range"};
+    size_t kind = text_find(json_get_text(item, "op"), names, ARRAY_COUNT(names));
+    if (kind == ARRAY_COUNT(names)) return buffer_fail(problem, "\"op\" must be \"put\", \"delete\" or \"get\"");
+
+    bool puts = kind == 0;
+    buffer_append_format(out, "{\"request_%s\":{\"key\":", requests[kind]);
+    if (!append_rest_bytes(item, "k", "k_base64", out, problem) || (puts && !append_rest_value(item, out, problem)))
+        return false;
+    buffer_append_byte(out, '}');
+    return json_object_size(item) == (puts ? 3u : 2u) ||
+           buffer_fail(problem, "an operation has \"op\", a key, a value if it is a put, and no other field");
+}
+
+static bool append_rest_list(const json_t *list, size_t number, struct buffer *out, struct buffer *problem)
+{
+    const char *name = rest_lists[number].name;
+    if (!json_is_array(list)) return buffer_fail(problem, "\"%s\" must be a list of objects", name);
+
+    buffer_append_format(out, "%s\"%s\":[", out->size > 1 ? "," : "", rest_lists[number].gateway_name);
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        if (i > 0) buffer_append_byte(out, ',');
+        if (!(number == 0 ? append_rest_condition : append_rest_operation)(json_array_get(list, i), out, problem))
+            return buffer_fail(problem, " (item %zu of \"%s\")", i + 1, name);
+        buffer_append_byte(out, '}');
+    }
+    buffer_append_byte(out, ']');
+    return true;
+}
+
+static json_t *rewrite_rest_txn(json_t *root, struct arena *arena, struct buffer *problem)
+{
+    struct buffer text = {0};
+    bool good = true;
+    const char *name;
+    json_t *list;
+    buffer_append_byte(&text, '{');
+    json_object_foreach (root, name, list) {
+        size_t number = 0;
+        while (number < ARRAY_COUNT(rest_lists) && strcmp(name, rest_lists[number].name) != 0) number++;
+        good = number < ARRAY_COUNT(rest_lists)
+                   ? append_rest_list(list, number, &text, problem)
+                   : buffer_fail(problem, "\"%.100s\" can't be used beside \"if\", \"then\" and \"else\"", name);
+        if (!good) break;
+    }
+    buffer_append_byte(&text, '}');
+
+    json_t *rewritten = good ? json_parse(buffer_bytes(&text), arena, problem) : NULL;
+    buffer_free(&text);
+    return rewritten;
+}
+
+/* ---- both formats ---- */
+
+Etcdserverpb__TxnRequest *txn_json_read(struct bytes text, struct arena *arena, struct buffer *problem)
+{
+    static const ProtobufCMessageDescriptor *const type = &etcdserverpb__txn_request__descriptor;
+    json_t *root = json_parse_request(text, NULL, arena, problem);
+    if (has_field(root, "if") || has_field(root, "then") || has_field(root, "else"))
+        root = rewrite_rest_txn(root, arena, problem);
+
+    struct buffer packed = {0};
+    ProtobufCMessage *request = NULL;
+    if (root != NULL && transcode_from_json_strictly(type, root, &packed, problem)) {
+        request = client_unpack(type, buffer_bytes(&packed), arena);
+        if (request == NULL) buffer_append_string(problem, "the transaction is nested too deeply");
+    }
+    buffer_free(&packed);
+    return (Etcdserverpb__TxnRequest *)request;
+}

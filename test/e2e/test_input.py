@@ -1,0 +1,188 @@
+#!/usr/bin/env python3
+"""Tests that commands read transactions, text files and names as they are meant, or reject them with the reason."""
+
+import base64
+import json
+import os
+import pathlib
+import re
+import subprocess
+
+from support import archiver
+from support import cluster as e2e
+
+
+class InputCase(e2e.TestCase):
+    def setUp(self):
+        super().setUp()
+        self.node = self.cluster(1, {"bcrypt-cost": 4}).start().wait_for_leader()
+        self.files = self.directory()
+        self.environment = {"CORACLE_ENDPOINTS": self.node.endpoint(), "ETCDCTL_ENDPOINTS": self.node.endpoint()}
+
+    def coracle(self, *arguments, code=0, stdin=None, **variables):
+        """Returns stdout, or stderr if the command is expected to fail."""
+        done = e2e.coracle(*arguments, environment=self.environment | variables, stdin=stdin, cwd=self.files)
+        self.assertEqual(done.returncode, code, done)
+        return done.stderr if code else done.stdout
+
+    def put(self, key, value):
+        body = {"key": base64.b64encode(key).decode(), "value": base64.b64encode(value).decode()}
+        return int(archiver.call(self.node, "kv/put", body)["header"]["revision"])
+
+    def stored(self):
+        items = archiver.call(self.node, "kv/range", {"key": "AA==", "range_end": "AA=="}).get("kvs", [])
+        return {base64.b64decode(item["key"]): base64.b64decode(item.get("value", "")) for item in items}
+
+    def write(self, content):
+        (self.files / "file").write_bytes(content)
+        return self.files / "file"
+
+
+def as_editors_save(text):
+    return [mark + text.replace("\n", end).encode() for mark in (b"", b"\xef\xbb\xbf") for end in ("\n", "\r\n")]
+
+
+class TransactionTest(InputCase):
+    def test_rests_format_does_the_same_as_at_the_node(self):
+        writes = [{"op": "put", "k": "é\0", "v_base64": "AP8="}, {"op": "delete", "k_base64": "Yg=="}]
+        for condition, succeeds in ({"v": "1"}, True), ({"v": ""}, False), ({"revision": 0}, False), ({"revision": None}, True):
+            results = []
+            for runs_command in False, True:
+                self.coracle("del", "--all")
+                self.put(b"b", b"2")
+                revision = self.put(b"a", b"1")
+                condition_now = {name: revision if value is None else value for name, value in condition.items()}
+                body = {"else": [{"op": "put", "k": "c", "v": ""}, {"op": "get", "k": "a"}], "if": [{"k": "a", **condition_now}], "then": writes}
+                if runs_command:
+                    self.assertEqual(self.coracle("txn", stdin=json.dumps(body)).split()[0], "SUCCESS" if succeeds else "FAILURE")
+                else:
+                    self.assertEqual(self.node.request("POST", "/v1/txn", body).json()["succeeded"], succeeds)
+                results.append(self.stored())
+            self.assertEqual(*results)
+
+    def test_nothing_is_ignored(self):
+        put, rest_put = {"request_put": {"key": "YQ=="}}, {"op": "put", "k": "a", "v": ""}
+        for body, reason in (
+            ({"compares": [{"key": "YQ==", "version": 1}], "success": [put]}, 'no field "compares"'),
+            ({"compare": [{"key": "YQ==", "target": "mod"}], "success": [put]}, "target has an unknown value"),
+            ({"success": [{"request_put": {"key": "YQ==", "val": "YQ=="}}]}, 'no field "val"'),
+            ({"compare": [], "then": [rest_put]}, '"compare" can.t be used beside'),
+            ({"if": [{"k": "a", "revison": 1}], "then": [rest_put]}, 'a condition has.*item 1 of "if"'),
+            ({"if": [{"k": "a", "revision": 1, "v": ""}], "then": [rest_put]}, "a condition has"),
+            ({"then": [rest_put, rest_put | {"ttl": 5}]}, 'no other field .item 2 of "then"'),
+            ({"then": [{"op": "put", "k": "a"}]}, 'either "v" or "v_base64"'),
+            ({"then": rest_put}, "must be a list"),
+            ({}, "neither a condition nor an operation"),
+        ):
+            self.assertRegex(self.coracle("txn", stdin=json.dumps(body), code=2), reason)
+        for text in "", "\n\n\n", "# put a 1\n":
+            self.assertIn("neither a condition", self.coracle("txn", stdin=text, code=2))
+        self.assertIn("zero byte", self.coracle("etcdctl", "txn", stdin="\nput a\0b 1\n\n\n", code=3))
+        self.assertEqual(self.stored(), {})
+
+    def test_a_flag_in_quotes_is_part_of_the_key(self):
+        for key in b"a --range b", b"a         b", b"x", b"y":
+            self.put(key, b"")
+        self.coracle("etcdctl", "txn", stdin='\ndel "a --range b"\ndel --range x ""\n\n\n')
+        self.assertEqual(self.stored().keys(), {b"a         b", b"y"})
+
+    def test_too_much_input_is_rejected_with_the_limit(self):
+        text = "\n" + "get a\n" * 100_001 + "\n\n"
+        self.assertIn("more than 100000 conditions", self.coracle("txn", stdin=text, code=2))
+        self.assertIn("more than 100000 conditions", self.coracle("etcdctl", "txn", "-i", stdin=text, code=3))
+        with open("/dev/zero") as endless:
+            done = subprocess.run([e2e.BINARY, "etcdctl", "txn", f"--endpoints={self.node.endpoint()}"], stdin=endless, capture_output=True, text=True)
+        self.assertIn("larger than 67108864 bytes", done.stderr)
+
+        os.truncate(self.write(b""), 20 << 30)
+        for kind in "state", "log":
+            self.assertIn("is larger than", self.coracle("debug", kind, "file", code=1))
+
+
+class TextFileTest(InputCase):
+    def test_a_mark_and_line_ends_make_no_difference(self):
+        for text in "\nput a 1\n", '{"then": [\n{"op": "put", "k": "a", "v": "1"}]}\n':
+            for content in as_editors_save(text):
+                self.put(b"a", b"0")
+                self.coracle("txn", self.write(content))
+                self.assertEqual(self.stored(), {b"a": b"1"})
+        for content in as_editors_save('{\n"quotas": []}\n'):
+            self.coracle("provision", self.write(content))
+
+        self.coracle("user", "add", "root:secret")
+        self.coracle("user", "grant-role", "root", "root")
+        self.coracle("auth", "enable")
+        for content in as_editors_save("secret\n"):
+            self.coracle("user", "passwd", "root", "--new-user-password-file=file", "--user=root", f"--password-file={self.write(content)}")
+            self.coracle("user", "list", "--user=root:secret")
+
+    def test_an_archives_key_may_have_a_mark(self):
+        key = self.write(b"7a" * 32)
+        archiver.Archiver(self, self.files / "archive", self.node.endpoint(), f"--key-file={key}").wait_for_base_backups(1).stop()
+        for content in as_editors_save("7a" * 32 + "\n"):
+            self.coracle("archive", "check", "archive", f"--key-file={self.write(content)}")
+
+    def test_a_value_stays_byte_for_byte(self):
+        for content in *as_editors_save("text \n"), b"":
+            self.coracle("put", "a", f"--file={self.write(content)}")
+            self.assertEqual(self.stored(), {b"a": content})
+
+    def test_an_ambiguous_password_is_not_stored(self):
+        for content, reason in (b"secret \n", "ends with a space"), (b"secret\t\r\n", "or a tab"), ("secret\n".encode("utf-16"), "UTF-16"):
+            self.assertIn(reason, self.coracle("user", "add", "ann", f"--new-user-password-file={self.write(content)}", code=2))
+        self.assertEqual(self.coracle("user", "list"), "")
+
+    def test_settings_that_cannot_be_parsed_get_one_message(self):
+        for content, reason in ('{"node_id": "a"}'.encode("utf-16"), "UTF-16"), (b'{"node_id": "a",}', "not valid JSON"):
+            (line,) = self.coracle("serve", f"--config-file={self.write(content)}", "--check", code=2).splitlines()
+            self.assertIn(reason, line)
+
+
+class CommandTest(InputCase):
+    SAVE = "--", "sh", "-c", 'printf %s "${CORACLE_WATCH_VALUE-unset}" >value; printf %s "${ETCD_WATCH_VALUE-unset}" >quoted; exit 7'
+
+    def watch(self, key, value, *program, code):
+        for name in "value", "quoted":
+            (self.files / name).write_text("not run")
+        inherited = {"CORACLE_WATCH_VALUE": "inherited", "ETCD_WATCH_VALUE": "inherited"}
+        said = self.coracle(*program, "watch", "k", "--prefix", f"--rev={self.put(key, value)}", *self.SAVE, code=code, **inherited)
+        return said, (self.files / "value").read_bytes(), (self.files / "quoted").read_text()
+
+    def test_a_watchs_command_gets_the_real_value_or_does_not_run(self):
+        self.assertEqual(self.watch(b"k", b"\xff" * 100_000, code=7)[1:], (b"\xff" * 100_000, "unset"))
+        self.assertEqual(self.watch(b"k", b"a\0b", "etcdctl", code=7)[1:], (b"unset", '"a\\x00b"'))
+        for key, value, name in (b"k\0more", b"", "KEY"), (b"k", b"a\0b", "VALUE"), (b"k", b"x" * 140_000, "VALUE"):
+            said, *saved = self.watch(key, value, code=1)
+            self.assertEqual(saved, [b"not run", "not run"])
+            self.assertIn(f"CORACLE_WATCH_{name} would have a zero byte or exceed 127 KiB", said)
+
+    def paste(self, command):
+        path = f"{pathlib.Path(e2e.BINARY).parent}:{os.environ['PATH']}"
+        return subprocess.run(["sh", "-c", command], env=e2e.clean_environment() | self.environment | {"PATH": path}, cwd=self.files, capture_output=True)
+
+    def test_the_way_back_from_an_undo_works_for_any_prefix(self):
+        for prefix in "a\rb/", "a\n", "it's \\ $HOME/", "-x/", "\x1b[0m\x85é", "\udcff/":
+            with self.subTest(prefix):
+                key = os.fsencode(prefix) + b"key"
+                revision = self.put(key, b"old")
+                self.put(key, b"new")
+                command = [e2e.BINARY, "undo", f"--rev={revision}", "--yes", f"--endpoints={self.node.endpoint()}", "--", prefix]
+                way_back = subprocess.run(command, capture_output=True, check=True).stdout.rpartition(b"To revert this undo: ")[2].decode()
+                self.assertTrue(way_back.replace("\n", "").isprintable(), way_back)
+                self.assertEqual(self.paste(way_back.replace("undo", "undo --yes", 1)).returncode, 0)
+                self.assertEqual(self.stored()[key], b"new")
+
+    def test_a_suggested_command_works_for_any_name(self):
+        for role in "-ops", "two words":
+            self.coracle("role", "add", "--", role)
+            self.coracle("role", "grant-permission", "--", role, "read", "granted")
+            said = self.coracle("role", "revoke-permission", "--", role, "key", code=3)
+            self.assertIn(b"granted", self.paste(re.search("`(coracle .*)`", said)[1]).stdout)
+
+        said = e2e.coracle("cert", "node", "one", "--cert-dir=my certs", cwd=self.files).stderr
+        self.assertEqual(self.paste(re.search("`(coracle .*)`", said)[1]).returncode, 0)
+        self.assertTrue(any((self.files / "my certs").iterdir()))
+
+
+if __name__ == "__main__":
+    e2e.main()

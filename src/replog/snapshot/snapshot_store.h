@@ -124,7 +124,7 @@ enum error snapshot_store_inspect(struct snapshot_store *store, struct replog *r
                                   struct snapshot_recovery **recovery, char text[static ERROR_TEXT_BYTES]);
 /* Makes the loaded snapshot durable and current. Deletes or quarantines the other snapshots, and no other file. The
    errors are those of the disk, described in `text`. */
-enum error snapshot_store_recover(const struct snapshot_recovery *recovery, const struct snapshot_verdict *verdict,
+enum error snapshot_store_recover(const struct snapshot_recovery *found, const struct snapshot_verdict *verdict,
                                   char text[static ERROR_TEXT_BYTES]);
 /* Accepts NULL. */
 void snapshot_recovery_free(struct snapshot_recovery *recovery);

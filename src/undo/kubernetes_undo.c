@@ -236,7 +236,7 @@ static void judge_and_advise(struct undo_plan *plan, struct session *session, co
     judge_result(table, plan->archived != NULL, verdict);
     for (size_t i = 0; i < verdict->count && i < UNDO_ADVISED_PROBLEMS_MAX; i++) {
         struct undo_problem *problem = &verdict->problems[i];
-        if (problem_weight_of(problem->type) == PROBLEM_REFUSAL || problem->type == PROBLEM_TOO_LATE)
+        if (problem_weight_of(problem->type) == PROBLEM_REJECTION || problem->type == PROBLEM_TOO_LATE)
             problem->better_revision = find_better_revision(plan, session, problem);
     }
 }

@@ -15,7 +15,7 @@ struct judge {
 enum problem_weight problem_weight_of(enum problem_type type)
 {
     if (type >= PROBLEM_STAYS_RELEASED) return PROBLEM_NOTE;
-    return type >= PROBLEM_VANISHED_VOLUME ? PROBLEM_SHORTFALL : PROBLEM_REFUSAL;
+    return type >= PROBLEM_VANISHED_VOLUME ? PROBLEM_SHORTFALL : PROBLEM_REJECTION;
 }
 
 static void add_problem(const struct judge *judge, struct undo_problem problem)
@@ -367,7 +367,7 @@ void judge_result(const struct object_table *table, bool is_archived, struct und
     for (size_t i = 0; i < table->count; i++) judge_object(&judge, &table->objects[i]);
     judge_addresses(&judge);
 
-    bool has_error = undo_verdict_has(verdict, PROBLEM_REFUSAL) || undo_verdict_has(verdict, PROBLEM_SHORTFALL);
+    bool has_error = undo_verdict_has(verdict, PROBLEM_REJECTION) || undo_verdict_has(verdict, PROBLEM_SHORTFALL);
     if (is_archived && !has_error && undo_plan_change_count(table->plan) == 0 && !shows_accident(&judge))
         add_pair(&judge, PROBLEM_NOTHING_LOST, NULL, NULL);
     merge_same_causes(verdict);

@@ -10,7 +10,7 @@
  * What belongs to a pod is no subject, because pods don't return; a StatefulSet's claim is the exception. An object that
  * can't be read lives if its key exists.
  *
- * A *refusal* says that the result wouldn't last, so nothing should be written. A *shortfall* says that the rest can
+ * A *rejection* says that the result wouldn't last, so nothing should be written. A *shortfall* says that the rest can
  * return, but that the undo isn't a success. A *note* is only for the plan.
  */
 #ifndef CORACLE_UNDO_RESULT_JUDGE_H
@@ -19,7 +19,7 @@
 #include "undo/object_table.h"
 
 enum problem_type {
-    /* Refusals. `other` is the object that is missing, marked or replaced; it is the subject itself for the first three. */
+    /* Rejections. `other` is the object that is missing, marked or replaced; it is the subject itself for the first three. */
     PROBLEM_MARKED,
     PROBLEM_WAS_BEING_DELETED, /* a chosen claim, which therefore doesn't return */
     PROBLEM_DELETED_AGAIN,     /* since the plan was made */
@@ -43,7 +43,7 @@ enum problem_type {
     PROBLEM_TYPE_COUNT
 };
 
-enum problem_weight { PROBLEM_REFUSAL, PROBLEM_SHORTFALL, PROBLEM_NOTE };
+enum problem_weight { PROBLEM_REJECTION, PROBLEM_SHORTFALL, PROBLEM_NOTE };
 enum problem_weight problem_weight_of(enum problem_type type);
 
 /* The pointers are into the table. */

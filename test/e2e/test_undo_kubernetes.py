@@ -371,14 +371,14 @@ class VolumeTest(VolumeCase):
                 self.undo("/registry/", code=1 if path == CLAIM else 0)
                 self.assertEqual(self.written(), {})
 
-    def test_a_volume_that_another_claim_has_bound_is_refused(self):
+    def test_a_volume_that_another_claim_has_bound_is_rejected(self):
         self.harm({CLAIM: None, VOLUME: volume(claim_uid="other", claim_name="neighbor"), "persistentvolumeclaims/shop/neighbor": claim("other")})
         self.undo("/registry/secrets/", "--only-deleted")
         for form in ["--namespace=shop"], [self.prefix + VOLUME, "--exact"]:
             self.assertIn("bound to another claim now, shop/neighbor", self.undo(*form, code=1).stderr)
         self.assertEqual(self.written(), {})
 
-    def test_a_claim_that_is_newer_than_the_source_is_refused_with_a_better_revision(self):
+    def test_a_claim_that_is_newer_than_the_source_is_rejected_with_a_better_revision(self):
         self.then = self.put({"namespaces/shop": stored("shop"), "secrets/shop/a": stored("a")})
         self.put({CLAIM: claim(), VOLUME: volume()})
         self.harmed = self.put({CLAIM: None, "secrets/shop/a": None})
@@ -387,7 +387,7 @@ class VolumeTest(VolumeCase):
         self.undo("--namespace=shop", target=[f"--rev={problem['better_revision']}"])
         self.assertEqual(list(self.written()), [CLAIM, "secrets/shop/a"])
 
-    def test_a_claim_whose_owner_does_not_return_is_refused(self):
+    def test_a_claim_whose_owner_does_not_return_is_rejected(self):
         owners = {"statefulsets/shop/db": ("StatefulSet", "apps/v1"), "acme.io/databases/shop/db": ("Database", "acme.io/v1")}
         for owner, (kind, api_version) in (owners | {"acme.io/tenants/db": ("Tenant", "acme.io/v1")}).items():
             owned = claim(metadata=owned_by(kind, "db", "owner-uid", api_version))
@@ -403,7 +403,7 @@ class VolumeTest(VolumeCase):
                     self.assertCountEqual(self.written(), [CLAIM, owner])
                     self.put({owner: None})
 
-    def test_a_revision_after_the_owners_deletion_is_refused_with_a_better_one(self):
+    def test_a_revision_after_the_owners_deletion_is_rejected_with_a_better_one(self):
         owner = "statefulsets/shop/db"
         self.put(self.BOUND | {owner: stored("owner-uid")})
         good = self.put({CLAIM: claim(metadata=owned_by("StatefulSet", "db", "owner-uid"))})
@@ -415,7 +415,7 @@ class VolumeTest(VolumeCase):
         self.assertIn("Because of --force", self.undo("--namespace=shop", "--force").stderr)
         self.assertEqual(list(self.written()), [CLAIM])
 
-    def test_a_service_whose_address_or_port_is_taken_is_refused(self):
+    def test_a_service_whose_address_or_port_is_taken_is_rejected(self):
         def service(uid, address, port):
             return stored(uid, spec=field(1, field(5, port)) + texts((3, address)))
 

@@ -168,7 +168,7 @@ static int undo_present_and_execute(struct undo_command *undo)
     }
     if (undo_plan_change_count(plan) == 0) plan->done = plan->count;
 
-    int exit_code = undo_obey_refusals(undo);
+    int exit_code = undo_obey_rejections(undo);
     if (exit_code == CLI_OK && (exit_code = undo_check_quotas(run, plan, undo_unchanged_text(undo))) != CLI_OK)
         return exit_code;
 
@@ -365,7 +365,7 @@ const struct call undo_calls[] = {
          "It then takes 20 s to check that you have paused the controllers. It doesn't bring back pods, missing\n"
          "Nodes or missing volumes. With --exact, it doesn't check the pause, and can bring back such an\n"
          "object, too.\n\n"
-         "With Kubernetes, the command refuses a result that won't last, such as a claim without its owner,\n"
+         "With Kubernetes, the command rejects a result that won't last, such as a claim without its owner,\n"
          "and says which revision or keys would help. Exit code 0 means that the objects are back, and will\n"
          "stay. A vanished volume gives 1.\n",
      .examples = "  coracle history app/ --prefix\n"

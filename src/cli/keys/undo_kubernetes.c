@@ -199,18 +199,18 @@ static void undo_print_problems(const struct undo_command *undo, enum problem_we
     buffer_free(&lines);
 }
 
-int undo_obey_refusals(const struct undo_command *undo)
+int undo_obey_rejections(const struct undo_command *undo)
 {
-    if (!undo_verdict_has(&undo->verdict, PROBLEM_REFUSAL)) return CLI_OK;
+    if (!undo_verdict_has(&undo->verdict, PROBLEM_REJECTION)) return CLI_OK;
 
     cli_flush();
     if (undo->flags->force) {
         fputs("Because of --force, the undo accepts this:\n", stderr);
-        undo_print_problems(undo, PROBLEM_REFUSAL);
+        undo_print_problems(undo, PROBLEM_REJECTION);
         return CLI_OK;
     }
     cli_fail(CLI_FAILED, "%s, because the result wouldn't last:", undo_unchanged_text(undo));
-    undo_print_problems(undo, PROBLEM_REFUSAL);
+    undo_print_problems(undo, PROBLEM_REJECTION);
     fputs("If these objects were deleted on purpose, add --force.\n", stderr);
     return CLI_FAILED;
 }
@@ -226,13 +226,13 @@ static bool has_lost_written_object(const struct undo_verdict *verdict)
 int undo_report_shortfalls(const struct undo_command *undo, bool has_run)
 {
     const struct undo_verdict *verdict = &undo->verdict;
-    bool has_new_refusal =
-        has_run && (undo->flags->force ? has_lost_written_object(verdict) : undo_verdict_has(verdict, PROBLEM_REFUSAL));
-    if (!has_new_refusal && !undo_verdict_has(verdict, PROBLEM_SHORTFALL)) return CLI_OK;
+    bool has_new_rejection = has_run && (undo->flags->force ? has_lost_written_object(verdict)
+                                                            : undo_verdict_has(verdict, PROBLEM_REJECTION));
+    if (!has_new_rejection && !undo_verdict_has(verdict, PROBLEM_SHORTFALL)) return CLI_OK;
 
     cli_flush();
     cli_fail(CLI_FAILED, "not everything is back:");
-    if (has_new_refusal) undo_print_problems(undo, PROBLEM_REFUSAL);
+    if (has_new_rejection) undo_print_problems(undo, PROBLEM_REJECTION);
     undo_print_problems(undo, PROBLEM_SHORTFALL);
     return CLI_FAILED;
 }

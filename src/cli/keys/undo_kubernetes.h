@@ -15,7 +15,7 @@ int undo_protect_volumes(struct undo_command *undo);
 int undo_plan_kubernetes(struct undo_command *undo);
 
 /* Fails if the result wouldn't last, unless the user has passed --force. */
-int undo_obey_refusals(const struct undo_command *undo);
+int undo_obey_rejections(const struct undo_command *undo);
 /* Fails unless the objects are back, and will stay. `has_run` says that the verdict is from after the writes. */
 int undo_report_shortfalls(const struct undo_command *undo, bool has_run);
 

@@ -194,6 +194,6 @@ void cluster_recheck(void)
 
 bool cluster_undo_succeeds(void)
 {
-    return !undo_verdict_has(&cluster.verdict, PROBLEM_REFUSAL) &&
+    return !undo_verdict_has(&cluster.verdict, PROBLEM_REJECTION) &&
            !undo_verdict_has(&cluster.verdict, PROBLEM_SHORTFALL);
 }

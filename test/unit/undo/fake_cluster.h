@@ -86,7 +86,7 @@ void cluster_recheck(void);
 
 /* Returns the last plan's step for a key, or NULL. */
 const struct undo_step *cluster_step(const char *path);
-/* Returns true if the verdict has neither a refusal nor a shortfall. */
+/* Returns true if the verdict has neither a rejection nor a shortfall. */
 bool cluster_undo_succeeds(void);
 
 #endif

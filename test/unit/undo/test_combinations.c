@@ -309,7 +309,7 @@ static void run_trial(void)
     counts.returned_claims += prediction.has_volume;
     counts.written_volumes += is_put(VOLUME);
 
-    /* The plan is applied despite any refusal, as with --force. */
+    /* The plan is applied despite any rejection, as with --force. */
     bool succeeds = cluster_undo_succeeds(), writes = undo_plan_change_count(&cluster.plan) > 0;
     cluster_apply();
     if (writes) {

@@ -23,15 +23,15 @@ static bool has_problem(enum problem_type type, const char *subject, const char 
     return false;
 }
 
-static bool is_refused(void)
+static bool is_rejected(void)
 {
-    return undo_verdict_has(&cluster.verdict, PROBLEM_REFUSAL);
+    return undo_verdict_has(&cluster.verdict, PROBLEM_REJECTION);
 }
 
 #define assert_success() assert_true(cluster_undo_succeeds())
-#define assert_refusal(type, subject, other) assert_true(has_problem(type, subject, other) && is_refused())
+#define assert_rejection(type, subject, other) assert_true(has_problem(type, subject, other) && is_rejected())
 #define assert_shortfall(type, subject, other)                                                                         \
-    assert_true(has_problem(type, subject, other) && !is_refused() && !cluster_undo_succeeds())
+    assert_true(has_problem(type, subject, other) && !is_rejected() && !cluster_undo_succeeds())
 
 /* Starts the shop, in which one object has an owner at the target revision. */
 static void start_with_owner(const char *path, struct fake_owner owner)
@@ -71,7 +71,7 @@ TEST(a_chosen_claim_must_not_stay_marked)
 
     cluster_set_target();
     cluster_plan(.namespace_name = "shop");
-    assert_refusal(PROBLEM_MARKED, CLAIM, CLAIM);
+    assert_rejection(PROBLEM_MARKED, CLAIM, CLAIM);
     cluster_plan(.prefix = "secrets/");
     assert_success();
 }
@@ -92,7 +92,7 @@ TEST(a_chosen_claim_must_not_have_been_marked_at_the_target_revision)
     cluster_set_target();
     cluster_delete_shop();
     cluster_plan(.namespace_name = "shop");
-    assert_refusal(PROBLEM_WAS_BEING_DELETED, CLAIM, CLAIM);
+    assert_rejection(PROBLEM_WAS_BEING_DELETED, CLAIM, CLAIM);
 }
 
 TEST(a_new_empty_claim_does_not_hide_that_the_revision_is_too_late)
@@ -106,7 +106,7 @@ TEST(a_new_empty_claim_does_not_hide_that_the_revision_is_too_late)
 
     cluster_replace(CLAIM)->volume_name = NULL;
     cluster_plan(.namespace_name = "shop");
-    assert_refusal(PROBLEM_WAS_BEING_DELETED, CLAIM, CLAIM);
+    assert_rejection(PROBLEM_WAS_BEING_DELETED, CLAIM, CLAIM);
 }
 
 /* ---- namespaces and definitions ---- */
@@ -120,10 +120,10 @@ TEST(a_written_object_needs_a_living_namespace)
 
     cluster_mark(SHOP);
     cluster_plan(.exact = SECRET);
-    assert_refusal(PROBLEM_NO_CONTAINER, SECRET, SHOP);
+    assert_rejection(PROBLEM_NO_CONTAINER, SECRET, SHOP);
     cluster_delete_shop();
     cluster_plan(.prefix = "secrets/");
-    assert_refusal(PROBLEM_NO_CONTAINER, SECRET, SHOP);
+    assert_rejection(PROBLEM_NO_CONTAINER, SECRET, SHOP);
 
     cluster_replace(SHOP);
     cluster_plan(.exact = SECRET);
@@ -135,7 +135,7 @@ TEST(a_chosen_claim_needs_a_living_namespace_even_if_it_is_not_written)
     cluster_start_shop();
     cluster_mark(SHOP);
     cluster_plan(.prefix = KUBERNETES_CLAIMS);
-    assert_refusal(PROBLEM_NO_CONTAINER, CLAIM, SHOP);
+    assert_rejection(PROBLEM_NO_CONTAINER, CLAIM, SHOP);
     cluster_plan(.namespace_name = "shop");
     assert_success();
 }
@@ -146,7 +146,7 @@ TEST(a_custom_object_needs_its_definition_and_so_do_its_dependents)
     cluster_delete_shop();
     cluster_delete(DEFINITION);
     cluster_plan(.namespace_name = "shop");
-    assert_refusal(PROBLEM_NO_CONTAINER, CLAIM, DEFINITION);
+    assert_rejection(PROBLEM_NO_CONTAINER, CLAIM, DEFINITION);
     assert_int_equal(cluster.verdict.count, 1);
     assert_int_equal(cluster.verdict.problems[0].more_count, 1);
 
@@ -166,16 +166,16 @@ TEST(an_owner_must_be_neither_missing_nor_marked_nor_replaced)
 
     cluster_mark(SET);
     cluster_plan(.exact = CLAIM);
-    assert_refusal(PROBLEM_NO_OWNER, CLAIM, SET);
+    assert_rejection(PROBLEM_NO_OWNER, CLAIM, SET);
     cluster_delete(SET);
     cluster_plan(.exact = CLAIM);
-    assert_refusal(PROBLEM_NO_OWNER, CLAIM, SET);
+    assert_rejection(PROBLEM_NO_OWNER, CLAIM, SET);
     cluster_plan(.namespace_name = "shop");
     assert_success();
 
     cluster_replace(SET);
     cluster_plan(.namespace_name = "shop");
-    assert_refusal(PROBLEM_NO_OWNER, CLAIM, SET);
+    assert_rejection(PROBLEM_NO_OWNER, CLAIM, SET);
 }
 
 TEST(an_owner_that_was_gone_at_the_target_revision_is_noticed)
@@ -187,7 +187,7 @@ TEST(an_owner_that_was_gone_at_the_target_revision_is_noticed)
     cluster_delete(CLAIM);
 
     cluster_plan(.namespace_name = "shop");
-    assert_refusal(PROBLEM_NO_OWNER, CLAIM, NULL);
+    assert_rejection(PROBLEM_NO_OWNER, CLAIM, NULL);
     assert_true(bytes_equal(cluster.verdict.problems[0].owner->kind, bytes_of_string("Widget")));
 }
 
@@ -203,7 +203,7 @@ TEST(one_living_owner_is_enough)
 
     cluster_delete(WIDGET);
     cluster_plan(.exact = CLAIM);
-    assert_refusal(PROBLEM_NO_OWNER, CLAIM, SET);
+    assert_rejection(PROBLEM_NO_OWNER, CLAIM, SET);
 }
 
 TEST(an_owner_lives_only_as_long_as_its_own_owner)
@@ -216,7 +216,7 @@ TEST(an_owner_lives_only_as_long_as_its_own_owner)
 
     cluster_delete(WIDGET);
     cluster_plan(.exact = CLAIM);
-    assert_refusal(PROBLEM_NO_OWNER, CLAIM, WIDGET);
+    assert_rejection(PROBLEM_NO_OWNER, CLAIM, WIDGET);
     assert_true(is_object(cluster.verdict.problems[0].dependent, SET));
 }
 
@@ -241,7 +241,7 @@ TEST(an_owner_that_the_plan_deletes_does_not_live)
     cluster_plan(.only_deleted = true);
     assert_success();
     cluster_plan(.prefix = "");
-    assert_refusal(PROBLEM_NO_OWNER, "persistentvolumeclaims/shop/new", SET);
+    assert_rejection(PROBLEM_NO_OWNER, "persistentvolumeclaims/shop/new", SET);
 }
 
 TEST(an_unreadable_owner_lives_if_its_key_exists)
@@ -255,7 +255,7 @@ TEST(an_unreadable_owner_lives_if_its_key_exists)
 
     cluster_delete(WIDGET);
     cluster_plan(.exact = CLAIM);
-    assert_refusal(PROBLEM_NO_OWNER, CLAIM, WIDGET);
+    assert_rejection(PROBLEM_NO_OWNER, CLAIM, WIDGET);
     cluster_plan(.namespace_name = "shop");
     assert_success();
 }
@@ -266,7 +266,7 @@ TEST(an_unreadable_owner_may_have_an_irregular_plural)
     cluster_create((struct fake_object){"example.org/redisbackups/shop/cache", .uid = "backup-1", .encoding = AS_CBOR});
     cluster_delete(CLAIM);
     cluster_plan(.exact = CLAIM);
-    assert_refusal(PROBLEM_NO_OWNER, CLAIM, NULL);
+    assert_rejection(PROBLEM_NO_OWNER, CLAIM, NULL);
 
     cluster_create((struct fake_object){"example.org/redis/shop/cache", .uid = "redis-1", .encoding = AS_CBOR});
     cluster_plan(.exact = CLAIM);
@@ -298,7 +298,7 @@ TEST(a_stateful_sets_claim_is_not_ignored_when_a_pod_owns_it)
     cluster_delete(POD);
     cluster_delete(CLAIM);
     cluster_plan(.namespace_name = "shop");
-    assert_refusal(PROBLEM_NO_OWNER, CLAIM, POD);
+    assert_rejection(PROBLEM_NO_OWNER, CLAIM, POD);
 }
 
 static void scale(int first_ordinal, int replicas, const char *when_scaled)
@@ -316,7 +316,7 @@ TEST(a_claim_is_scaled_away_until_its_stateful_set_is_reverted)
     cluster_change(CLAIM)->owners[0] = OWNED_BY_POD;
     cluster_mark(POD);
     cluster_plan(.exact = CLAIM);
-    assert_refusal(PROBLEM_SCALED_AWAY, CLAIM, SET);
+    assert_rejection(PROBLEM_SCALED_AWAY, CLAIM, SET);
 
     cluster_plan(.exact = SET);
     assert_success();
@@ -348,13 +348,13 @@ TEST(a_claim_lasts_once_the_scale_down_has_removed_its_pod)
     scale(0, 1, "Delete");
     cluster_delete(CLAIM);
     cluster_plan(.exact = CLAIM);
-    assert_refusal(PROBLEM_SCALED_AWAY, CLAIM, SET);
+    assert_rejection(PROBLEM_SCALED_AWAY, CLAIM, SET);
 
     cluster_delete(POD);
     cluster_plan(.exact = CLAIM);
     assert_success();
     cluster_plan(.exact = POD);
-    assert_refusal(PROBLEM_SCALED_AWAY, POD, SET);
+    assert_rejection(PROBLEM_SCALED_AWAY, POD, SET);
 }
 
 /* ---- claims and volumes ---- */
@@ -381,10 +381,10 @@ TEST(a_volume_must_not_belong_to_another_claim)
 
         cluster_plan(.exact = CLAIM);
         assert_int_equal(has_problem(PROBLEM_VOLUME_TAKEN, CLAIM, VOLUME), cases[i / 2].is_taken);
-        assert_int_equal(is_refused(), cases[i / 2].is_taken);
+        assert_int_equal(is_rejected(), cases[i / 2].is_taken);
         cluster_plan(.exact = VOLUME);
         assert_int_equal(has_problem(PROBLEM_VOLUME_TAKEN, VOLUME, VOLUME), cases[i / 2].is_taken);
-        assert_int_equal(is_refused(), cases[i / 2].is_taken);
+        assert_int_equal(is_rejected(), cases[i / 2].is_taken);
     }
 }
 
@@ -404,7 +404,7 @@ TEST(a_claim_that_is_newer_than_the_source_would_not_return)
 
     create_second_volume("shop", "uploads");
     cluster_plan(.namespace_name = "shop");
-    assert_refusal(PROBLEM_NEWER_CLAIM, SECOND_VOLUME, SECOND_VOLUME);
+    assert_rejection(PROBLEM_NEWER_CLAIM, SECOND_VOLUME, SECOND_VOLUME);
 }
 
 TEST(a_new_empty_claim_does_not_hide_that_the_source_is_too_old)
@@ -419,7 +419,7 @@ TEST(a_new_empty_claim_does_not_hide_that_the_source_is_too_old)
 
     cluster_replace("persistentvolumeclaims/shop/uploads");
     cluster_plan(.namespace_name = "shop");
-    assert_refusal(PROBLEM_NEWER_CLAIM, SECOND_VOLUME, SECOND_VOLUME);
+    assert_rejection(PROBLEM_NEWER_CLAIM, SECOND_VOLUME, SECOND_VOLUME);
 }
 
 TEST(the_plan_names_the_volumes_that_stay_released)
@@ -535,7 +535,7 @@ TEST(a_services_address_or_node_port_must_not_be_taken)
         cluster_plan(.namespace_name = "shop");
         assert_int_equal(cluster.verdict.count, cases[i].taken != NULL);
         if (cases[i].taken == NULL) continue;
-        assert_refusal(PROBLEM_ADDRESS_TAKEN, SERVICE, BLOG_SERVICE);
+        assert_rejection(PROBLEM_ADDRESS_TAKEN, SERVICE, BLOG_SERVICE);
         assert_true(bytes_equal(cluster.verdict.problems[0].address, bytes_of_string(cases[i].taken)));
     }
 }
@@ -658,7 +658,7 @@ TEST(repeating_a_complete_undo_succeeds)
     assert_success();
 }
 
-TEST(repeating_a_forced_undo_is_refused_again)
+TEST(repeating_a_forced_undo_is_rejected_again)
 {
     start_with_owner(SECRET, OWNED_BY_WIDGET);
     cluster_delete(SECRET);
@@ -666,7 +666,7 @@ TEST(repeating_a_forced_undo_is_refused_again)
     cluster_plan(.exact = SECRET);
     cluster_apply();
     cluster_plan(.exact = SECRET);
-    assert_refusal(PROBLEM_NO_OWNER, SECRET, WIDGET);
+    assert_rejection(PROBLEM_NO_OWNER, SECRET, WIDGET);
 }
 
 /* ---- after the writes ---- */
@@ -689,10 +689,10 @@ TEST(a_written_object_may_change_meanwhile_but_must_not_go)
 
     cluster_mark(SECRET);
     cluster_recheck();
-    assert_refusal(PROBLEM_MARKED, SECRET, SECRET);
+    assert_rejection(PROBLEM_MARKED, SECRET, SECRET);
     cluster_delete(SECRET);
     cluster_recheck();
-    assert_refusal(PROBLEM_DELETED_AGAIN, SECRET, SECRET);
+    assert_rejection(PROBLEM_DELETED_AGAIN, SECRET, SECRET);
 }
 
 TEST(a_written_object_must_not_be_replaced_meanwhile)
@@ -700,7 +700,7 @@ TEST(a_written_object_must_not_be_replaced_meanwhile)
     bring_back_secret();
     cluster_replace(SECRET);
     cluster_recheck();
-    assert_refusal(PROBLEM_DELETED_AGAIN, SECRET, SECRET);
+    assert_rejection(PROBLEM_DELETED_AGAIN, SECRET, SECRET);
 }
 
 TEST(a_chosen_claim_must_not_go_meanwhile_even_if_it_was_not_written)
@@ -708,5 +708,5 @@ TEST(a_chosen_claim_must_not_go_meanwhile_even_if_it_was_not_written)
     bring_back_secret();
     cluster_delete(CLAIM);
     cluster_recheck();
-    assert_refusal(PROBLEM_DELETED_AGAIN, CLAIM, CLAIM);
+    assert_rejection(PROBLEM_DELETED_AGAIN, CLAIM, CLAIM);
 }

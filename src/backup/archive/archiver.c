@@ -46,7 +46,7 @@ static void await_archive(struct archiver *archiver)
                  shell_word_of(archiver->options->recorded_name).text);
     snprintf(text, ERROR_TEXT_BYTES,
              "the target had an archive, but is empty or missing; mount it, or put the files back. To start a new "
-             "archive there, %.800s",
+             "archive there, %.640s",
              remedy);
 
     archiver->status.awaits_archive = true;

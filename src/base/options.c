@@ -1,5 +1,6 @@
 #include "base/options.h"
 
+#include <ctype.h>
 #include <stdbool.h>
 #include <string.h>
 
@@ -59,6 +60,13 @@ void nearest_consider(struct nearest *nearest, const char *candidate, const char
 
 /* ---- flags ---- */
 
+static bool uses_go_syntax;
+
+void options_use_go_syntax(void)
+{
+    uses_go_syntax = true;
+}
+
 static bool flag_name_equals(const char *candidate, const char *name, size_t size)
 {
     return candidate != NULL && strlen(candidate) == size && memcmp(candidate, name, size) == 0;
@@ -115,13 +123,41 @@ bool options_parse_size(const char *text, uint64_t *out)
     return parse_option_number(text, true, out);
 }
 
+bool options_parse_go_integer(const char *text, int64_t *out)
+{
+    static const char digits[] = "0123456789abcdef";
+    int sign = text[0] == '-' ? -1 : 1;
+    const char *at = text + (text[0] == '-' || text[0] == '+');
+    int base = 10;
+    if (at[0] == '0') {
+        int letter = tolower((unsigned char)at[1]);
+        base = letter == 'x' ? 16 : letter == 'b' ? 2 : 8;
+        if (base != 8 || letter == 'o') at += 2;
+    }
+
+    int64_t value = 0;
+    do {
+        if (*at == '_' && at > text && isalnum((unsigned char)at[-1])) at++;
+        const char *digit = memchr(digits, tolower((unsigned char)*at), (size_t)base);
+        if (digit == NULL || __builtin_mul_overflow(value, base, &value)) return false;
+        if (__builtin_add_overflow(value, sign * (digit - digits), &value)) return false;
+    } while (*++at != '\0');
+    *out = value;
+    return true;
+}
+
 static void set_number_option(const struct option_row *row, const char *text, struct buffer *problems)
 {
-    uint64_t value;
-    bool size = row->kind == OPTION_SIZE;
-    if (!parse_option_number(text, size, &value)) {
+    int64_t integer = 0;
+    bool size = row->kind == OPTION_SIZE, is_signed = uses_go_syntax && row->is_signed;
+    bool is_go_integer = uses_go_syntax && options_parse_go_integer(text, &integer) && (integer >= 0 || is_signed);
+    uint64_t value = (uint64_t)integer;
+    if (!is_go_integer && !parse_option_number(text, size, &value)) {
+        const char *expected = is_signed ? "an integer" : "a nonnegative integer";
         buffer_append_format(problems, "--%s: invalid number \"%s\"; expected %s\n", row->name, text,
-                             size ? "a size in bytes, KiB, MiB or GiB" : "a nonnegative integer");
+                             size ? "a size in bytes, KiB, MiB or GiB" : expected);
+    } else if (is_go_integer && is_signed && integer <= 0) {
+        *(uint64_t *)row->value = value;
     } else if (value < row->low || (row->high != 0 && value > row->high)) {
         buffer_append_format(problems, "--%s: %s is out of range; expected %llu", row->name, text,
                              (unsigned long long)row->low);
@@ -137,9 +173,12 @@ static void set_number_option(const struct option_row *row, const char *text, st
 
 static void set_switch_option(const struct option_row *row, const char *text, struct buffer *problems)
 {
-    if (text == NULL || strcmp(text, "true") == 0 || strcmp(text, "1") == 0) {
+    static const char *const yes[] = {"true", "1", "t", "T", "TRUE", "True"};
+    static const char *const no[] = {"false", "0", "f", "F", "FALSE", "False"};
+    unsigned count = uses_go_syntax ? ARRAY_COUNT(yes) : 2;
+    if (text == NULL || text_find(text, yes, count) < count) {
         *(bool *)row->value = true;
-    } else if (strcmp(text, "false") == 0 || strcmp(text, "0") == 0) {
+    } else if (text_find(text, no, count) < count) {
         *(bool *)row->value = false;
     } else {
         buffer_append_format(problems, "--%s: invalid value \"%s\"; expected true, false or no value\n", row->name,

@@ -29,6 +29,7 @@ struct option_row {
     const char *second_name; /* an alias, or NULL */
     const char *mistaken;    /* a wrong name that users often type, or NULL; the error message then suggests `name` */
     const char *implied;     /* the value of a text flag that is given without "=value"; NULL if a value is required */
+    bool is_signed;          /* with Go's syntax, the number is an int64_t, and `low` doesn't apply */
     bool is_common;          /* the flag is shared by many subcommands, and listed on a separate help page */
 };
 
@@ -82,6 +83,10 @@ enum options_outcome options_parse(const struct option_table *table, int argumen
                                    const char **positional, size_t *positional_count, struct buffer *problems,
                                    struct buffer *help);
 
+/* Makes options_parse read values as Go's flag packages do, for the rest of the process. A number may then be written as
+   for options_parse_go_integer, and a switch's value as t, T, TRUE, True, and so on. */
+void options_use_go_syntax(void);
+
 /* Appends a paragraph for each flag, as --help shows it. */
 void options_describe(const struct option_row *rows, size_t row_count, struct buffer *out);
 
@@ -92,6 +97,8 @@ const char *options_variable_name(const char *prefix, const char *flag, char out
 bool options_parse_number(const char *text, uint64_t *out);
 /* Like options_parse_number, but KiB, MiB or GiB may follow. */
 bool options_parse_size(const char *text, uint64_t *out);
+/* Parses an integer literal of Go, with an optional sign: -1, 1_000, 0x10, 0b11, and 0o10 or 010, which are both 8. */
+bool options_parse_go_integer(const char *text, int64_t *out);
 
 /*
  * ---- "did you mean" suggestions for misspelled names ----

@@ -247,6 +247,7 @@ int etcdctl_command(int argument_count, char **arguments)
 {
     struct call_run run = {.as_etcdctl = true};
     cli_fail_as_etcd();
+    options_use_go_syntax();
     char **words = ctl_with_variables(&run.arena, &argument_count, arguments);
     run.exit_code = find_and_run(&run, argument_count, words);
     return call_finish(&run);

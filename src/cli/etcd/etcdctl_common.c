@@ -105,8 +105,9 @@ static bool ctl_discover_endpoints(struct arena *arena)
     for (size_t i = 0; i < (given.plain_services && !wants_tls ? 2 : 1) && found.size == 0; i++) {
         char name[512], why[ERROR_TEXT_BYTES];
         struct os_srv nodes[CLIENT_ENDPOINTS_MAX];
-        snprintf(name, sizeof name, "_%s%s%s._tcp.%s", kinds[i][0], given.service != NULL ? "-" : "",
-                 given.service != NULL ? given.service : "", given.domain);
+        const char *service = given.service != NULL ? given.service : "";
+        snprintf(name, sizeof name, "_%s%s%s._tcp.%s", kinds[i][0], service[0] != '\0' ? "-" : "", service,
+                 given.domain);
         size_t count = os_srv_lookup(name, nodes, ARRAY_COUNT(nodes), why);
         for (size_t j = 0; j < count && j < ARRAY_COUNT(nodes); j++) {
             buffer_append_format(&found, "%s%s://%s:%u", j > 0 ? "," : "", kinds[i][1], nodes[j].host, nodes[j].port);
@@ -132,7 +133,7 @@ int ctl_apply_flags(struct call_run *run)
                         "--write-out: unknown format \"%s\"; use simple, fields, json, table or protobuf",
                         given.format);
     }
-    if (given.domain != NULL && !ctl_discover_endpoints(&run->arena)) {
+    if (given.domain != NULL && given.domain[0] != '\0' && !ctl_discover_endpoints(&run->arena)) {
         return cli_fail(CTL_FAILED,
                         "--discovery-srv: no usable SRV records in the domain %s; list the TLS records with "
                         "`host -t SRV _etcd-client-ssl._tcp.%s` (omit -ssl for the plaintext records)",

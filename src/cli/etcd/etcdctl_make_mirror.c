@@ -73,7 +73,7 @@ static void write_operations(struct ctl_mirror *mirror, size_t first, size_t cou
     request.success = mirror->batch.operations + first;
     request.n_success = count;
     enum error error = make_mirror_send_txn(mirror, &request);
-    if (error == ERR_TOO_LARGE && count > 1) {
+    if ((error == ERR_TOO_LARGE || error == ERR_KEY_TOO_LARGE) && count > 1) {
         write_operations(mirror, first, count / 2);
         write_operations(mirror, first + count / 2, count - count / 2);
         return;
@@ -92,7 +92,7 @@ static void write_operations(struct ctl_mirror *mirror, size_t first, size_t cou
         error = make_mirror_send_txn(mirror, &request);
     }
 
-    if (error == ERR_TOO_LARGE) {
+    if (error == ERR_TOO_LARGE || error == ERR_KEY_TOO_LARGE) {
         struct buffer text = {0};
         mirror_batch_explain_too_large(&mirror->batch, first, &text);
         cli_fail(CTL_FAILED, "%.*s", (int)text.size, (const char *)text.data);
@@ -195,7 +195,8 @@ static int ctl_make_mirror(struct call_run *run)
     range_append_prefix_end(bytes_of_string(given.prefix), &mirror.end);
     watch.create.key = proto_binary(buffer_bytes(&mirror.key));
     watch.create.range_end = proto_binary(buffer_bytes(&mirror.end));
-    watch.create.start_revision = given.revision > 1 ? (int64_t)given.revision : make_mirror_copy_all(&mirror) + 1;
+    watch.create.start_revision =
+        (int64_t)given.revision > 1 ? (int64_t)given.revision : make_mirror_copy_all(&mirror) + 1;
     if (watch.create.start_revision > 1) watch_follow(&watch);
     session_free(mirror.destination);
     mirror_batch_free(&mirror.batch);
@@ -211,7 +212,8 @@ static const struct option_row mirror_rows[] = {
              "Replace --prefix with this prefix in the destination. By default, keys keep their names."),
     OPT_SWITCH("no-dest-prefix", &given.no_prefix, "Remove --prefix from the keys in the destination."),
     OPT_NUMBER("rev", &given.revision, "REVISION",
-               "Copy only changes, from this revision on. 0 means to copy all keys first.", .high = INT64_MAX - 1),
+               "Copy only changes, from this revision on. 0 means to copy all keys first.", .is_signed = true,
+               .high = INT64_MAX - 1),
     OPT_NUMBER("max-txn-ops", &given.operations_max, "N",
                "The maximum number of operations per transaction in the destination.", .low = 1, .high = 65535),
     OPT_TEXT("dest-cacert", &given.tls.ca_file, "PATH", "As --cacert, for the destination."),

@@ -154,6 +154,7 @@ int etcdutl_command(int argument_count, char **arguments)
     struct buffer problems = {0}, help = {0};
     write_out = "simple";
     cli_fail_as_etcd();
+    options_use_go_syntax();
     enum options_outcome outcome = options_parse(&table, argument_count, arguments, NULL, NULL, &problems, &help);
     cli_print_error(buffer_bytes(&problems));
     buffer_free(&problems);

@@ -34,7 +34,9 @@ static void fill_lease_grant(struct call_run *run, void *message)
 {
     Etcdserverpb__LeaseGrantRequest *request = message;
     uint64_t ttl = 0;
-    bool is_number = options_parse_number(run->arguments[0], &ttl);
+    bool is_negative = run->as_etcdctl && run->arguments[0][0] == '-';
+    bool is_number = options_parse_number(run->arguments[0] + is_negative, &ttl);
+    if (is_negative) ttl = 0;
     /* When running as etcdctl, don't check the range: etcdctl accepts a TTL of 0, which etcd raises to its minimum. */
     if (!is_number || (!run->as_etcdctl && (ttl == 0 || ttl > SECONDS_MAX))) {
         call_reject(run, CTL_BAD_ARGUMENTS, "invalid TTL \"%s\"; use a number of seconds from 1 to %llu",

@@ -556,6 +556,7 @@ static int lock_exit_code(const struct call_run *run, int exit_code)
 
 static int run_lock(struct call_run *run)
 {
+    if ((int64_t)ttl_s <= 0) ttl_s = CTL_ELECTION_TTL_S; /* only etcdctl accepts that, and takes a session's default */
     struct campaign campaign = {.run = run, .ttl_s = ttl_s, .wait_s = wait_s, .what = "the lock"};
     int exit_code = campaign_start(&campaign);
     if (exit_code == CLI_OK) exit_code = campaign_lock(&campaign, run->arguments[0]);
@@ -579,7 +580,7 @@ static int run_elect(struct call_run *run)
 #define TTL_ROW                                                                                                        \
     OPT_NUMBER("ttl", &ttl_s, "SECONDS",                                                                               \
                "Lease TTL: how long others wait if this client fails. etcd's default minimum is 2 seconds.", .low = 1, \
-               .high = 86400)
+               .high = 86400, .is_signed = true)
 #define WAIT_ROW                                                                                                       \
     OPT_NUMBER("wait", &wait_s, "SECONDS", "Stop waiting after this time, with exit code 1. 0 means no limit.",        \
                .high = 1000000000)

@@ -233,3 +233,20 @@ TEST(a_command_keeps_its_arguments)
         buffer_free(&joined);
     }
 }
+
+TEST(test_integer_literals_of_go)
+{
+    static const struct {
+        const char *text;
+        int64_t value;
+    } good[] = {{"0", 0},    {"-1", -1},  {"+7", 7},  {"1_000", 1000}, {"0x1F", 31},
+                {"0b11", 3}, {"0o10", 8}, {"010", 8}, {"0x_f", 15},    {"-9223372036854775808", INT64_MIN}};
+    static const char *const bad[] = {
+        "", "-", "0x", "08", "_1", "-_1", "1_", "1__0", "1e3", " 1", "9223372036854775808"};
+    int64_t value;
+    for (size_t i = 0; i < ARRAY_COUNT(good); i++) {
+        assert_true(options_parse_go_integer(good[i].text, &value));
+        assert_int_equal(value, good[i].value);
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(bad); i++) assert_false(options_parse_go_integer(bad[i], &value));
+}

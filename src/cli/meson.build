@@ -40,6 +40,7 @@ cli_sources = files(
     'etcd/etcdctl_make_mirror.c',
     'etcd/etcdctl_member.c',
     'etcd/etcdutl.c',
+    'etcd/yaml_tree.c',
     'keys/compact.c',
     'keys/del.c',
     'keys/get.c',

@@ -1,182 +1,309 @@
 #include "cli/etcd/etcd_config_file.h"
 
+#include <ctype.h>
 #include <string.h>
-#include <yaml.h>
+#include <strings.h>
 
-#include "base/check.h"
 #include "base/mem.h"
 #include "base/types.h"
+#include "cli/etcd/yaml_tree.h"
 
-struct yaml_reader {
-    yaml_document_t document;
-    const char *path;
-    struct etcd_file_value *values;
-    struct buffer *problems, *warnings;
-};
+/* The number of ignored keys that are logged one by one. Any further ones are only counted. */
+#define WARNINGS_MAX 200u
 
-/* The sections of the YAML file. A key in a section maps to the flag whose name is `prefix` followed by that key. */
-static const struct yaml_section {
-    const char *key, *prefix;
-    const char *prefix_of_allowed; /* replaces `prefix` for the YAML keys allowed-cn and allowed-hostname */
-} sections[] = {
-    {"client-transport-security", "", "client-cert-"},
-    {"peer-transport-security", "peer-", "peer-cert-"},
-    {"socket-options", "socket-", "socket-"},
-};
+enum section { CLIENT_TLS, PEER_TLS, SOCKET_OPTIONS, DISCOVERY, SECTION_COUNT, TOP_LEVEL = SECTION_COUNT };
+static const char *const section_names[SECTION_COUNT] = {"client-transport-security", "peer-transport-security",
+                                                         "socket-options", "discovery-config"};
 
-/* A location in the file, used as the prefix of errors and warnings. */
-struct yaml_location {
-    size_t line;
-    const char *section; /* NULL if there is none */
+/* The keys that etcd 3.7 reads in each section. It doesn't read these flags at the top level. */
+static const struct section_key {
+    enum section section;
     const char *key;
+    const char *flag; /* NULL if Coracle has no such setting */
+} section_keys[] = {
+    {CLIENT_TLS, "cert-file", "cert-file"},
+    {CLIENT_TLS, "key-file", "key-file"},
+    {CLIENT_TLS, "client-cert-file", "client-cert-file"},
+    {CLIENT_TLS, "client-key-file", "client-key-file"},
+    {CLIENT_TLS, "client-cert-auth", "client-cert-auth"},
+    {CLIENT_TLS, "trusted-ca-file", "trusted-ca-file"},
+    {CLIENT_TLS, "auto-tls", "auto-tls"},
+    {CLIENT_TLS, "allowed-cn", NULL},
+    {CLIENT_TLS, "allowed-hostname", "client-cert-allowed-hostname"},
+    {PEER_TLS, "cert-file", "peer-cert-file"},
+    {PEER_TLS, "key-file", "peer-key-file"},
+    {PEER_TLS, "client-cert-file", "peer-client-cert-file"},
+    {PEER_TLS, "client-key-file", "peer-client-key-file"},
+    {PEER_TLS, "client-cert-auth", "peer-client-cert-auth"},
+    {PEER_TLS, "trusted-ca-file", "peer-trusted-ca-file"},
+    {PEER_TLS, "auto-tls", "peer-auto-tls"},
+    {PEER_TLS, "allowed-cn", "peer-cert-allowed-cn"},
+    {PEER_TLS, "allowed-hostname", "peer-cert-allowed-hostname"},
+    {PEER_TLS, "skip-client-san-verification", "peer-skip-client-san-verification"},
+    {SOCKET_OPTIONS, "reuse-port", "socket-reuse-port"},
+    {SOCKET_OPTIONS, "reuse-address", "socket-reuse-address"},
+    {DISCOVERY, "token", "discovery-token"},
 };
 
-static void append_yaml_location(const struct yaml_reader *reader, const struct yaml_location *location,
-                                 struct buffer *out)
+/* The flags that etcd's file has no key for. */
+static const char *const only_flags[] = {"config-file", "client-crl-file", "peer-crl-file"};
+
+/* A key of the file, with its value. */
+struct file_entry {
+    enum section section;
+    const struct yaml_tree_node *key, *value; /* NULL if the file has no such entry */
+    bool is_merged;                           /* the entry comes from the value of a merge key, "<<" */
+};
+
+/* The reader first finds the entry that counts for each setting, since a later one replaces an earlier one. */
+struct file_reader {
+    const char *path;
+    struct file_entry flags[ETCD_FLAG_COUNT], sections[SECTION_COUNT], client_common_names;
+    struct buffer *problems, *warnings;
+    size_t warning_count;
+};
+
+/* ---- messages ---- */
+
+static const char *entry_name(const struct file_entry *entry)
 {
-    buffer_append_format(out, "%s:%zu: %s%s%.100s", reader->path, location->line,
-                         location->section != NULL ? location->section : "", location->section != NULL ? "." : "",
-                         location->key);
+    return entry->key->text != NULL ? entry->key->text : "?";
 }
 
-static void add_yaml_problem(struct yaml_reader *reader, const struct yaml_location *location, const char *what,
-                             const char *remedy)
+static void append_entry_location(const struct file_reader *reader, const struct file_entry *entry, struct buffer *out)
 {
-    append_yaml_location(reader, location, reader->problems);
+    bool is_top = entry->section == TOP_LEVEL;
+    buffer_append_format(out, "%s:%zu: %s%s%.100s", reader->path, entry->key->line,
+                         is_top ? "" : section_names[entry->section], is_top ? "" : ".", entry_name(entry));
+}
+
+static void reject_entry(struct file_reader *reader, const struct file_entry *entry, const char *what,
+                         const char *remedy)
+{
+    append_entry_location(reader, entry, reader->problems);
     buffer_append_format(reader->problems, ": %s; %s\n", what, remedy);
 }
 
-/* Returns the text of a scalar. Returns NULL if the node isn't a scalar, or if its text contains a zero byte. */
-static const char *scalar_text(const yaml_node_t *node)
+static void ignore_entry(struct file_reader *reader, const struct file_entry *entry, const char *why)
 {
-    const char *text = node->type == YAML_SCALAR_NODE ? (const char *)node->data.scalar.value : NULL;
-    return text != NULL && strlen(text) == node->data.scalar.length ? text : NULL;
+    if (++reader->warning_count > WARNINGS_MAX) return;
+    append_entry_location(reader, entry, reader->warnings);
+    buffer_append_format(reader->warnings, " has no effect: %s\n", why);
 }
 
-/* Returns true if there is no value: "key:", "key: ~" or "key: null". */
-static bool is_null(const yaml_node_t *node)
+/* ---- keys ---- */
+
+/* Returns the flag with this name, in any case, or ETCD_FLAG_COUNT. */
+static unsigned find_flag(const char *name)
 {
-    const char *text = scalar_text(node);
-    return text != NULL && node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
-           (text[0] == '\0' || strcmp(text, "~") == 0 || strcmp(text, "null") == 0);
+    char lower[64];
+    size_t size = strnlen(name, sizeof lower);
+    for (size_t i = 0; i < size; i++) lower[i] = (char)tolower((unsigned char)name[i]);
+    return etcd_flag_find(bytes_of(lower, size));
 }
 
-/* Appends a scalar, or a list of scalars joined with commas. Returns false for any other node. */
-static bool append_yaml_value(struct yaml_reader *reader, const yaml_node_t *value, struct buffer *out)
+static const struct section_key *section_key_of_flag(unsigned flag)
 {
-    const char *text = scalar_text(value);
-    if (text != NULL) buffer_append_string(out, text);
-    if (value->type != YAML_SEQUENCE_NODE) return text != NULL;
-    const yaml_node_item_t *start = value->data.sequence.items.start;
-    for (const yaml_node_item_t *item = start; item < value->data.sequence.items.top; item++) {
-        text = scalar_text(yaml_document_get_node(&reader->document, *item));
-        if (text == NULL) return false;
-        if (item != start) buffer_append_byte(out, ',');
-        buffer_append_string(out, text);
+    for (size_t i = 0; flag < ETCD_FLAG_COUNT && i < ARRAY_COUNT(section_keys); i++) {
+        const char *name = section_keys[i].flag;
+        if (name != NULL && strcmp(name, etcd_flags[flag].name) == 0) return &section_keys[i];
     }
-    return true;
+    return NULL;
 }
 
-static unsigned find_flag(const char *prefix, const char *key)
+/* Returns the place for this entry, or NULL if etcd doesn't read its key. */
+static struct file_entry *find_slot(struct file_reader *reader, const struct file_entry *entry)
 {
-    struct buffer name = {0};
-    buffer_append_format(&name, "%s%s", prefix, key);
-    unsigned flag = etcd_flag_find(buffer_bytes(&name));
-    buffer_free(&name);
-    return flag;
+    const char *name = entry_name(entry);
+    for (const struct section_key *row = section_keys; row < section_keys + ARRAY_COUNT(section_keys); row++) {
+        if (row->section != entry->section || strcasecmp(row->key, name) != 0) continue;
+        return row->flag != NULL ? &reader->flags[find_flag(row->flag)] : &reader->client_common_names;
+    }
+    if (entry->section != TOP_LEVEL) return NULL;
+
+    for (size_t i = 0; i < SECTION_COUNT; i++) {
+        if (strcasecmp(section_names[i], name) == 0) return &reader->sections[i];
+    }
+    unsigned flag = find_flag(name);
+    if (flag == ETCD_FLAG_COUNT) return NULL;
+    if (text_find(etcd_flags[flag].name, only_flags, ARRAY_COUNT(only_flags)) < ARRAY_COUNT(only_flags)) return NULL;
+    /* etcd 3.5 reads some keys at the top level that are now in a section. Their names begin with "experimental-". */
+    bool is_older = strncasecmp(name, "experimental-", strlen("experimental-")) == 0;
+    return is_older || section_key_of_flag(flag) == NULL ? &reader->flags[flag] : NULL;
 }
 
-static void store_yaml_value(struct yaml_reader *reader, const struct yaml_location *location, unsigned flag,
-                             const yaml_node_t *value)
+/* People often write a flag's name where etcd wants a key in a section. So name that key, if there is one. */
+static void ignore_unknown_entry(struct file_reader *reader, const struct file_entry *entry)
 {
-    struct buffer text = {0}, from = {0};
-    if (is_null(value)) return;
-    if (reader->values[flag].text != NULL) {
-        add_yaml_problem(reader, location, "is given twice", "remove one");
-    } else if (!append_yaml_value(reader, value, &text)) {
-        add_yaml_problem(reader, location, "is neither a string nor a list of strings", "write KEY: VALUE");
-    } else {
-        if (etcd_flag_is_duration(flag) && text.size > 0 && text.data[text.size - 1] <= '9')
-            buffer_append_string(&text, "ns");
-        buffer_append_byte(&text, '\0');
-        append_yaml_location(reader, location, &from);
-        buffer_append_byte(&from, '\0');
-        reader->values[flag] = (struct etcd_file_value){(char *)text.data, (char *)from.data};
+    if (reader->warning_count >= WARNINGS_MAX) {
+        reader->warning_count++;
         return;
     }
-    buffer_free(&text);
+    struct buffer why = {0};
+    char *flag = mem_format("%s%s", entry->section == PEER_TLS ? "peer-" : "", entry_name(entry));
+    const struct section_key *meant = section_key_of_flag(find_flag(flag));
+    if (meant == NULL) meant = section_key_of_flag(find_flag(entry_name(entry)));
+    buffer_append_string(&why, "etcd has no such key");
+    if (meant != NULL) buffer_append_format(&why, "; did you mean %s.%s?", section_names[meant->section], meant->key);
+    ignore_entry(reader, entry, buffer_string(&why));
+    buffer_free(&why);
+    mem_free(flag);
 }
 
-static void read_section(struct yaml_reader *reader, const struct yaml_section *section, const yaml_node_t *node)
+static bool has_older_name(const struct file_entry *entry)
 {
-    if (node->type != YAML_MAPPING_NODE) {
-        struct yaml_location location = {node->start_mark.line + 1, NULL, section->key};
-        if (!is_null(node)) add_yaml_problem(reader, &location, "isn't a section", "indent its keys below it");
+    unsigned flag = entry->section == TOP_LEVEL ? find_flag(entry_name(entry)) : ETCD_FLAG_COUNT;
+    return flag < ETCD_FLAG_COUNT && strcasecmp(entry_name(entry), etcd_flags[flag].name) != 0;
+}
+
+static void collect_entry(struct file_reader *reader, const struct file_entry *entry)
+{
+    struct file_entry *slot = find_slot(reader, entry);
+    if (slot == NULL) {
+        ignore_unknown_entry(reader, entry);
         return;
     }
-    for (const yaml_node_pair_t *pair = node->data.mapping.pairs.start; pair < node->data.mapping.pairs.top; pair++) {
-        const yaml_node_t *key = yaml_document_get_node(&reader->document, pair->key);
-        const char *name = scalar_text(key);
-        struct yaml_location location = {key->start_mark.line + 1, section->key, name != NULL ? name : "?"};
-        bool allowed = strncmp(location.key, "allowed-", strlen("allowed-")) == 0;
-        unsigned flag = find_flag(allowed ? section->prefix_of_allowed : section->prefix, location.key);
-        if (flag < ETCD_FLAG_COUNT) {
-            store_yaml_value(reader, &location, flag, yaml_document_get_node(&reader->document, pair->value));
-        } else {
-            add_yaml_problem(reader, &location, "is not supported", "remove it");
+    if (slot->key != NULL && has_older_name(entry) && !has_older_name(slot)) {
+        ignore_entry(reader, entry, "the file also has this setting under its current name");
+        return;
+    }
+    if (slot->key != NULL && !slot->is_merged) {
+        char why[64];
+        text_format(why, sizeof why, "line %zu replaces it", entry->key->line);
+        ignore_entry(reader, slot, why);
+    }
+    *slot = *entry;
+}
+
+static void collect_mapping(struct file_reader *reader, enum section section, const struct yaml_tree_node *mapping,
+                            bool is_merged);
+
+/* Collects the entries of "<<: *a" or "<<: [*a, *b]". In a list, the first mapping takes precedence. */
+static void collect_merge(struct file_reader *reader, const struct file_entry *merge)
+{
+    bool is_list = merge->value->kind == YAML_TREE_LIST;
+    for (size_t i = is_list ? merge->value->child_count : 1; i > 0; i--) {
+        const struct yaml_tree_node *mapping = is_list ? merge->value->children[i - 1] : merge->value;
+        if (mapping->kind == YAML_TREE_MAPPING) {
+            collect_mapping(reader, merge->section, mapping, true);
+        } else if (reader->problems->size == 0) {
+            reject_entry(reader, merge, "can only merge mappings", "write <<: *ANCHOR");
         }
     }
 }
 
-static void read_yaml_key(struct yaml_reader *reader, const yaml_node_t *key, const yaml_node_t *value)
+static void collect_mapping(struct file_reader *reader, enum section section, const struct yaml_tree_node *mapping,
+                            bool is_merged)
 {
-    const char *name = scalar_text(key);
-    struct yaml_location location = {key->start_mark.line + 1, NULL, name != NULL ? name : "?"};
-    const struct yaml_section *section = NULL;
-    for (size_t i = 0; i < ARRAY_COUNT(sections); i++) {
-        if (strcmp(sections[i].key, location.key) == 0) section = &sections[i];
+    for (size_t i = 0; i < mapping->child_count; i += 2) {
+        struct file_entry entry = {section, mapping->children[i], mapping->children[i + 1], is_merged};
+        if (entry.key->is_plain && strcmp(entry_name(&entry), "<<") == 0) {
+            collect_merge(reader, &entry);
+        } else {
+            collect_entry(reader, &entry);
+        }
     }
-    unsigned flag = find_flag("", location.key);
-    if (section != NULL) {
-        read_section(reader, section, value);
-    } else if (strcmp(location.key, "discovery-config") == 0) {
-        add_yaml_problem(reader, &location, "is not supported", "list the members in initial-cluster or discovery-srv");
-    } else if (flag < ETCD_FLAG_COUNT && flag != FLAG_CONFIG_FILE) {
-        store_yaml_value(reader, &location, flag, value);
+}
+
+/* ---- values ---- */
+
+/* Returns true if there is no value, as in "key:", "key: ~" and "key: null". */
+static bool is_null(const struct yaml_tree_node *node)
+{
+    static const char *const words[] = {"", "~", "null", "Null", "NULL"};
+    return node->is_plain && node->text != NULL &&
+           text_find(node->text, words, ARRAY_COUNT(words)) < ARRAY_COUNT(words);
+}
+
+/* Appends a scalar, or a list of scalars joined with commas. Returns false for any other node. */
+static bool append_yaml_value(const struct yaml_tree_node *value, struct buffer *out)
+{
+    if (value->text != NULL) buffer_append_string(out, value->text);
+    if (value->kind != YAML_TREE_LIST) return value->text != NULL;
+
+    for (size_t i = 0; i < value->child_count; i++) {
+        if (value->children[i]->text == NULL) return false;
+        if (i > 0) buffer_append_byte(out, ',');
+        buffer_append_string(out, value->children[i]->text);
+    }
+    return true;
+}
+
+static void read_flag_value(struct file_reader *reader, unsigned flag, struct etcd_file_value *out)
+{
+    const struct file_entry *entry = &reader->flags[flag];
+    if (entry->key == NULL || is_null(entry->value)) return;
+
+    struct buffer text = {0}, from = {0};
+    bool is_text = append_yaml_value(entry->value, &text);
+    bool fits = is_text && (!etcd_flags[flag].is_switch || etcd_switch(buffer_string(&text)) != NULL);
+    if (!fits && etcd_flags[flag].effect == IGNORED) {
+        ignore_entry(reader, entry, etcd_flags[flag].text);
+    } else if (!is_text) {
+        reject_entry(reader, entry, "is neither a string nor a list of strings", "write KEY: VALUE");
     } else {
-        append_yaml_location(reader, &location, reader->warnings);
-        buffer_append_string(reader->warnings, " has no effect: etcd has no such key\n");
+        if (etcd_flag_is_duration(flag) && text.size > 0 && text.data[text.size - 1] <= '9')
+            buffer_append_string(&text, "ns");
+        append_entry_location(reader, entry, &from);
+        *out = (struct etcd_file_value){mem_copy_string(buffer_string(&text)), mem_copy_string(buffer_string(&from))};
+    }
+    buffer_free(&text);
+    buffer_free(&from);
+}
+
+static void read_root(struct file_reader *reader, const struct yaml_tree_node *root,
+                      struct etcd_file_value out[static ETCD_FLAG_COUNT])
+{
+    collect_mapping(reader, TOP_LEVEL, root, false);
+    for (enum section section = 0; section < SECTION_COUNT; section++) {
+        const struct file_entry *entry = &reader->sections[section];
+        if (entry->key == NULL || is_null(entry->value)) continue;
+        if (entry->value->kind == YAML_TREE_MAPPING) {
+            collect_mapping(reader, section, entry->value, false);
+        } else {
+            reject_entry(reader, entry, "isn't a section", "indent its keys below it");
+        }
+    }
+
+    for (unsigned flag = 0; flag < ETCD_FLAG_COUNT; flag++) read_flag_value(reader, flag, &out[flag]);
+
+    /* Ignoring this key would admit clients that etcd rejects. */
+    const struct file_entry *names = &reader->client_common_names;
+    if (names->key != NULL && !is_null(names->value) && names->value->expanded_bytes > 1) {
+        reject_entry(reader, names, "is not supported",
+                     "restrict clients with allowed-hostname, or with users that are named after their certificates");
+    }
+    if (reader->warning_count > WARNINGS_MAX) {
+        buffer_append_format(reader->warnings, "%s: %zu more keys have no effect\n", reader->path,
+                             reader->warning_count - WARNINGS_MAX);
     }
 }
 
 bool etcd_config_file_parse(struct bytes text, const char *path, struct etcd_file_value out[static ETCD_FLAG_COUNT],
                             struct buffer *problems, struct buffer *warnings)
 {
-    struct yaml_reader reader = {.path = path, .values = out, .problems = problems, .warnings = warnings};
-    size_t problems_before = problems->size;
-    yaml_parser_t parser;
-    CHECK(yaml_parser_initialize(&parser) == 1);
-    yaml_parser_set_input_string(&parser, text.data, text.size);
-    if (yaml_parser_load(&parser, &reader.document) == 0) {
-        CHECK(parser.error != YAML_MEMORY_ERROR);
-        buffer_append_format(problems, "%s:%zu: is not valid YAML (%s); correct the file\n", path,
-                             parser.problem_mark.line + 1, parser.problem);
-    } else {
-        const yaml_node_t *root = yaml_document_get_root_node(&reader.document);
-        if (root != NULL && root->type == YAML_MAPPING_NODE) {
-            const yaml_node_pair_t *pair = root->data.mapping.pairs.start;
-            for (; pair < root->data.mapping.pairs.top; pair++) {
-                read_yaml_key(&reader, yaml_document_get_node(&reader.document, pair->key),
-                              yaml_document_get_node(&reader.document, pair->value));
-            }
-        } else if (root != NULL) {
-            buffer_append_format(problems, "%s:%zu: isn't a YAML mapping; write one KEY: VALUE per line\n", path,
-                                 root->start_mark.line + 1);
+    struct buffer found = {0};
+    struct file_reader reader = {.path = path, .problems = &found, .warnings = warnings};
+    struct arena arena = {0};
+    struct yaml_tree tree;
+    if (yaml_tree_parse(text, path, &arena, &tree, &found) && tree.root != NULL) {
+        if (tree.root->kind == YAML_TREE_MAPPING) {
+            read_root(&reader, tree.root, out);
+        } else if (!is_null(tree.root)) {
+            buffer_append_format(&found, "%s:%zu: isn't a YAML mapping; write one KEY: VALUE per line\n", path,
+                                 tree.root->line);
         }
-        yaml_document_delete(&reader.document);
     }
-    yaml_parser_delete(&parser);
-    return problems->size == problems_before;
+    if (tree.next_document_line != 0) {
+        buffer_append_format(warnings, "%s:%zu: the rest has no effect: etcd reads only the first YAML document\n",
+                             path, tree.next_document_line);
+    }
+
+    bool good = found.size == 0;
+    buffer_append(problems, found.data, found.size);
+    buffer_free(&found);
+    arena_free(&arena);
+    return good;
 }
 
 void etcd_config_file_free(struct etcd_file_value values[static ETCD_FLAG_COUNT])

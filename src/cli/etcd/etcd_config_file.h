@@ -4,6 +4,9 @@
  * Each YAML key is the name of a flag. The TLS settings are in the sections client-transport-security and
  * peer-transport-security, under shorter names. Durations are numbers of nanoseconds, as in etcd, or strings such as
  * 5s.
+ *
+ * As in etcd, the case of a key makes no difference, merge keys ("<<") are expanded in place, and the last of several
+ * equal keys counts. yaml_tree.h has the limits.
  */
 #ifndef CORACLE_CLI_ETCD_ETCD_CONFIG_FILE_H
 #define CORACLE_CLI_ETCD_ETCD_CONFIG_FILE_H
@@ -18,7 +21,7 @@ struct etcd_file_value {
 };
 
 /* Fills `out`, which must be zeroed. The caller frees it with etcd_config_file_free, even after a failure. Appends one
-   line per error to `problems`, and returns false if there is any. An unknown key is ignored, with a line in
+   line per error to `problems`, and returns false if there is any. Each key that etcd ignores gets a line in
    `warnings`. */
 bool etcd_config_file_parse(struct bytes text, const char *path, struct etcd_file_value out[static ETCD_FLAG_COUNT],
                             struct buffer *problems, struct buffer *warnings);

@@ -71,6 +71,12 @@ static int parse_flag_choice(const char *flag, const char *word, const char *con
     return -1;
 }
 
+/* etcdctl treats a negative limit, revision or filter as not given. */
+static int64_t positive_or_zero(uint64_t value)
+{
+    return (int64_t)value > 0 ? (int64_t)value : 0;
+}
+
 Etcdserverpb__RangeRequest *get_request(const struct get_options *options, const char *const *keys, size_t key_count,
                                         struct arena *arena, struct buffer *problem, bool *has_unknown_value)
 {
@@ -79,9 +85,9 @@ Etcdserverpb__RangeRequest *get_request(const struct get_options *options, const
     static const char *const fields[] = {"KEY", "VERSION", "CREATE", "MODIFY", "VALUE"};
     static const char *const consistencies[] = {"l", "s"};
     int order = 0, field = 0, consistency = 0;
-    if (options->order != NULL)
+    if (options->order != NULL && options->order[0] != '\0')
         order = parse_flag_choice("order", options->order, orders, ARRAY_COUNT(orders), problem);
-    if (options->sort_by != NULL)
+    if (options->sort_by != NULL && options->sort_by[0] != '\0')
         field = parse_flag_choice("sort-by", options->sort_by, fields, ARRAY_COUNT(fields), problem);
     if (options->consistency != NULL) {
         consistency =
@@ -95,12 +101,12 @@ Etcdserverpb__RangeRequest *get_request(const struct get_options *options, const
     Etcdserverpb__RangeRequest *request = arena_alloc(arena, sizeof *request);
     etcdserverpb__range_request__init(request);
     if (!range_read(&options->range, keys, key_count, arena, &request->key, &request->range_end, problem)) return NULL;
-    request->limit = (int64_t)options->limit;
-    request->revision = (int64_t)options->revision;
-    request->min_create_revision = (int64_t)options->created_from;
-    request->max_create_revision = (int64_t)options->created_to;
-    request->min_mod_revision = (int64_t)options->changed_from;
-    request->max_mod_revision = (int64_t)options->changed_to;
+    request->limit = positive_or_zero(options->limit);
+    request->revision = positive_or_zero(options->revision);
+    request->min_create_revision = positive_or_zero(options->created_from);
+    request->max_create_revision = positive_or_zero(options->created_to);
+    request->min_mod_revision = positive_or_zero(options->changed_from);
+    request->max_mod_revision = positive_or_zero(options->changed_to);
     request->sort_order = (Etcdserverpb__RangeRequest__SortOrder)order;
     request->sort_target = (Etcdserverpb__RangeRequest__SortTarget)field;
     request->serializable = consistency == 1;

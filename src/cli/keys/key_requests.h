@@ -33,12 +33,14 @@ struct get_options {
     bool keys_only, count_only;
 };
 
-#define REVISION_ROW(flag, field, text) OPT_NUMBER((flag), (field), "REVISION", (text), .high = INT64_MAX)
+#define REVISION_ROW(flag, field, text)                                                                                \
+    OPT_NUMBER((flag), (field), "REVISION", (text), .high = INT64_MAX, .is_signed = true)
 
 #define GET_ROWS(options)                                                                                              \
     RANGE_ROWS(&(options)->range), OPT_SWITCH("keys-only", &(options)->keys_only, "Print only the keys."),             \
         OPT_SWITCH("count-only", &(options)->count_only, "Print only the number of keys."),                            \
-        OPT_NUMBER("limit", &(options)->limit, "N", "Return at most N keys. 0 means no limit.", .high = INT64_MAX),    \
+        OPT_NUMBER("limit", &(options)->limit, "N", "Return at most N keys. 0 means no limit.", .high = INT64_MAX,     \
+                   .is_signed = true),                                                                                 \
         REVISION_ROW("rev", &(options)->revision, "Read the state at this revision. 0 means now."),                    \
         REVISION_ROW("min-create-rev", &(options)->created_from,                                                       \
                      "Only keys that were created at this revision or later."),                                        \

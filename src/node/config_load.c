@@ -292,7 +292,7 @@ static void validate_node_id(struct config *config, struct buffer *problems)
     } else if (value->valid && !node_id_is_valid(bytes_of_string(value->text))) {
         value->valid = false;
         config_problem(config, problems, &config->node_id, "is not a valid node name",
-                       "use at most 255 letters, digits, '-', '_' and '.', beginning with a letter or digit");
+                       "use at most 255 ASCII letters, digits, '-', '_' and '.', beginning with a letter or digit");
     }
 }
 

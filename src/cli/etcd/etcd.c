@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <math.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -120,7 +121,7 @@ static void read_config_file(struct etcd_given *given)
         given->values[i] = NULL;
     }
     if (!cli_read_file(path, CONFIG_FILE_BYTES_MAX, &text)) {
-        etcd_add_problem(given, FLAG_CONFIG_FILE, "can't be read", "specify the path of a YAML file");
+        etcd_add_problem(given, FLAG_CONFIG_FILE, "can't be read", "specify the path of a YAML file of at most 1 MiB");
     } else {
         etcd_config_file_parse(buffer_bytes(&text), path, given->file, &given->problems, &given->warnings);
     }
@@ -136,6 +137,7 @@ static void read_switches(struct etcd_given *given)
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
         if (!etcd_flags[i].is_switch || given->values[i] == NULL) continue;
         const char *value = etcd_switch(given->values[i]);
+        if (value == NULL && etcd_flags[i].effect == REJECTED) continue; /* such as --proxy=readonly */
         if (value == NULL) etcd_add_problem(given, i, "is neither true nor false", "use one of these values");
         given->values[i] = value;
     }
@@ -291,9 +293,11 @@ static void parse_initial_cluster(struct etcd_given *given, struct configuration
     while (etcd_next_part(&text, &part)) {
         const uint8_t *equals = memchr(part.data, '=', part.size);
         struct bytes name = bytes_of(part.data, equals == NULL ? 0 : (size_t)(equals - part.data));
-        if (equals == NULL || !node_id_is_valid(name)) {
-            etcd_add_problem(given, FLAG_INITIAL_CLUSTER, "isn't a list of NAME=URL",
-                             "a name may contain letters, digits, '-', '_' and '.'");
+        if (!node_id_is_valid(name)) {
+            etcd_add_problem(given, FLAG_INITIAL_CLUSTER,
+                             equals == NULL ? "isn't a list of NAME=URL" : "has an invalid member name",
+                             "a name has 1 to 255 ASCII letters, digits, '-', '_' and '.', and begins with a letter or "
+                             "digit");
             return;
         }
         struct configured_member *member = find_or_add_initial_member(given, FLAG_INITIAL_CLUSTER, name, out);
@@ -518,38 +522,120 @@ static void forward_flag(struct serve_arguments *arguments, const char *flag, co
     arguments->items[arguments->count++] = mem_format("--%s=%s", flag, value);
 }
 
-/* Translates the few values whose syntax or meaning differs between etcd and Coracle. The result might point to
-   `scratch`. Returns NULL to use the default. */
+/* The forwarded flags whose values are integers or durations, and what becomes of a value outside the range of
+   Coracle's setting. */
+static const struct numeric_flag {
+    const char *flag, *setting;
+    enum { LOW_IS_REJECTED, LOW_IS_DEFAULT, LOW_IS_MINIMUM, LOW_IS_MAXIMUM } low; /* for 0 or less */
+    enum { HIGH_IS_REJECTED, HIGH_IS_DEFAULT, HIGH_IS_MAXIMUM } high;
+} numeric_flags[] = {
+    {"heartbeat-interval", NULL, LOW_IS_REJECTED, HIGH_IS_REJECTED},
+    {"election-timeout", NULL, LOW_IS_REJECTED, HIGH_IS_REJECTED},
+    {"quota-backend-bytes", NULL, LOW_IS_REJECTED, HIGH_IS_REJECTED},
+    {"max-txn-ops", "max_txn_ops", LOW_IS_REJECTED, HIGH_IS_MAXIMUM},
+    {"max-request-bytes", "max_request_bytes", LOW_IS_REJECTED, HIGH_IS_MAXIMUM},
+    {"max-learners", "max_learners", LOW_IS_REJECTED, HIGH_IS_MAXIMUM},
+    {"max-concurrent-streams", "max_concurrent_streams", LOW_IS_MAXIMUM, HIGH_IS_MAXIMUM},
+    {"auth-token-ttl", "auth_token_ttl_in_seconds", LOW_IS_DEFAULT, HIGH_IS_MAXIMUM},
+    {"bcrypt-cost", "bcrypt_cost", LOW_IS_DEFAULT, HIGH_IS_DEFAULT},
+    {"self-signed-cert-validity", "self_signed_cert_validity", LOW_IS_DEFAULT, HIGH_IS_MAXIMUM},
+    {"watch-progress-notify-interval", "watch_progress_notify_interval_in_millis", LOW_IS_DEFAULT, HIGH_IS_MAXIMUM},
+    {"warning-unary-request-duration", "slow_request_in_millis", LOW_IS_MINIMUM, HIGH_IS_MAXIMUM},
+    {"grpc-keepalive-interval", "grpc_keepalive_interval_in_millis", LOW_IS_MINIMUM, HIGH_IS_MAXIMUM},
+    {"grpc-keepalive-timeout", "grpc_keepalive_timeout_in_millis", LOW_IS_MINIMUM, HIGH_IS_MAXIMUM},
+};
+
+/* Parses one of Go's durations, such as -1.5s, and rounds it away from zero. */
+static bool parse_go_duration(const char *text, int64_t *out_ms)
+{
+    uint64_t ms = 0;
+    const char *amount = text + (text[0] == '-' || text[0] == '+');
+    bool is_zero = strcmp(amount, "0") == 0; /* the only duration that needs no unit */
+    if (!is_zero && (options_parse_number(amount, &ms) || !settings_parse_duration(amount, INT64_MAX / 2, &ms)))
+        return false;
+    *out_ms = text[0] == '-' ? -(int64_t)ms : (int64_t)ms;
+    return true;
+}
+
+/* Parses an integer of YAML that is written as a float. Helm writes large numbers that way: 8.589934592e+09. */
+static bool parse_whole_float(const char *text, int64_t *out)
+{
+    char *end;
+    double value = strtod(text, &end);
+    if (end == text || *end != '\0' || !(fabs(value) < 0x1p63) || value != floor(value)) return false;
+    *out = (int64_t)value;
+    return true;
+}
+
+/* Fits *number into the range of the flag's setting, if the row allows that. Returns false to use the default. */
+static bool fit_number(struct etcd_given *given, unsigned flag, const struct numeric_flag *row, int64_t *number)
+{
+    if (row->setting == NULL) return true;
+    const struct setting *setting = settings_find_field(row->setting);
+    int64_t min = (int64_t)setting->min, max = (int64_t)setting->max;
+    if (*number <= 0 && row->low != LOW_IS_REJECTED) {
+        *number = row->low == LOW_IS_MAXIMUM ? max : min;
+        return row->low != LOW_IS_DEFAULT;
+    }
+    if ((*number >= min && *number <= max) || (*number < min && row->low == LOW_IS_REJECTED)) return true;
+
+    const char *unit = etcd_flag_is_duration(flag) ? " ms" : "";
+    etcd_append_origin(given, flag, &given->warnings);
+    if (row->high == HIGH_IS_DEFAULT) {
+        buffer_append_format(&given->warnings, " has no effect: it isn't between %" PRId64 " and %" PRId64 "\n", min,
+                             max);
+        return false;
+    }
+    const char *change = *number < min ? "raised to the minimum" : "reduced to the maximum";
+    *number = *number < min ? min : max;
+    buffer_append_format(&given->warnings, ": %s of %" PRId64 "%s\n", change, *number, unit);
+    return true;
+}
+
+static const char *translate_number(struct etcd_given *given, unsigned flag, const struct numeric_flag *row,
+                                    char scratch[static 24])
+{
+    const char *value = given->values[flag];
+    int64_t number;
+    if (etcd_flag_is_duration(flag)) {
+        if (!parse_go_duration(value, &number)) {
+            etcd_add_problem(given, flag, "isn't a valid duration", "include a unit, as in 10m or 5s");
+            return NULL;
+        }
+    } else if (!options_parse_go_integer(value, &number) &&
+               !(given->file[flag].text != NULL && parse_whole_float(value, &number))) {
+        return value; /* the setting accepts it, such as 8GiB, or says what is wrong with it */
+    }
+
+    if (flag == FLAG_QUOTA && number <= 0) return number == 0 ? NULL : "0"; /* a negative quota means none */
+    /* A slow-request threshold of 0 logs every request in etcd, but none in Coracle. So use the smallest positive
+       threshold. */
+    if (flag == FLAG_SLOW_CALL && number <= 0) number = 1;
+    if (!fit_number(given, flag, row, &number)) return NULL;
+    snprintf(scratch, 24, "%" PRId64, number);
+    return scratch;
+}
+
+/* Translates the values whose syntax or meaning differs between etcd and Coracle. The result might point to `scratch`.
+   Returns NULL to use the default. */
 static const char *translate_flag_value(struct etcd_given *given, enum etcd_flag_number flag, const char *value,
                                         char scratch[static 24])
 {
-    uint64_t number;
-    if (flag == FLAG_QUOTA && strcmp(value, "0") == 0) return NULL;
-    if (flag == FLAG_QUOTA && value[0] == '-') return "0"; /* no quota */
-    uint64_t learners = settings_find_field("max_learners")->max;
-    if (flag == FLAG_LEARNERS && options_parse_number(value, &number) && number > learners) {
-        buffer_append_format(&given->warnings, "--max-learners: reduced to the maximum of %" PRIu64 "\n", learners);
-        snprintf(scratch, 24, "%" PRIu64, learners);
-        return scratch;
+    for (size_t i = 0; i < ARRAY_COUNT(numeric_flags); i++) {
+        if (strcmp(numeric_flags[i].flag, etcd_flags[flag].name) == 0)
+            return translate_number(given, flag, &numeric_flags[i], scratch);
     }
-    if (flag == FLAG_STREAMS && options_parse_number(value, &number) && number > 1000000) return "1000000";
+    int64_t ms;
+    if (strcmp(etcd_flags[flag].name, "auto-compaction-retention") == 0 && parse_go_duration(value, &ms) && ms < 0) {
+        etcd_warn_of_no_effect(given, flag, "it is negative");
+        return NULL;
+    }
     if (flag == FLAG_LOG_LEVEL && (strcmp(value, "panic") == 0 || strcmp(value, "fatal") == 0)) return "error";
     if (flag == FLAG_LOG_FORMAT && strcmp(value, "json") == 0) return "etcd";
     if (flag == FLAG_LOG_FORMAT && strcmp(value, "console") == 0) return "etcd-console";
     if (flag == FLAG_LOG_FORMAT)
         etcd_add_problem(given, flag, "is neither json nor console", "use one of these values");
-    if (!etcd_flag_is_duration(flag)) return value;
-    if (strcmp(value, "0") == 0) value = "0s"; /* the only duration that Go accepts without a unit */
-    if (options_parse_number(value, &number) || !settings_parse_duration(value, INT64_MAX, &number)) {
-        etcd_add_problem(given, flag, "isn't a valid duration", "include a unit, as in 10m or 5s");
-        return NULL;
-    }
-    /* A slow-request threshold of 0 logs every request in etcd, but none in Coracle. So use the smallest positive
-       threshold. */
-    if (flag == FLAG_SLOW_CALL && number == 0) number = 1;
-    if (number > UINT32_MAX) number = UINT32_MAX; /* 49 days; people write 8760h for "never" */
-    snprintf(scratch, 24, "%" PRIu64, number);
-    return scratch;
+    return value;
 }
 
 static void build_serve_arguments(struct etcd_given *given, const struct join_listen *listen,
@@ -845,7 +931,8 @@ int etcd_restore_command(int argument_count, char **arguments)
     struct etcdutl_restore flags = {0};
     bool mark_compacted = false;
     uint64_t map_bytes = 0;
-    struct option_row rows[ARRAY_COUNT(taken) + ARRAY_COUNT(also) + 6] = {
+    const char *format = NULL;
+    struct option_row rows[ARRAY_COUNT(taken) + ARRAY_COUNT(also) + 7] = {
         OPT_NUMBER(
             "bump-revision", &flags.bump, "N",
             "Start at least N revisions later, and past earlier restores, and compact everything before that, so that "
@@ -857,8 +944,9 @@ int etcd_restore_command(int argument_count, char **arguments)
                  "If the restored data would have authentication off, enable it, with this password for root."),
         OPT_SWITCH("without-users", &flags.without_users, "Drop all users and roles."),
         OPT_NUMBER("initial-memory-map-size", &map_bytes, NULL, NULL),
+        OPT_TEXT("write-out", &format, "FORMAT", NULL),
     };
-    size_t row_count = 6;
+    size_t row_count = 7;
     etcd_given_begin(&given);
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
         bool wanted = false;

@@ -11,6 +11,8 @@
 /* The key buffer is reused for the connection's next request up to this capacity. */
 #define KEY_CAPACITY_KEPT 4096u
 
+#define REDIRECT_BYTES_MAX 2048u /* the longest path and query that is redirected */
+
 #define PARAMETERS_MAX 9 /* the size of route.parameters, including the terminating NULL */
 
 #define METHOD(method) (1u << (method))
@@ -157,6 +159,48 @@ static enum api_wait reject_route(struct api_call *call, struct bytes path)
     return api_fail_method(call, buffer_string(allow));
 }
 
+/* Appends the path without empty segments, "." and "..". A trailing slash stays. */
+static void append_clean_path(struct bytes path, struct buffer *out)
+{
+    for (size_t at = 0, end; at < path.size; at = end + 1) {
+        for (end = at; end < path.size && path.data[end] != '/';) end++;
+        struct bytes segment = bytes_of(path.data + at, end - at);
+        if (bytes_equal(segment, bytes_of_string(".."))) {
+            while (out->size > 0 && out->data[--out->size] != '/') continue;
+        } else if (segment.size > 0 && !bytes_equal(segment, bytes_of_string("."))) {
+            buffer_append_byte(out, '/');
+            buffer_append(out, segment.data, segment.size);
+        }
+    }
+    if (path.data[path.size - 1] == '/') buffer_append_byte(out, '/');
+}
+
+/* Returns true, and sets `out` to the target of a redirect, if the path only becomes one of etcd's once it is cleaned. A
+   base URL that ends with a slash gives such paths: //v3/kv/range. etcd redirects them, too. Serving them directly would
+   bypass a proxy's rules for paths. The REST API's paths are never cleaned, since they contain keys. */
+static bool find_clean_location(const struct http1_request *request, struct buffer *out)
+{
+    struct bytes path = request->path;
+    if (path.size < 2 || path.size + request->query.size > REDIRECT_BYTES_MAX) return false;
+    if (bytes_has_prefix(path, bytes_of_string("/v1/"))) return false;
+    if (memmem(path.data, path.size, "//", 2) == NULL && memmem(path.data, path.size, "/.", 2) == NULL) return false;
+
+    buffer_clear(out);
+    append_clean_path(path, out);
+    struct bytes clean = buffer_bytes(out);
+    bool is_etcd = etcd_is_json_path(clean) || api_is_check(clean) || bytes_equal(clean, bytes_of_string("/version"));
+    if (!is_etcd || bytes_equal(clean, path)) return false;
+
+    if (request->query.size > 0) {
+        buffer_append_byte(out, '?');
+        buffer_append(out, request->query.data, request->query.size);
+    }
+    for (size_t i = 0; i < out->size; i++) {
+        if (out->data[i] <= ' ' || out->data[i] >= 0x7f) return false; /* not allowed in a URI */
+    }
+    return true;
+}
+
 /* Returns true if the origin matches the Host: "http://db:7777" matches "db:7777". The origin "null" matches no
    host. */
 static bool is_origin_of(struct bytes origin, struct bytes host)
@@ -268,6 +312,13 @@ enum api_wait api_reject_host(struct api *api, struct api_call *call, const stru
 enum api_wait api_begin(struct api *api, struct api_call *call, const struct http1_request *request, struct buffer *out)
 {
     init_call(api, call, request, out);
+    /* The location is in call->key, because the header may be sent after this function returns. */
+    if (find_clean_location(request, &call->key)) {
+        struct http_response response = {
+            .status = 307, .content_type = API_TEXT, .location = buffer_string(&call->key)};
+        return api_reply(call, &response, bytes_of(NULL, 0));
+    }
+
     bool is_gateway = etcd_is_json_path(request->path);
     if (call->only_checks && !api_is_check(request->path)) return api_fail(call, ERR_NO_ROUTE, NULL);
     if (is_cross_origin_access(request)) {

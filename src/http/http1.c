@@ -97,6 +97,7 @@ static const struct {
 } reasons[] = {
     {200, "OK"},
     {302, "Found"},
+    {307, "Temporary Redirect"},
     {304, "Not Modified"},
     {400, "Bad Request"},
     {401, "Unauthorized"},

@@ -510,6 +510,9 @@ static struct client_outcome attempt_outcome(const struct endpoint_connection *c
         outcome.error = ERR_NETWORK;
     } else if (http2->http_status == 0) {
         outcome.error = client_call_error(http2->status, http2->text);
+    } else if (http2->http_status == 431) { /* such a response has no body */
+        outcome.error = ERR_HEADERS_TOO_LARGE;
+        outcome.text = bytes_of_string("the URL and the other headers exceed the limit of 65536 bytes");
     } else {
         if (http2->http_status != 200) outcome.error = client_rest_error(http2->text, message);
         outcome.text = buffer_bytes(message);

@@ -13,6 +13,11 @@ static const struct {
     {"etcdserver: key not found", ERR_KEY_MISSING},
     {"election: no leader", ERR_KEY_MISSING}, /* the election has no candidate */
     {"etcdserver: request is too large", ERR_TOO_LARGE},
+    {"coracle: the key is longer than 65536 bytes", ERR_KEY_TOO_LARGE},
+    {"coracle: the name of the user or role is longer than 65536 bytes", ERR_TOO_LARGE},
+    {"bcrypt: password length exceeds 72 bytes", ERR_BAD_REQUEST},
+    {"coracle: users and roles have reached their limit of 16 MiB; delete some", ERR_QUOTA},
+    {"coracle: this client has reached its limit of leases; revoke some", ERR_TOO_MANY_LEASES},
     {"etcdserver: mvcc: required revision has been compacted", ERR_COMPACTED},
     {"etcdserver: mvcc: required revision is a future revision", ERR_FUTURE_REVISION},
     {NO_SPACE_TEXT, ERR_QUOTA},

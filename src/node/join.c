@@ -136,10 +136,15 @@ static bool list_join_contacts(const struct config *config, struct configuration
     out->joins = true;
     while (text != NULL) {
         const char *end = strchrnul(text, ',');
+        _Static_assert(MEMBERS_MAX - 1 == 9, "the message states this limit");
+        if (out->count == MEMBERS_MAX) {
+            config_problem(config, problems, &config->join, "has more than 9 addresses",
+                           "list at most 9; one running member is enough");
+            return false;
+        }
+
         struct configured_member *other = &out->items[out->count];
-        bool good = out->count < MEMBERS_MAX &&
-                    member_url_parse(bytes_of(text, (size_t)(end - text)), &other->peer_urls.items[0]);
-        if (!good) {
+        if (!member_url_parse(bytes_of(text, (size_t)(end - text)), &other->peer_urls.items[0])) {
             config_problem(config, problems, &config->join, "is not a comma-separated list of HOST:PORT",
                            "give the peer address (host and rpc_port) of an existing member");
             return false;

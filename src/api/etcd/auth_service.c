@@ -92,9 +92,9 @@ static bool auth_read_change(const ProtobufCMessage *message, struct users_chang
 static enum api_wait propose_users_change(struct etcd_call *call, const struct users_change *change)
 {
     struct command command = {COMMAND_USERS, .users = *change};
-    bool too_large =
-        change->name.size > STORE_KEY_BYTES_MAX || command_bytes(&command) > api_command_bytes_max(call->api->host);
-    if (too_large) return etcd_fail(call, ETCD_ERROR_REQUEST_TOO_LARGE);
+    if (change->name.size > STORE_KEY_BYTES_MAX) return etcd_fail(call, ETCD_ERROR_NAME_TOO_LARGE);
+    if (command_bytes(&command) > api_command_bytes_max(call->api->host))
+        return etcd_fail(call, ETCD_ERROR_REQUEST_TOO_LARGE);
     return api_propose(&call->awaited_request, &command);
 }
 

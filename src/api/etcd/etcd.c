@@ -95,7 +95,9 @@ enum api_wait etcd_fail_with(struct etcd_call *call, enum grpc_status status, co
 enum api_wait etcd_fail(struct etcd_call *call, enum etcd_error error)
 {
     const struct load_call *load = call->awaited_request.caller.load;
-    if (error == ETCD_ERROR_REQUEST_TOO_LARGE) api_count_rejection(call->api, load, LIMIT_REQUEST_SIZE);
+    if (error == ETCD_ERROR_REQUEST_TOO_LARGE || error == ETCD_ERROR_KEY_TOO_LARGE ||
+        error == ETCD_ERROR_NAME_TOO_LARGE)
+        api_count_rejection(call->api, load, LIMIT_REQUEST_SIZE);
     if (error == ETCD_ERROR_TOO_MANY_OPS) api_count_rejection(call->api, load, LIMIT_TXN_OPS);
     return etcd_fail_with(call, etcd_error_status(error), etcd_error_text(error));
 }
@@ -266,6 +268,9 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
         etcd_fail(call, etcd_error_of(rejected));
     } else if (good) {
         if (method->finish != NULL) method->finish(call, result);
+    } else if (result->error == ERR_QUOTA &&
+               bytes_has_prefix(bytes_of_string(method->path), bytes_of_string("/etcdserverpb.Auth/"))) {
+        etcd_fail(call, ETCD_ERROR_USERS_FULL); /* the storage quota doesn't apply to users and roles */
     } else {
         etcd_fail(call, etcd_error_of(permissions_error_for(&call->awaited_request.caller, result->error)));
         if (result->error == ERR_PREFIX_QUOTA) call->text = etcd_explain_result(result, &call->problem);

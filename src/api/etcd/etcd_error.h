@@ -42,6 +42,9 @@
     X(LEARNER, 9, "etcdserver: rpc not supported for learner")                                                         \
     X(WITNESS, 9, "coracle: a witness serves no clients")                                                              \
     X(REQUEST_TOO_LARGE, 3, "etcdserver: request is too large")                                                        \
+    X(KEY_TOO_LARGE, 3, "coracle: the key is longer than 65536 bytes")                                                 \
+    X(NAME_TOO_LARGE, 3, "coracle: the name of the user or role is longer than 65536 bytes")                           \
+    X(USERS_FULL, 8, "coracle: users and roles have reached their limit of 16 MiB; delete some")                       \
     X(TOO_MANY_REQUESTS, 8, "etcdserver: too many requests")                                                           \
     X(AUTH_NOT_ENABLED, 9, "etcdserver: authentication is not enabled")                                                \
     X(ROOT_USER_MISSING, 9, "etcdserver: root user does not exist")                                                    \

@@ -239,7 +239,7 @@ void etcd_append_watch_response(struct buffer *out, struct bytes header, int64_t
 static enum etcd_error validate_key(struct bytes key)
 {
     if (key.size == 0) return ETCD_ERROR_EMPTY_KEY;
-    return key.size <= STORE_KEY_BYTES_MAX ? ETCD_ERROR_NONE : ETCD_ERROR_REQUEST_TOO_LARGE;
+    return key.size <= STORE_KEY_BYTES_MAX ? ETCD_ERROR_NONE : ETCD_ERROR_KEY_TOO_LARGE;
 }
 
 static enum etcd_error validate_range(const struct range_request *range)

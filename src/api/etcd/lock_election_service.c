@@ -287,6 +287,12 @@ static void waiter_propose(struct waiter *waiter, const struct command *command)
     etcd_stream_submit(&waiter->stream, &awaited_request);
 }
 
+/* Returns the text for a request with this key that exceeds a size limit. */
+static const char *size_error_text(struct bytes key)
+{
+    return etcd_error_text(key.size > STORE_KEY_BYTES_MAX ? ETCD_ERROR_KEY_TOO_LARGE : ETCD_ERROR_REQUEST_TOO_LARGE);
+}
+
 static void waiter_enqueue(struct waiter *waiter)
 {
     waiter->step = ENTER;
@@ -305,7 +311,7 @@ static void waiter_enqueue(struct waiter *waiter)
                                                    .failure_count = 1}};
     if (key.size > STORE_KEY_BYTES_MAX || command_bytes(&command) > api_command_bytes_max(waiter->stream.api->host)) {
         api_count_rejection(waiter->stream.api, waiter->stream.caller.load, LIMIT_REQUEST_SIZE);
-        etcd_stream_finish(&waiter->stream, GRPC_UNKNOWN, etcd_error_text(ETCD_ERROR_REQUEST_TOO_LARGE));
+        etcd_stream_finish(&waiter->stream, GRPC_UNKNOWN, size_error_text(key));
         return;
     }
     waiter->requested = store_current_revision(waiter_store_of(waiter));
@@ -604,10 +610,10 @@ static void observe_on_close(struct etcd_stream *stream)
     buffer_free(&observation->prefix);
 }
 
-static enum api_wait reject_large_request(struct etcd_call *call)
+static enum api_wait reject_large_request(struct etcd_call *call, struct bytes key)
 {
     api_count_rejection(call->api, call->awaited_request.caller.load, LIMIT_REQUEST_SIZE);
-    return etcd_fail_with(call, GRPC_UNKNOWN, etcd_error_text(ETCD_ERROR_REQUEST_TOO_LARGE));
+    return etcd_fail_with(call, GRPC_UNKNOWN, size_error_text(key));
 }
 
 static const struct etcd_stream_kind etcd_observe = {.bytes = sizeof(struct observation),
@@ -625,7 +631,7 @@ static enum api_wait unlock_begin(struct etcd_call *call)
     const ProtobufCBinaryData *key = &((const V3lockpb__UnlockRequest *)call->request)->key;
     if (key->len == 0) return etcd_fail_with(call, GRPC_UNKNOWN, etcd_error_text(ETCD_ERROR_EMPTY_KEY));
     if (key->len > STORE_KEY_BYTES_MAX) {
-        return reject_large_request(call);
+        return reject_large_request(call, proto_bytes(*key));
     }
     struct delete_request delete = {.key = proto_bytes(*key)};
     return api_propose(&call->awaited_request, &(struct command){COMMAND_DELETE, .delete = delete});
@@ -639,7 +645,7 @@ static enum api_wait propose_if_leader(struct etcd_call *call, const V3electionp
     if (key.size == 0) return etcd_fail_with(call, GRPC_UNKNOWN, etcd_error_text(ETCD_ERROR_EMPTY_KEY));
     size_t value_bytes = op->kind == TXN_PUT ? op->put.value.size : 0;
     if (key.size > STORE_KEY_BYTES_MAX || value_bytes > call->api->host->value_bytes_max) {
-        return reject_large_request(call);
+        return reject_large_request(call, key);
     }
     call->awaited_request.propose.command = wait_queue_change(key, leader->rev, op);
     return API_PROPOSE;

@@ -249,6 +249,7 @@ static bool source_is_proven(const struct mirror_run_state *mirror)
 static bool shrink_batches(struct mirror_run_state *mirror, size_t count, size_t bytes)
 {
     enum error error = session_error(mirror->destination);
+    if (error == ERR_KEY_TOO_LARGE) error = ERR_TOO_LARGE; /* smaller batches find the key, too */
     if (error == ERR_TOO_LARGE && count == 1) {
         mirror_batch_explain_too_large(&mirror->batch, 0, &mirror->outcome->text);
         return stop_mirror(mirror, MIRROR_KEY_TOO_LARGE, "");

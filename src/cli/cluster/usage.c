@@ -241,6 +241,11 @@ static int run_quota_list(struct call_run *run)
 
 static int request_quota_change(struct call_run *run, const char *method)
 {
+    if (strlen(run->arguments[0]) > PREFIX_QUOTA_PATTERN_BYTES_MAX) {
+        return cli_fail_with(run->remote.json, ERR_BAD_REQUEST, "the prefix must have 1 to %u bytes",
+                             PREFIX_QUOTA_PATTERN_BYTES_MAX);
+    }
+
     struct buffer path = {0};
     buffer_append_string(&path, "/v1/quotas?prefix=");
     buffer_append_for_url(&path, bytes_of_string(run->arguments[0]));

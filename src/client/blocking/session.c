@@ -9,6 +9,7 @@
 #include "client/blocking/rejection.h"
 #include "client/blocking/response_check.h"
 #include "client/response_error.h"
+#include "http/http2.h"
 #include "os/file.h"
 #include "os/net/net.h"
 #include "os/net/tls.h"
@@ -366,11 +367,12 @@ static const char *choose_error_text(const struct session *session)
     case ERR_NOT_FOUND:
     case ERR_NO_PERMISSION:
         return session->last.text[0] != '\0' ? session->last.text : error_text(session->last.error);
-    case ERR_TOO_LARGE: {
-        /* Coracle says which limit was exceeded. The standard text names only the limit on requests. */
+    case ERR_TOO_LARGE:
+    case ERR_QUOTA: {
+        /* Coracle says which limit was exceeded. The standard text names only the most common one. */
         static const char name[] = "coracle: ";
         bool names_limit = strncmp(session->last.server_text, name, strlen(name)) == 0;
-        return names_limit ? session->last.server_text + strlen(name) : error_text(ERR_TOO_LARGE);
+        return names_limit ? session->last.server_text + strlen(name) : error_text(session->last.error);
     }
     case ERR_PREFIX_QUOTA: {
         /* The details follow the standard text. Over gRPC, the server's name precedes it. */
@@ -501,6 +503,18 @@ void *session_call_limited(struct session *session, enum client_method method, c
 
 const char *session_call_rest(struct session *session, const char *method, const char *path, const char *body)
 {
+    /* A node closes the connection on so long a header, which would leave the outcome unknown. */
+    if (strlen(path) > HTTP2_HEADER_LIST_BYTES_MAX) {
+        session->last.error = ERR_URI_TOO_LONG;
+        session->last.status = GRPC_INVALID_ARGUMENT;
+        snprintf(session->last.server_text, sizeof session->last.server_text,
+                 "the key, prefix or name is too long: percent-encoded, it exceeds the limit of %u bytes for a URL",
+                 HTTP2_HEADER_LIST_BYTES_MAX);
+        record_error_text(session, bytes_of_string(session->last.server_text));
+        session->last.explained = true;
+        return NULL;
+    }
+
     struct client_request request = {
         .method = method,
         .path = path,

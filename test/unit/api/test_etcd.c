@@ -103,22 +103,22 @@ TEST(test_keys_too_long_for_the_log)
     append_filled(&part, 3, KEY_BYTES_MORE);
     append_message(&message, COMPARE, &part);
     append_put(&message, SUCCESS, "a");
-    assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_KEY_TOO_LARGE);
     static const uint32_t kinds[] = {OP_RANGE, OP_PUT, OP_DELETE};
     for (size_t i = 0; i < ARRAY_COUNT(kinds); i++) {
         append_filled(&part, 1, KEY_BYTES_MORE);
         append_op(&message, FAILURE, kinds[i], &part);
         append_put(&message, SUCCESS, "a");
-        assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+        assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_KEY_TOO_LARGE);
         append_filled(&part, 1, STORE_KEY_BYTES_MAX);
         append_op(&message, FAILURE, kinds[i], &part);
         append_put(&message, SUCCESS, "a");
         assert_int_equal(send("/etcdserverpb.KV/Txn", &message), API_PROPOSE);
     }
     append_filled(&message, 1, KEY_BYTES_MORE);
-    assert_rejected("/etcdserverpb.KV/Put", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    assert_rejected("/etcdserverpb.KV/Put", &message, ETCD_ERROR_KEY_TOO_LARGE);
     append_filled(&message, 1, KEY_BYTES_MORE);
-    assert_rejected("/etcdserverpb.KV/DeleteRange", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    assert_rejected("/etcdserverpb.KV/DeleteRange", &message, ETCD_ERROR_KEY_TOO_LARGE);
     buffer_free(&part);
     end();
 }
@@ -569,7 +569,7 @@ TEST(test_names_and_passwords_too_long)
     append_filled(&message, 1, STORE_KEY_BYTES_MAX);
     assert_int_equal(send("/etcdserverpb.Auth/RoleAdd", &message), API_PROPOSE);
     append_filled(&message, 1, KEY_BYTES_MORE);
-    assert_rejected("/etcdserverpb.Auth/RoleAdd", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    assert_rejected("/etcdserverpb.Auth/RoleAdd", &message, ETCD_ERROR_NAME_TOO_LARGE);
 
     /* bcrypt would ignore everything after 72 bytes. */
     protobuf_append_bytes(&message, 1, bytes_of_string("ann"));

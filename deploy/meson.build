@@ -17,12 +17,20 @@ install_data('move.sh', install_dir: get_option('datadir') / 'coracle', install_
 
 # The manual has the same paths as in the repository, because its links and the binary's messages use them.
 documents = get_option('datadir') / 'doc/coracle'
-install_data('systemd/archive.env', '../CHANGELOG.md', '../CONTRIBUTING.md', '../README.md', '../SECURITY.md', install_dir: documents)
-install_data('README.md', install_dir: documents / 'deploy')
-install_subdir('grafana', install_dir: documents / 'deploy')
-install_subdir('prometheus', install_dir: documents / 'deploy')
-install_subdir('../docs', exclude_files: ['replog.3', 'site.css'], install_dir: documents)
-install_subdir('../examples', exclude_directories: ['python/__pycache__'], install_dir: documents)
+install_data(
+    'systemd/archive.env',
+    '../CHANGELOG.md',
+    '../CONTRIBUTING.md',
+    '../README.md',
+    '../SECURITY.md',
+    install_dir: documents,
+    install_tag: 'runtime',
+)
+install_data('README.md', install_dir: documents / 'deploy', install_tag: 'runtime')
+install_subdir('grafana', install_dir: documents / 'deploy', install_tag: 'runtime')
+install_subdir('prometheus', install_dir: documents / 'deploy', install_tag: 'runtime')
+install_subdir('../docs', exclude_files: ['replog.3', 'site.css'], install_dir: documents, install_tag: 'runtime')
+install_subdir('../examples', exclude_directories: ['python/__pycache__'], install_dir: documents, install_tag: 'runtime')
 
 foreach shell, path : {
     'bash': 'bash-completion/completions/coracle',
@@ -55,7 +63,7 @@ if meson.can_run_host_binaries()
     meson.add_install_script('../tools/manual.py', coracle.full_path(), get_option('mandir') / 'man1', install_tag: 'man')
 endif
 
-# Under these names, the binary behaves like etcd's tools. To leave out the links and the manual: meson install --tags=runtime,devel,man
+# Under these names, the binary behaves like etcd's tools. To leave out the links: meson install --tags=runtime,devel,man
 foreach name : ['etcd', 'etcdctl', 'etcdutl']
     install_symlink(name, pointing_to: 'coracle', install_dir: get_option('bindir'), install_tag: 'etcd')
 endforeach

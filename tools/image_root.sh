@@ -34,6 +34,10 @@ cpu=$(readelf --file-header "$binary" | sed -n 's/.*Machine:.*X86-64/x86_64/p; s
 install -D --strip --strip-program="$cpu-linux-gnu-strip" "$binary" usr/local/bin/coracle
 for name in etcd etcdctl etcdutl; do ln -s coracle usr/local/bin/$name; done
 install -D -m 644 "$repository/LICENSE" usr/share/doc/coracle/copyright
+# Messages name pages of the manual.
+(cd "$repository" && find docs -name '*.md') | while read -r page; do
+    install -D -m 644 "$repository/$page" "usr/share/doc/coracle/$page"
+done
 
 packages=ca-certificates
 if [[ $(readelf --program-headers "$binary") == *INTERP* ]]; then

@@ -48,6 +48,7 @@ find "$files" -exec touch --no-dereference --date="@$SOURCE_DATE_EPOCH" {} + # d
 
 mkdir "$out/$name"
 cp "$files"/usr/local/{bin/coracle,share/coracle/move.sh} "$doc"/{NOTICES,sbom.cdx.json} "$out/$name"
+cp -r "$doc/docs" "$out/$name" # messages name its pages
 install -m 644 LICENSE "$out/$name"
 tar -C "$out" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner -c "$name" | gzip -9n >"$out/$name.tar.gz"
 

@@ -8,6 +8,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "base/options.h"
 #include "base/release.h"
 #include "base/types.h"
@@ -18,6 +19,7 @@
 #include "codec/json.h"
 #include "os/limits.h"
 #include "os/loop.h"
+#include "os/manual.h"
 #include "os/net/tls.h"
 
 static int completion_command(int argument_count, char **arguments)
@@ -191,6 +193,8 @@ static int help_command(int argument_count, char **arguments)
     }
     printf("\nDetails: coracle COMMAND --help%s\n\n", all ? "" : "; rarely needed commands: coracle help --all");
     puts(CLI_EXIT_TEXT "\n"
+                       "The manual is the directory docs/ in /usr/share/doc/coracle (package, image), in\n"
+                       "/usr/local/share/doc/coracle (meson install), in the tar file, and in the source.\n\n"
                        "Quick start:\n"
                        "  coracle cluster init && coracle cluster up --detach\n"
                        "  coracle put message hello\n"
@@ -249,6 +253,9 @@ int main(int argument_count, char **arguments)
         if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", O_RDWR) != fd) _exit(CLI_FAILED);
     }
     terminal_protect();
+    char *executable = cli_executable_path();
+    os_manual_locate(executable);
+    mem_free(executable);
     /* Most commands hold a password or a key. A node decides again, once it has read its settings. */
     const char *core_dumps = getenv("CORACLE_CORE_DUMPS");
     os_allow_core_dumps(core_dumps != NULL && strcmp(core_dumps, "true") == 0);
@@ -259,6 +266,7 @@ int main(int argument_count, char **arguments)
     os_tls_prepare();
     int exit_code = dispatch_arguments(argument_count, arguments);
     if (!cli_flush() && exit_code == CLI_OK) exit_code = CLI_FAILED;
+    terminal_locate_pages();
     if (os_loop_has_abandoned_work()) _exit(exit_code); /* a lookup can hang for minutes */
     return exit_code;
 }

@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/types.h"
 #include "os/file.h"
+#include "os/manual.h"
 
 /* An output stream to a terminal. A UTF-8 sequence may be split across writes. */
 struct terminal {
@@ -122,10 +123,33 @@ static bool terminal_is_printable(struct terminal *terminal, uint8_t byte)
     return terminal->missing > 0 || byte == '\n' || byte == '\t' || (byte >= ' ' && byte < 0x7f);
 }
 
+static _Atomic(const char *) manual_hint;
+
+void terminal_note_pages(struct bytes message)
+{
+    const char *hint = os_manual_hint(message);
+    if (hint != NULL) manual_hint = hint;
+}
+
+void terminal_locate_pages(void)
+{
+    const char *hint = manual_hint;
+    if (hint != NULL) fprintf(stderr, "(%s.)\n", hint);
+}
+
+/* Writes to a stderr that isn't a terminal. */
+static ssize_t redirected_stderr_write(void *user, const char *text, size_t size)
+{
+    (void)user;
+    terminal_note_pages(bytes_of(text, size));
+    return os_write_all(STDERR_FILENO, bytes_of(text, size)) ? (ssize_t)size : 0;
+}
+
 static ssize_t terminal_write(void *user, const char *text, size_t size)
 {
     struct terminal *terminal = user;
     struct buffer out = {0};
+    if (terminal->fd == STDERR_FILENO) terminal_note_pages(bytes_of(text, size));
     for (size_t i = 0; i < size; i++) {
         uint8_t byte = (uint8_t)text[i];
         if (terminal_is_printable(terminal, byte)) {
@@ -143,9 +167,9 @@ static ssize_t terminal_write(void *user, const char *text, size_t size)
     return good ? (ssize_t)size : 0;
 }
 
-static FILE *open_sanitizing_stream(struct terminal *terminal, int buffering)
+static FILE *open_output_stream(cookie_write_function_t *write, struct terminal *terminal, int buffering)
 {
-    FILE *stream = fopencookie(terminal, "w", (cookie_io_functions_t){.write = terminal_write});
+    FILE *stream = fopencookie(terminal, "w", (cookie_io_functions_t){.write = write});
     CHECK(stream != NULL && setvbuf(stream, NULL, buffering, 0) == 0);
     return stream;
 }
@@ -153,8 +177,8 @@ static FILE *open_sanitizing_stream(struct terminal *terminal, int buffering)
 void terminal_protect(void)
 {
     shows_output = isatty(STDOUT_FILENO);
-    if (shows_output) stdout = open_sanitizing_stream(&outputs[0], _IOLBF);
-    if (isatty(STDERR_FILENO)) stderr = open_sanitizing_stream(&outputs[1], _IONBF);
+    if (shows_output) stdout = open_output_stream(terminal_write, &outputs[0], _IOLBF);
+    stderr = open_output_stream(isatty(STDERR_FILENO) ? terminal_write : redirected_stderr_write, &outputs[1], _IONBF);
 }
 
 void terminal_append_name(struct buffer *out, struct bytes name)

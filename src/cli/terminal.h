@@ -14,6 +14,12 @@
    \x1b. Newlines and tabs pass through. Code that needs to move the cursor writes to the file descriptor directly. */
 void terminal_protect(void);
 
+/* terminal_locate_pages prints a line on stderr that says where the manual is, if a message has named one of its pages.
+   All text on stderr counts as a message. Since stdout also carries keys and values, a command passes the reports that
+   it prints there to terminal_note_pages. */
+void terminal_note_pages(struct bytes message);
+void terminal_locate_pages(void);
+
 /*
  * The status line is a temporary last line on stderr. It is erased before anything else is written to the terminal
  * through stdout or stderr, and when SIGINT, SIGTERM, SIGHUP or SIGQUIT arrives.

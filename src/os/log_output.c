@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "base/utf8.h"
 #include "os/loop.h"
+#include "os/manual.h"
 
 #define RECENT_LINES_MAX 16
 #define REPEAT_SPAN (10 * TIME_NS_PER_S)
@@ -315,8 +316,11 @@ static void write_log_line(struct os_logger *logger, time_ns at, enum logger_lev
 {
     bool consumed = report_dropped_lines(logger, at);
     if (consumed) {
-        format_log_line(logger, at, level, event, fields, repeated);
+        const char *hint = os_manual_hint(bytes_of_string(fields));
+        char *with_hint = hint != NULL ? mem_format("%s manual=\"%s\"", fields, hint) : NULL;
+        format_log_line(logger, at, level, event, with_hint != NULL ? with_hint : fields, repeated);
         consumed = flush_log_line(logger);
+        mem_free(with_hint);
     }
     if (!consumed) logger->dropped++;
 }

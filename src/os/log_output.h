@@ -13,6 +13,8 @@
  * quoted, and escaped with \", \\ and \x0a. In JSON the pairs become members, and decimal integers become numbers. Data
  * from a peer or client can't inject a new line.
  *
+ * A line that names a page of the manual gets the field `manual`, which says where that is (os/manual.h).
+ *
  * A warning or error is suppressed if the same event and fields were logged less than 10 s ago. The count
  * ("repeated=12") is added to the next occurrence. If none follows within 10 s, the count is logged on its own, before
  * the next line of any kind or when the logger is freed. No timer is used.

@@ -11,6 +11,7 @@ os_sources = files(
     'limits.c',
     'log_output.c',
     'loop.c',
+    'manual.c',
     'net/dns_srv.c',
     'net/net.c',
     'net/resolver.c',

@@ -3,6 +3,7 @@
 import json
 import re
 import shlex
+import shutil
 import subprocess
 
 from support import cluster as e2e
@@ -173,6 +174,57 @@ class Commands(CommandLine):
         archiver.wait_until_safe()
         said = e2e.coracle("history", "shop", f"--archive={target}", key).stderr
         self.assertIn("can be restored", self.paste(re.search(r"`(coracle archive check.*?)`", said)[1]))
+
+
+class Pages(e2e.TestCase):
+    """A message that names a page of the manual is followed by the place of the manual."""
+
+    def stderr_of_a_node_without_a_store(self, binary):
+        api, rpc = e2e.free_ports(2)
+        flags = "--id=one", f"--data-dir={self.directory()}", f"--api-port={api}", f"--rpc-port={rpc}", "--listen-host=127.0.0.1"
+        said = e2e.coracle("serve", *flags, binary=binary).stderr
+        self.assertIn("in docs/guides/troubleshooting.md", said)
+        return said
+
+    def test_each_layout_finds_its_manual(self):
+        layouts = {"meson install": ("bin", "share/doc/coracle"), "tar file": (".", "."), "checkout": ("build/release", ".")}
+        for name, (programs, documents) in layouts.items():
+            root = self.directory().resolve()
+            shutil.copytree(e2e.REPOSITORY / "docs", root / documents / "docs")
+            (root / programs).mkdir(parents=True, exist_ok=True)
+            binary = shutil.copy(e2e.BINARY, root / programs / "coracle")
+            self.assertIn(f"docs/ is in {root / documents},", self.stderr_of_a_node_without_a_store(binary), name)
+
+    def test_other_messages_do_not_mention_the_manual(self):
+        self.assertNotIn("docs/", e2e.coracle("nonsense").stderr)
+
+
+class Limits(e2e.TestCase):
+    def test_a_rejection_names_the_limit_that_was_exceeded(self):
+        nodes = self.cluster(1).start()
+        nodes.wait_until_writable()
+        endpoints = f"--endpoints={nodes.endpoints()}"
+        for arguments, message in (
+            (["put", "k" * 65537, "v"], "the key is longer than 65536 bytes (key_too_large"),
+            (["user", "add", "u" * 70000, "--no-password"], "the name of the user or role is longer than 65536 bytes"),
+            (["etcdctl", "user", "add", "u:" + "p" * 73], "password length exceeds 72 bytes"),
+            (["quota", "set", "q" * 100000, "--keys=1"], "the prefix must have 1 to 256 bytes"),
+            (["usage", "q" * 100000], "the limit of 65536 bytes"),
+            (["usage", "q" * 65400], "the limit of 65536 bytes"),
+        ):
+            done = e2e.coracle(*arguments, endpoints)
+            self.assertEqual(done.returncode, 1, done.stderr)
+            self.assertIn(message, done.stderr)
+
+        with nodes.nodes[0].client() as client:
+            responses = [client.request("POST", "/v3/auth/role/add", {"name": f"{i}" + "r" * 65000}) for i in range(270)]
+        self.assertEqual((responses[0].status, responses[-1].status), (200, 429))
+        self.assertIn("users and roles have reached their limit of 16 MiB", e2e.coracle("role", "add", "more", endpoints).stderr)
+
+    def test_too_many_addresses_to_join(self):
+        addresses = ",".join(f"127.0.0.1:{port}" for port in e2e.free_ports(10))
+        done = e2e.coracle("serve", "--check", "--id=a", f"--data-dir={self.directory()}", f"--join={addresses}")
+        self.assertIn("has more than 9 addresses", done.stderr)
 
 
 if __name__ == "__main__":

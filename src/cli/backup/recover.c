@@ -16,6 +16,7 @@
 
 #include "base/mem.h"
 #include "cli/cli.h"
+#include "cli/terminal.h"
 #include "codec/json.h"
 #include "node/config.h"
 #include "node/data_dir.h"
@@ -265,6 +266,7 @@ static int print_decision(const struct surviving_node *node, bool json)
         json_append_format(&out, "}\n");
     } else {
         buffer_append_string(&out, text);
+        terminal_note_pages(bytes_of_string(text));
     }
     cli_print_and_free(&out);
     mem_free(text);

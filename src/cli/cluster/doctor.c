@@ -448,6 +448,7 @@ static int print_verdict(const struct survey *survey)
                 survey->best->serves ? "" : " If other nodes are running, check them too, with --endpoints.");
         }
     }
+    if (!survey->options->json) terminal_note_pages(buffer_bytes(&out));
     cli_print_and_free(&out);
     buffer_free(&sentence);
     buffer_free(&diagnostics);

@@ -11,6 +11,7 @@
 
 #include "cli/cluster/survey.h"
 #include "cli/remote.h"
+#include "cli/terminal.h"
 
 /* A short timeout, since the members' advertised addresses might be unreachable from this host. */
 #define MEMBERS_TIMEOUT_MS 1000u
@@ -147,6 +148,7 @@ static void print_status_text(const struct survey *survey)
     }
     for (uint32_t i = 0; i < survey->diagnostic_count; i++) {
         const struct survey_diagnostic *diagnostic = &survey->diagnostics[i];
+        terminal_note_pages(bytes_of_string(diagnostic->why));
         if (diagnostic->endpoint != NULL)
             printf("\n%-10s%s.\n          %s\n", diagnostic->level, diagnostic->what, diagnostic->why);
     }

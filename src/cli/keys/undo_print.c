@@ -295,6 +295,7 @@ static void append_kubernetes_warnings(const struct undo_plan *plan, struct buff
         buffer_append_string(
             out,
             "These writes bypass Kubernetes' admission control and its audit log. Follow " UNDO_KUBERNETES_GUIDE ".\n");
+        terminal_note_pages(bytes_of_string(UNDO_KUBERNETES_GUIDE));
     }
 }
 

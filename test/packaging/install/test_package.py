@@ -77,12 +77,13 @@ class PackageTest(e2e.TestCase):
         self.assertEqual(paste("mv /var/lib"), "hello")
 
         # This tar file has the layout that test/packaging/release expects of the real one.
-        machine.run("n=coracle-1-linux-amd64; mkdir $n; cp /usr/bin/coracle $n; tar -c $n | gzip -1 >$n.tar.gz; rm -r $n")
+        machine.run("n=coracle-1-linux-amd64; mkdir $n; cp -r /usr/bin/coracle /usr/share/doc/coracle/docs $n; tar -c $n | gzip -1 >$n.tar.gz; rm -r $n")
         machine.run("dpkg --purge coracle; userdel coracle; rm -r /etc/coracle /etc/systemd/system/coracle.service.d /var/lib/coracle")
         self.assertEqual(paste("tar -xzf"), version)
-        machine.run("rm /usr/local/bin/coracle")
+        machine.run("rm /usr/local/bin/coracle /usr/local/share/doc/coracle/docs/guides/lost-quorum.md")
 
         paste_in_clone("meson install")
+        machine.run("test -f /usr/local/share/doc/coracle/docs/guides/lost-quorum.md")
         paste("systemd-sysusers")
         self.assertRegex(paste("node_id"), r"^created an empty store in /var/lib/coracle;.*\nok$")
         self.assertFalse((machine.root / "usr/local/bin/etcd").is_symlink())

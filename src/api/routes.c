@@ -181,7 +181,7 @@ static void append_clean_path(struct bytes path, struct buffer *out)
 static bool find_clean_location(const struct http1_request *request, struct buffer *out)
 {
     struct bytes path = request->path;
-    if (path.size < 2 || path.size + request->query.size > REDIRECT_BYTES_MAX) return false;
+    if (path.data == NULL || path.size + request->query.size > REDIRECT_BYTES_MAX) return false;
     if (bytes_has_prefix(path, bytes_of_string("/v1/"))) return false;
     if (memmem(path.data, path.size, "//", 2) == NULL && memmem(path.data, path.size, "/.", 2) == NULL) return false;
 

@@ -243,6 +243,8 @@ static const char *separate_value(const struct parsed_flag *flag, int count, cha
     return needs_one && i + 1 < count && strncmp(arguments[i + 1], "--", 2) != 0 ? arguments[i + 1] : NULL;
 }
 
+#define IS_EMPTY_TEXT "is empty; is a shell variable unset?"
+
 /* Parses the flag at arguments[*i]. Increments *i if the flag's value is the next argument. */
 static void parse_flag(const struct option_table *table, const struct parsed_flag *flag, int count, char **arguments,
                        int *i, struct buffer *problems)
@@ -272,6 +274,9 @@ static void parse_flag(const struct option_table *table, const struct parsed_fla
     if (value == NULL && (value = separate_value(flag, count, arguments, *i)) != NULL) ++*i;
     if (value == NULL) {
         buffer_append_format(problems, "--%s: missing value; use --%s=%s\n", row->name, row->name, row->placeholder);
+    } else if (value[0] == '\0' && table->rejects_empty && !row->may_be_empty) {
+        buffer_append_format(problems, "--%.*s: the value " IS_EMPTY_TEXT " Give a value, or omit the flag\n",
+                             (int)size, name);
     } else if (row->kind == OPTION_TEXT) {
         *(const char **)row->value = value;
     } else {
@@ -366,6 +371,7 @@ static void set_child_command(const struct option_table *table, int count, char 
 static struct bytes name_of_argument(const char *usage, size_t number)
 {
     for (const char *word = usage; *word != '\0'; word += strspn(word, " ")) {
+        word += *word == '[';
         size_t size = strcspn(word, " ");
         bool flag_name_equals = (*word >= 'A' && *word <= 'Z') || memchr(word, '|', size) != NULL;
         if (flag_name_equals && number-- == 0)
@@ -373,6 +379,14 @@ static struct bytes name_of_argument(const char *usage, size_t number)
         word += size;
     }
     return bytes_of_string("an argument");
+}
+
+static void reject_empty_argument(const char *usage, size_t number, struct buffer *problems)
+{
+    struct bytes name = name_of_argument(usage, number);
+    if (bytes_equal(name, bytes_of_string("KEY")) || bytes_equal(name, bytes_of_string("VALUE"))) return;
+    buffer_append_format(problems, "%.*s " IS_EMPTY_TEXT " Usage: %s\n", (int)name.size, (const char *)name.data,
+                         usage);
 }
 
 enum options_outcome options_parse(const struct option_table *table, int argument_count, char **arguments,
@@ -400,6 +414,8 @@ enum options_outcome options_parse(const struct option_table *table, int argumen
         } else if (!flags_ended && split_flag(table, argument, &flag)) {
             parse_flag(table, &flag, own, arguments, &i, problems);
         } else if (*positional_count < table->positional_max) {
+            if (argument[0] == '\0' && table->rejects_empty)
+                reject_empty_argument(table->usage, *positional_count, problems);
             positional[(*positional_count)++] = argument;
         } else {
             buffer_append_format(problems, "arguments: unexpected argument \"%s\"; usage: %s\n", argument,

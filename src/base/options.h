@@ -31,6 +31,7 @@ struct option_row {
     const char *implied;     /* the value of a text flag that is given without "=value"; NULL if a value is required */
     bool is_signed;          /* with Go's syntax, the number is an int64_t, and `low` doesn't apply */
     bool is_common;          /* the flag is shared by many subcommands, and listed on a separate help page */
+    bool may_be_empty;       /* an empty value has a meaning, so option_table.rejects_empty doesn't apply */
 };
 
 /*
@@ -63,6 +64,10 @@ struct option_table {
        to NULL if none is given. The vector starts after "--", or at the first positional argument beyond
        positional_max. */
     char ***command;
+    /* Makes an empty argument or flag value an error. It usually comes from an unset shell variable, and as a prefix,
+       a path or a user it would select something else than was meant. The arguments that `usage` calls KEY and VALUE
+       are data, and are left to the command. */
+    bool rejects_empty;
 };
 
 /* Initializes `rows` and `row_count` from an array. */

@@ -23,10 +23,12 @@ char *cli_executable_path(void)
 }
 
 static const char *failure_prefix = "coracle: ";
+static bool is_etcd_tool;
 
 void cli_fail_as_etcd(void)
 {
     failure_prefix = "Error: ";
+    is_etcd_tool = true;
 }
 
 __attribute__((format(printf, 1, 0))) static void print_error_line(const char *format, va_list arguments)
@@ -123,8 +125,10 @@ enum options_outcome cli_read_options(const struct option_table *table, int argu
                                       const char **positional, size_t *positional_count)
 {
     struct buffer problems = {0}, help = {0};
+    struct option_table checked = *table;
+    checked.rejects_empty = !is_etcd_tool;
     enum options_outcome outcome =
-        options_parse(table, argument_count, arguments, positional, positional_count, &problems, &help);
+        options_parse(&checked, argument_count, arguments, positional, positional_count, &problems, &help);
     cli_print_and_free(&help);
     cli_print_error(buffer_bytes(&problems));
     buffer_free(&problems);

@@ -41,8 +41,8 @@ int cli_run_subcommand(const char *command, const char *about, const struct cli_
 /* Returns the path of the running executable, or "coracle" if /proc doesn't provide it. The caller frees it. */
 char *cli_executable_path(void);
 
-/* Calls options_parse, and prints the help or all errors. Unless the outcome is OPTIONS_OK, the command should return
-   cli_exit_of_options(outcome). */
+/* Calls options_parse with `rejects_empty`, and prints the help or all errors. Unless the outcome is OPTIONS_OK, the
+   command should return cli_exit_of_options(outcome). */
 enum options_outcome cli_read_options(const struct option_table *table, int argument_count, char **arguments,
                                       const char **positional, size_t *positional_count);
 int cli_exit_of_options(enum options_outcome outcome);
@@ -53,7 +53,7 @@ static inline const char *cli_plural(uint64_t count)
     return count == 1 ? "" : "s";
 }
 
-/* Prefixes all errors with "Error: ", as etcd's tools do. */
+/* Prefixes all errors with "Error: ", as etcd's tools do. Like them, cli_read_options then accepts empty arguments. */
 void cli_fail_as_etcd(void);
 /* Prints "coracle: …" to stderr and returns `code`, so that a command can `return cli_fail(…)`. */
 int cli_fail(int code, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -233,9 +233,9 @@ write      keys from "x" onward
     def test_an_empty_password_is_rejected(self):
         """An empty password usually comes from an unset variable, and anyone could log in with it."""
         self.add_user("alice")
-        output = "the new password is empty"
+        output = "--new-user-password: the value is empty"
         self.run_failing(2, output, "user", "add", "carol", "--new-user-password=")
-        self.run_failing(2, output, "user", "add", "carol:")
+        self.run_failing(2, "the new password is empty", "user", "add", "carol:")
         self.run_failing(2, output, "user", "passwd", "alice", "--new-user-password", "")
         self.assertEqual(self.run_ok("user", "list"), "alice\n")
         self.run_ok("user", "add", "carol", "--no-password")

@@ -245,7 +245,7 @@ enum api_wait api_delete_prefix(struct api_call *call, const struct http1_reques
         error = rest_reject(&why, ERR_BAD_REQUEST, "If-Match and If-None-Match apply to a single key, not to a prefix");
     } else if (prefix.size == 0) {
         /* Reject an empty prefix. Otherwise, a script with an unset variable would delete all keys. */
-        buffer_append_string(&why, "\"prefix\" is missing or empty; `coracle del \"\" --prefix` deletes all keys");
+        buffer_append_string(&why, "\"prefix\" is missing or empty; `coracle del --all` deletes all keys");
         error = ERR_BAD_REQUEST;
     } else if (prefix.size > STORE_KEY_BYTES_MAX) {
         error = ERR_KEY_TOO_LARGE;

@@ -269,6 +269,8 @@ static int run_restore(int argument_count, char **arguments, bool in_pod)
     config_load(&config, argument_count - has_file, arguments + has_file, environ, &problems);
     if (!config.help && !has_file) {
         buffer_append_string(&problems, "FILE must be the first argument; usage: coracle restore FILE [flags]\n");
+    } else if (!config.help && arguments[0][0] == '\0') {
+        buffer_append_string(&problems, "FILE is empty; is a shell variable unset?\n");
     } else if (!config.help) {
         join_resolve(&config, &cluster, listen_host, &problems);
         if (cluster.joins && !in_pod) {

@@ -232,7 +232,8 @@ static int k8s_scale_command(int argument_count, char **arguments)
     struct scale_down scale = {.wait_s = WAIT_S, .settle_s = SETTLE_S};
     const struct option_row rows[] = {
         OPT_TEXT("previous", &previous_text, "SIZE",
-                 "The StatefulSet's current size. Anything but a number means that it is unknown."),
+                 "The StatefulSet's current size. Anything but a number means that it is unknown.",
+                 .may_be_empty = true),
         OPT_NUMBER("wait", &scale.wait_s, "SECONDS", "How long to keep trying.", .low = 1, .high = 86400),
         OPT_NUMBER("settle", &scale.settle_s, "SECONDS",
                    "How long to watch for pods that are still joining, if the StatefulSet shrinks.", .high = 86400),

@@ -154,7 +154,8 @@ static int run_usage(struct call_run *run)
 
 static const struct option_row usage_flags[] = {
     OPT_TEXT("separator", &separator, "TEXT",
-             "Group keys by prefixes that end with this text. If empty, individual keys are listed."),
+             "Group keys by prefixes that end with this text. If empty, individual keys are listed.",
+             .may_be_empty = true),
     OPT_NUMBER("limit", &limit, "N", "List the N largest prefixes and keys.", .low = 1, .high = 1000),
 };
 

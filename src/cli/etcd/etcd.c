@@ -895,7 +895,8 @@ int etcd_command(int argument_count, char **arguments)
                                  .value = &given.values[i],
                                  .placeholder = "VALUE",
                                  .help = shown ? etcd_flags[i].text : NULL,
-                                 .implied = etcd_flags[i].is_switch ? "true" : NULL};
+                                 .implied = etcd_flags[i].is_switch ? "true" : NULL,
+                                 .may_be_empty = true};
         rows[row_count++] = row;
         row.name = etcd_flags[i].older;
         row.help = NULL;

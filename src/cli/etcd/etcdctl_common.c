@@ -152,7 +152,8 @@ int ctl_apply_flags(struct call_run *run)
         /* In the chart's pods, the variable has root's whole password file, of which only the first line counts. */
         size_t size = remote_stateful_set() != NULL ? strcspn(given.user, "\r\n") : strlen(given.user);
         remote->credentials.from[CREDENTIALS_ETCDCTL].user = arena_copy(&run->arena, given.user, size);
-        remote->credentials.from[CREDENTIALS_ETCDCTL].password = given.password;
+        if (given.password != NULL && given.password[0] != '\0')
+            remote->credentials.from[CREDENTIALS_ETCDCTL].password = given.password;
         remote->credentials.etcdctl_prompt = "Password: ";
     }
     return CTL_OK;

@@ -168,8 +168,19 @@ static time_ns make_mirror_report(void *user)
     return mirror->next_report;
 }
 
+/* To etcdctl, these flags are the same whether they are empty or absent. */
+static void make_mirror_drop_empty_flags(void)
+{
+    const char **flags[] = {&given.their_prefix, &given.password, &given.tls.ca_file, &given.tls.certificate,
+                            &given.tls.key};
+    for (size_t i = 0; i < ARRAY_COUNT(flags); i++) {
+        if (*flags[i] != NULL && **flags[i] == '\0') *flags[i] = NULL;
+    }
+}
+
 static int ctl_make_mirror(struct call_run *run)
 {
+    make_mirror_drop_empty_flags();
     struct ctl_mirror mirror = {.run = run};
     struct remote_options there = {.endpoints = run->arguments[0],
                                    .timeout_ms = run->remote.timeout_ms,

@@ -158,7 +158,7 @@ void watch_request(const struct watch_flag_values *options, const char *const *k
     request->prev_kv = options->previous;
     request->progress_notify = options->progress;
     const char *variables[] = {getenv("ETCDCTL_WATCH_KEY"), getenv("ETCDCTL_WATCH_RANGE_END")};
-    if (key_count == 0 && variables[0] != NULL) {
+    if (key_count == 0 && variables[0] != NULL && variables[0][0] != '\0') {
         keys = variables;
         key_count = variables[1] != NULL && variables[1][0] != '\0' ? 2 : 1;
     }

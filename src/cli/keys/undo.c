@@ -245,8 +245,6 @@ static void undo_check_arguments(struct call_run *run)
         call_reject(run, CTL_BAD_ARGUMENTS, "specify only one of --all, --exact and --namespace");
     } else if (flags.namespace_name == NULL && flags.all == (run->argument_count > 0)) {
         call_reject(run, CTL_BAD_ARGUMENTS, "specify either PREFIX, or --all for all keys, or --namespace=NAME");
-    } else if (run->argument_count > 0 && run->arguments[0][0] == '\0') {
-        call_reject(run, CTL_BAD_ARGUMENTS, "PREFIX is empty; is a shell variable unset? For all keys, use --all");
     } else if (flags.namespace_name != NULL && !kubernetes_is_namespace_name(flags.namespace_name)) {
         call_reject(run, CTL_BAD_ARGUMENTS,
                     "--namespace takes the name of one Kubernetes namespace: lowercase letters, digits and hyphens");

@@ -112,6 +112,10 @@ static void fill_grant_permission(struct call_run *run, void *message)
                     run->arguments[1]);
         return;
     }
+    if (!run->as_etcdctl && range.from_key && run->arguments[2][0] == '\0') {
+        call_reject(run, CTL_BAD_ARGUMENTS, "KEY is empty; is a shell variable unset? For all keys, use \"\" --prefix");
+        return;
+    }
     request->perm = arena_alloc(&run->arena, sizeof *request->perm);
     authpb__permission__init(request->perm);
     request->perm->permtype = (Authpb__Permission__Type)type;

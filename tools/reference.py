@@ -202,11 +202,14 @@ def command_pages(program):
     introduction = """One binary, `coracle`, is the server and all its tools. `coracle COMMAND --help` and the manual pages have the same text as these
         pages. Results go to stdout, and everything else to stderr. With `--json`, the result is printed as JSON. Scripts can rely on the
         flags, the JSON and the [exit codes](errors.md#exit-codes) of the commands that are marked as stable."""
+    empty = """An empty argument or flag value is a usage error, because it usually comes from an unset shell variable. The exceptions are an empty
+        VALUE, `usage --separator=`, and an empty KEY with a flag such as `--prefix`, which means all keys. `coracle del` needs `--all` for that. An
+        empty environment variable counts as unset. `etcd`, `etcdctl` and `etcdutl` read empty arguments as etcd's programs do."""
     texts = [[block for lines in connection.sections.get(name, []) for block in help_blocks(lines)] for name in ("DESCRIPTION", "ENVIRONMENT")]
     output = {flag.name: flag for one in helps.values() for flag in interface.flags_of(one) if is_output_flag(flag)}
     shared = ["## Output flags", flag_list(output.values())]
     shared += ["## Connection flags", texts[0][0], flag_list(interface.flags_of(connection)), *texts[0][1:], *texts[1]]
-    return {"commands.md": page("Commands", origin, paragraph(introduction), *index, *shared), **pages}
+    return {"commands.md": page("Commands", origin, paragraph(introduction), paragraph(empty), *index, *shared), **pages}
 
 
 # ---- settings ----

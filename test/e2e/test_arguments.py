@@ -144,7 +144,8 @@ class ArgumentsTest(e2e.TestCase):
         self.assertIn("no key to watch", done.stderr)
 
     def test_a_surplus_argument_is_an_error(self):
-        for line in "del a/1 a/3 z", "lease revoke 77 78", "user delete alice bob", "role delete reader spare":
+        for line in ("del a/1 a/3 z", "lease revoke 77 78", "user delete alice bob", "role delete reader spare", "put a/1 two words", "get a b c",
+                     "role grant-permission reader read a b c", "role revoke-permission reader a b c"):
             self.assert_rejected(line.split(), "unexpected argument")
             self.assert_rejected(line.split(), "too many arguments", ETCDCTL, 128)
         self.assertEqual(self.store.facts(), self.store.initial)

@@ -256,7 +256,6 @@ static const struct option_row ctl_get_flags[] = {OPT_SWITCH("stream", &ignored,
 
 const struct call get_calls[] = {
     {.usage = "get KEY [END]",
-     .ignores_more = true,
      .summary = "print keys and values",
      .description =
          "Prints the value of a key or, for a range, each key and its value on separate lines. By default the\n"

@@ -102,7 +102,6 @@ static const struct option_row own_put_flags[] = {
 
 const struct call put_calls[] = {
     {.usage = "put KEY [VALUE]",
-     .ignores_more = true,
      .summary = "set a key",
      .description =
          "Sets a key. Without VALUE, the value is read from stdin. \"ok\" means that the write is durable on\n"

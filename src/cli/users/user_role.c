@@ -190,7 +190,6 @@ const struct call role_calls[] = {
      .done = "deleted",
      .ctl_done = "Role %s deleted"},
     {.usage = "role grant-permission ROLE read|write|readwrite KEY [END]",
-     .ignores_more = true,
      .summary = "grant a role read or write access to keys",
      .description = "Grants a role read or write access to keys.\n" RANGE_TEXT
                     "To read a range, a user's permissions must together cover all of it.\n",
@@ -204,7 +203,6 @@ const struct call role_calls[] = {
      .done = "granted",
      .ctl_done = "Role %s updated"},
     {.usage = "role revoke-permission ROLE KEY [END]",
-     .ignores_more = true,
      .summary = "revoke a permission from a role",
      .description =
          "Revokes a permission from a role. Specify exactly the range that was granted: part of a range can't\n"

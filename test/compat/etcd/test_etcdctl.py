@@ -43,7 +43,7 @@ put b --ignore-value --prev-kv
 put "" x
 put c -- -1
 put quoted "two words, a \\"quote\\", and ünicode"
-put extra 1 2
+put extra 1
 put tab "a\tb" -w fields
 get --prefix "" -w fields
 put a 3 -w fields
@@ -304,7 +304,6 @@ get "" --prefix --limit=3
 get "" --prefix --hex
 get a
 get a b
-get a b c
 get a z --order=DESCEND
 get a z --order=ascend --sort-by=value
 get "" --prefix --sort-by=MODIFY --order=DESCEND

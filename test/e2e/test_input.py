@@ -72,11 +72,15 @@ class TransactionTest(InputCase):
             ({"then": [rest_put, rest_put | {"ttl": 5}]}, 'no other field .item 2 of "then"'),
             ({"then": [{"op": "put", "k": "a"}]}, 'either "v" or "v_base64"'),
             ({"then": rest_put}, "must be a list"),
+            ({"compare": [{"key": "YQ==", "value": "YQ=="}], "success": [put]}, '"target" must name'),
+            ({"success": [{"request_txn": {"compare": [{"key": "YQ==", "mod_revision": 9}], "success": [put]}}]}, '"target" must name'),
+            ({"success": [put, {}]}, "an operation is empty"),
             ({}, "neither a condition nor an operation"),
         ):
             self.assertRegex(self.coracle("txn", stdin=json.dumps(body), code=2), reason)
         for text in "", "\n\n\n", "# put a 1\n":
             self.assertIn("neither a condition", self.coracle("txn", stdin=text, code=2))
+        self.assertIn("a space must follow", self.coracle("txn", stdin='\nput "my"key\n', code=2))
         self.assertIn("zero byte", self.coracle("etcdctl", "txn", stdin="\nput a\0b 1\n\n\n", code=3))
         self.assertEqual(self.stored(), {})
 
@@ -85,6 +89,11 @@ class TransactionTest(InputCase):
             self.put(key, b"")
         self.coracle("etcdctl", "txn", stdin='\ndel "a --range b"\ndel --range x ""\n\n\n')
         self.assertEqual(self.stored().keys(), {b"a         b", b"y"})
+
+    def test_etcdctl_takes_backquotes_and_the_lease_zero(self):
+        self.put(b"a", b"1")
+        self.coracle("etcdctl", "txn", stdin='value("a") = `1`\n\nput a `2` --lease=0000000000000000\n\n\n')
+        self.assertEqual(self.stored(), {b"a": b"`2`"})
 
     def test_too_much_input_is_rejected_with_the_limit(self):
         text = "\n" + "get a\n" * 100_001 + "\n\n"
@@ -181,7 +190,8 @@ class CommandTest(InputCase):
 
         said = e2e.coracle("cert", "node", "one", "--cert-dir=my certs", cwd=self.files).stderr
         self.assertEqual(self.paste(re.search("`(coracle .*)`", said)[1]).returncode, 0)
-        self.assertTrue(any((self.files / "my certs").iterdir()))
+        said = self.coracle("cert", "node", "one", "--host=localhost", "--cert-dir=my certs")
+        self.assertEqual(self.paste("cat " + re.search("--cert-file=(.*) --key-file", said)[1]).returncode, 0)
 
 
 if __name__ == "__main__":

@@ -115,6 +115,12 @@ Etcdserverpb__RangeRequest *get_request(const struct get_options *options, const
     return request;
 }
 
+void put_drop_zero_lease(struct put_options *options)
+{
+    const char *lease = options->lease;
+    if (lease != NULL && lease[0] == '0' && lease[strspn(lease, "0")] == '\0') options->lease = NULL;
+}
+
 Etcdserverpb__PutRequest *put_request(const struct put_options *options, const char *key, struct bytes value,
                                       struct arena *arena, struct buffer *problem)
 {

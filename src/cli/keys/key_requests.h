@@ -68,6 +68,8 @@ struct put_options {
         OPT_SWITCH("ignore-lease", &(options)->ignore_lease, "Keep the key's lease. By default a put detaches it."),   \
         OPT_SWITCH("prev-kv", &(options)->previous, "Print the previous version.")
 
+/* For etcdctl, to which the lease 0 is no lease. */
+void put_drop_zero_lease(struct put_options *options);
 /* `value.data` is NULL if no value was given. */
 Etcdserverpb__PutRequest *put_request(const struct put_options *options, const char *key, struct bytes value,
                                       struct arena *arena, struct buffer *problem);

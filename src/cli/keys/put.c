@@ -72,7 +72,7 @@ static int run_put(struct call_run *run)
     Etcdserverpb__PutRequest *request = NULL;
     struct key_style style = call_key_style(run);
     range_check_ctl_key(run, &(struct range_options){0});
-    if (run->as_etcdctl && put_options.lease != NULL && strcmp(put_options.lease, "0") == 0) put_options.lease = NULL;
+    if (run->as_etcdctl) put_drop_zero_lease(&put_options);
     if (!read_put_value(run, &content, &value)) return run->exit_code;
     if (ttl_s > 0 && (put_options.lease != NULL || put_options.ignore_lease))
         call_reject(run, CTL_BAD_ARGUMENTS, "--ttl, --lease and --ignore-lease are mutually exclusive");

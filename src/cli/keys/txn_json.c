@@ -114,6 +114,42 @@ static json_t *rewrite_rest_txn(json_t *root, struct arena *arena, struct buffer
 
 /* ---- both formats ---- */
 
+/* A node ignores an operand that isn't the target's, and the default target is the version. */
+static bool check_condition(const Etcdserverpb__Compare *compare, struct buffer *problem)
+{
+    static const Etcdserverpb__Compare__TargetUnionCase operands[] = {
+        [ETCDSERVERPB__COMPARE__COMPARE_TARGET__VERSION] = ETCDSERVERPB__COMPARE__TARGET_UNION_VERSION,
+        [ETCDSERVERPB__COMPARE__COMPARE_TARGET__CREATE] = ETCDSERVERPB__COMPARE__TARGET_UNION_CREATE_REVISION,
+        [ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD] = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION,
+        [ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE] = ETCDSERVERPB__COMPARE__TARGET_UNION_VALUE,
+        [ETCDSERVERPB__COMPARE__COMPARE_TARGET__LEASE] = ETCDSERVERPB__COMPARE__TARGET_UNION_LEASE,
+    };
+    if ((size_t)compare->target >= ARRAY_COUNT(operands) ||
+        (unsigned)compare->result > ETCDSERVERPB__COMPARE__COMPARE_RESULT__NOT_EQUAL)
+        return buffer_fail(problem, "a condition has an unknown \"target\" or \"result\"");
+    return compare->target_union_case == ETCDSERVERPB__COMPARE__TARGET_UNION__NOT_SET ||
+           compare->target_union_case == operands[compare->target] ||
+           buffer_fail(problem,
+                       "a condition's \"target\" must name what it compares: VERSION, CREATE, MOD, VALUE or LEASE");
+}
+
+static bool check_txn(const Etcdserverpb__TxnRequest *txn, struct buffer *problem)
+{
+    for (size_t i = 0; i < txn->n_compare; i++) {
+        if (!check_condition(txn->compare[i], problem)) return false;
+    }
+    for (size_t i = 0; i < txn->n_success + txn->n_failure; i++) {
+        const Etcdserverpb__RequestOp *operation =
+            i < txn->n_success ? txn->success[i] : txn->failure[i - txn->n_success];
+        if (operation->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST__NOT_SET)
+            return buffer_fail(problem, "an operation is empty");
+        if (operation->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN &&
+            !check_txn(operation->request_txn, problem))
+            return false;
+    }
+    return true;
+}
+
 Etcdserverpb__TxnRequest *txn_json_read(struct bytes text, struct arena *arena, struct buffer *problem)
 {
     static const ProtobufCMessageDescriptor *const type = &etcdserverpb__txn_request__descriptor;
@@ -122,11 +158,11 @@ Etcdserverpb__TxnRequest *txn_json_read(struct bytes text, struct arena *arena, 
         root = rewrite_rest_txn(root, arena, problem);
 
     struct buffer packed = {0};
-    ProtobufCMessage *request = NULL;
+    Etcdserverpb__TxnRequest *request = NULL;
     if (root != NULL && transcode_from_json_strictly(type, root, &packed, problem)) {
-        request = client_unpack(type, buffer_bytes(&packed), arena);
+        request = (Etcdserverpb__TxnRequest *)client_unpack(type, buffer_bytes(&packed), arena);
         if (request == NULL) buffer_append_string(problem, "the transaction is nested too deeply");
     }
     buffer_free(&packed);
-    return (Etcdserverpb__TxnRequest *)request;
+    return request != NULL && check_txn(request, problem) ? request : NULL;
 }

@@ -14,6 +14,7 @@ struct txn_text_parser {
     struct arena *arena;
     struct buffer *problem;
     bool as_etcdctl;
+    bool allows_backquotes; /* etcdctl reads the strings of a comparison as Go does */
     bool allows_zero_bytes; /* its words are then stuffed */
 };
 
@@ -98,7 +99,7 @@ static char *txn_next_word(struct txn_text_parser *parser, const char **at, cons
 {
     struct buffer out = {0};
     bool good = true;
-    char quote = **at == '"' || **at == '\'' ? *(*at)++ : '\0';
+    char quote = **at == '"' || **at == '\'' || (**at == '`' && parser->allows_backquotes) ? *(*at)++ : '\0';
     while (good && **at != '\0' &&
            (quote != '\0' ? **at != quote : !txn_is_space(**at) && strchr(ends, **at) == NULL)) {
         char c = *(*at)++;
@@ -167,6 +168,7 @@ static Etcdserverpb__Compare *txn_parse_compare(struct txn_text_parser *parser, 
     static const char *const results[][2] = {{"=", "=="}, {">", ">"}, {"<", "<"}, {"!=", "!="}};
     static const char form[] = "invalid comparison; write it as mod(\"key\") = \"17\"";
     int target = 0, result = 0;
+    parser->allows_backquotes = parser->as_etcdctl;
     Etcdserverpb__Compare *compare = arena_alloc(parser->arena, sizeof *compare);
     etcdserverpb__compare__init(compare);
 
@@ -178,7 +180,7 @@ static Etcdserverpb__Compare *txn_parse_compare(struct txn_text_parser *parser, 
     }
     if (!txn_find_name(word, targets, ARRAY_COUNT(targets), &target)) {
         buffer_append_format(parser->problem,
-                             "unknown comparison target %s(); use version, create, mod, value or lease", word);
+                             "unknown comparison target %.100s(); use version, create, mod, value or lease", word);
         return NULL;
     }
     at = skip_spaces(at + 1);
@@ -204,7 +206,7 @@ static Etcdserverpb__Compare *txn_parse_compare(struct txn_text_parser *parser, 
     compare->target = (Etcdserverpb__Compare__CompareTarget)target;
     compare->result = (Etcdserverpb__Compare__CompareResult)result;
     if (set_operand(compare, value)) return compare;
-    buffer_append_format(parser->problem, "\"%s\" isn't a valid %s", value, target == 4 ? "lease" : "number");
+    buffer_append_format(parser->problem, "\"%.100s\" isn't a valid %s", value, target == 4 ? "lease" : "number");
     return NULL;
 }
 
@@ -239,6 +241,11 @@ static int txn_split_words(struct txn_text_parser *parser, const char *line, cha
             return -1;
         }
         if ((words[count++] = txn_next_word(parser, &at, "")) == NULL) return -1;
+        /* As in etcdctl, that would begin another word, so `del "a"z` would delete a range. */
+        if (*at != '\0' && !txn_is_space(*at) && !parser->as_etcdctl) {
+            buffer_append_string(parser->problem, "a space must follow a closing quote");
+            return -1;
+        }
     }
     words[count] = NULL;
     return count;
@@ -246,7 +253,8 @@ static int txn_split_words(struct txn_text_parser *parser, const char *line, cha
 
 int txn_text_words(const char *line, char *words[TXN_TEXT_WORDS_MAX + 1], struct arena *arena, struct buffer *problem)
 {
-    return txn_split_words(&(struct txn_text_parser){.arena = arena, .problem = problem}, line, words);
+    return txn_split_words(&(struct txn_text_parser){.arena = arena, .problem = problem, .as_etcdctl = true}, line,
+                           words);
 }
 
 static void remove_operation_stuffing(Etcdserverpb__RequestOp *operation)
@@ -278,6 +286,7 @@ static Etcdserverpb__RequestOp *txn_parse_operation(struct txn_text_parser *pars
         const struct option_row rows[] = {PUT_ROWS(&options)};
         if (txn_parse_flags(parser, rows, ARRAY_COUNT(rows), count - 1, words + 1, keys, &key_count)) {
             struct bytes value = key_count > 1 ? bytes_of_string(keys[1]) : bytes_of(NULL, 0);
+            if (parser->as_etcdctl) put_drop_zero_lease(&options);
             request = put_request(&options, keys[0], value, parser->arena, parser->problem);
         }
         operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
@@ -302,7 +311,7 @@ static Etcdserverpb__RequestOp *txn_parse_operation(struct txn_text_parser *pars
         }
         operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
     } else {
-        buffer_append_format(parser->problem, "unknown operation \"%s\"; use put, get or del", words[0]);
+        buffer_append_format(parser->problem, "unknown operation \"%.100s\"; use put, get or del", words[0]);
     }
     /* This assignment also serves for get and del: request_put shares a union with request_range and
        request_delete_range. */
@@ -349,7 +358,7 @@ bool txn_text_add_line(struct txn_text *text, struct bytes untrimmed, struct buf
         buffer_append(&text->items, &item, sizeof item);
         text->counts[text->section]++;
     } else {
-        buffer_append_format(problem, "line %u: %s (%.*s)", text->line_count, buffer_string(&found),
+        buffer_append_format(problem, "line %u: %.500s (%.*s)", text->line_count, buffer_string(&found),
                              QUOTED_LINE_BYTES_MAX, buffer_string(&copy));
     }
     buffer_free(&found);

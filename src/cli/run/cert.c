@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "base/shell_word.h"
 #include "base/types.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
@@ -365,8 +366,10 @@ static int cert_finish_output(struct cert_options *options, int exit_code)
     return exit_code;
 }
 
-static void print_node_use(const char *directory, const char *name)
+static void print_node_use(const char *path, const char *subject)
 {
+    struct shell_word quoted_directory = shell_word_of(path), quoted_name = shell_word_of(subject);
+    const char *directory = quoted_directory.text, *name = quoted_name.text;
     printf("\nA node needs its certificate, its key and ca.crt. For %s, on its host:\n"
            "  coracle serve … --cert-file=%s/%s.crt --key-file=%s/%s.key --trusted-ca-file=%s/ca.crt \\\n"
            "    --client-cert-auth --peer-cert-file=%s/%s.crt --peer-key-file=%s/%s.key "
@@ -376,8 +379,10 @@ static void print_node_use(const char *directory, const char *name)
            name, directory, name, directory, name, directory, directory, name, directory, name, directory);
 }
 
-static void print_client_use(const char *directory, const char *name)
+static void print_client_use(const char *path, const char *subject)
 {
+    struct shell_word quoted_directory = shell_word_of(path), quoted_name = shell_word_of(subject);
+    const char *directory = quoted_directory.text, *name = quoted_name.text;
     printf("\nUse it with commands as follows:\n"
            "  coracle status --endpoints=https://HOST:PORT --cacert=%s/ca.crt --cert=%s/%s.crt --key=%s/%s.key\n",
            directory, directory, name, directory, name);
@@ -424,7 +429,8 @@ static void print_first_use(const char *directory, const char *node)
     if (name[0] != '\0') {
         print_node_use(directory, name);
     } else {
-        printf("\nNo node was named. For each: coracle cert node NAME --host=HOST --cert-dir=%s\n", directory);
+        printf("\nNo node was named. For each: coracle cert node NAME --host=HOST --cert-dir=%s\n",
+               shell_word_of(directory).text);
     }
     print_client_use(directory, CERT_FILES_ADMINISTRATOR);
 }

@@ -137,7 +137,7 @@ static int cluster_init_command(int argument_count, char **arguments)
     }
     bool is_default = options.directory == local_cluster_default_directory();
     printf("start it with: coracle cluster up%s%s\n",
-           is_default ? "" : " --cluster-dir=", is_default ? "" : options.directory);
+           is_default ? "" : " --cluster-dir=", is_default ? "" : shell_word_of(options.directory).text);
     return CLI_OK;
 }
 

@@ -36,8 +36,12 @@
 #include "base/error.h"
 #include "client/endpoints.h"
 #include "http/grpc.h"
+#include "http/http1.h"
 #include "port/loop.h"
 #include "port/net.h"
+
+/* No node accepts a request with a longer path, since that is one of its headers. */
+#define CLIENT_PATH_BYTES_MAX HTTP1_HEADERS_BYTES_MAX
 
 /* The maximum size of a response message. */
 #define CLIENT_MESSAGE_BYTES_MAX (1024u * 1024 * 1024)

@@ -141,16 +141,19 @@ static void print_members(const struct survey *survey)
 
 static void print_status_text(const struct survey *survey)
 {
-    if (survey->is_divided) printf("%s.\n%s\n\n", survey->diagnostics[0].what, survey->diagnostics[0].why);
+    if (survey->is_divided) {
+        printf("%s.\n%s\n\n", survey->diagnostics[0].what, survey->diagnostics[0].why);
+        terminal_note_pages(bytes_of_string(survey->diagnostics[0].why));
+    }
     if (survey->best->view_text != NULL) {
         print_node_status(survey->best);
         print_members(survey);
     }
     for (uint32_t i = 0; i < survey->diagnostic_count; i++) {
         const struct survey_diagnostic *diagnostic = &survey->diagnostics[i];
+        if (diagnostic->endpoint == NULL) continue;
         terminal_note_pages(bytes_of_string(diagnostic->why));
-        if (diagnostic->endpoint != NULL)
-            printf("\n%-10s%s.\n          %s\n", diagnostic->level, diagnostic->what, diagnostic->why);
+        printf("\n%-10s%s.\n          %s\n", diagnostic->level, diagnostic->what, diagnostic->why);
     }
 }
 

@@ -360,9 +360,9 @@ const struct call undo_calls[] = {
          "change.\n\n"
          "For Kubernetes, follow " UNDO_KUBERNETES_GUIDE ". Before it asks, the command sets the\n"
          "reclaim policy of all volumes to Retain, except with --dry-run, or --exact on a Secret or ConfigMap.\n"
-         "It then takes 20 s to check that you have paused the controllers. It doesn't bring back pods, missing\n"
-         "Nodes or missing volumes. With --exact, it doesn't check the pause, and can bring back such an\n"
-         "object, too.\n\n"
+         "It then takes 20 s to check that you have paused the controllers. It doesn't bring back pods,\n"
+         "missing Nodes or missing volumes. With --exact, it doesn't check the pause, and can bring back such\n"
+         "an object, too.\n\n"
          "With Kubernetes, the command rejects a result that won't last, such as a claim without its owner,\n"
          "and says which revision or keys would help. Exit code 0 means that the objects are back, and will\n"
          "stay. A vanished volume gives 1.\n",

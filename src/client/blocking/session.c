@@ -9,7 +9,6 @@
 #include "client/blocking/rejection.h"
 #include "client/blocking/response_check.h"
 #include "client/response_error.h"
-#include "http/http2.h"
 #include "os/file.h"
 #include "os/net/net.h"
 #include "os/net/tls.h"
@@ -504,12 +503,12 @@ void *session_call_limited(struct session *session, enum client_method method, c
 const char *session_call_rest(struct session *session, const char *method, const char *path, const char *body)
 {
     /* A node closes the connection on so long a header, which would leave the outcome unknown. */
-    if (strlen(path) > HTTP2_HEADER_LIST_BYTES_MAX) {
+    if (strlen(path) > CLIENT_PATH_BYTES_MAX) {
         session->last.error = ERR_URI_TOO_LONG;
         session->last.status = GRPC_INVALID_ARGUMENT;
         snprintf(session->last.server_text, sizeof session->last.server_text,
                  "the key, prefix or name is too long: percent-encoded, it exceeds the limit of %u bytes for a URL",
-                 HTTP2_HEADER_LIST_BYTES_MAX);
+                 CLIENT_PATH_BYTES_MAX);
         record_error_text(session, bytes_of_string(session->last.server_text));
         session->last.explained = true;
         return NULL;

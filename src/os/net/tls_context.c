@@ -378,7 +378,7 @@ static bool load_own_certificate(struct tls_context *context, SSL_CTX *ssl, cons
     struct stat status;
     if (good && stat(key_file, &status) == 0 && (status.st_mode & S_IROTH) != 0) {
         snprintf(context->warning, sizeof context->warning,
-                 "file=%s what=\"every user on this host can read the key\" remedy=\"chmod o-r %s\"", key_file,
+                 "file=%.300s what=\"every user on this host can read the key\" remedy=\"chmod o-r %.350s\"", key_file,
                  shell_word_of(key_file).text);
     }
     if (context->ends_at == 0 || pair.certificate->end_s < context->ends_at) context->ends_at = pair.certificate->end_s;

@@ -5,7 +5,7 @@
  *      ring       an io_uring can be created, but not polled
  *      open       files can't be opened with O_DIRECT
  *      transfer   they can be opened, but neither read nor written
- *      sector     a sector of each snapshot can be read twice, and never again
+ *      sector     a sector of each snapshot can be read $BROKEN_READS times, and never again
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -57,12 +57,13 @@ int open64(const char *path, int flags, ...)
 
 static bool is_worn_out(int fd, size_t size, off64_t offset)
 {
-    static unsigned read_count;
+    static int read_count;
     char link[32], target[512] = "";
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
     bool is_snapshot = readlink(link, target, sizeof target - 1) > 0 && strstr(target, "/snapshot/snapshot-") != NULL;
     bool has_sector = offset <= WEAK_SECTOR_OFFSET && WEAK_SECTOR_OFFSET < offset + (off64_t)size;
-    return is_snapshot && has_sector && ++read_count > 2;
+    const char *good_reads = getenv("BROKEN_READS");
+    return is_snapshot && has_sector && good_reads != NULL && ++read_count > atoi(good_reads);
 }
 
 ssize_t pread64(int fd, void *data, size_t size, off64_t offset)

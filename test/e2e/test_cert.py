@@ -191,7 +191,7 @@ class MakeTest(Certificates):
             (("client", "a/b"), "invalid certificate name"),
             (("client", "../a"), "invalid certificate name"),
             (("client", "a" * 65), "invalid certificate name"),
-            (("client", ""), "invalid certificate name"),
+            (("client", ""), "NAME is empty"),
             (("node", "a", "--host=https://a"), '"https://a" is neither a DNS name nor an IP address'),
             (("node", "a", "--host=10.0.0.1:7777"), "omit the scheme and port"),
             (("node", "a", "--host=10.0.0.1,"), "is neither a DNS name"),

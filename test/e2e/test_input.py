@@ -117,6 +117,8 @@ class TextFileTest(InputCase):
                 self.assertEqual(self.stored(), {b"a": b"1"})
         for content in as_editors_save('{\n"quotas": []}\n'):
             self.coracle("provision", self.write(content))
+        for content in as_editors_save('[\n{"node_id": "one", "rpc_url": "127.0.0.1:1", "api_url": "127.0.0.1:2"}]\n'):
+            self.coracle("serve", "--id=one", f"--cluster-config-path={self.write(content)}", "--check")
 
         self.coracle("user", "add", "root:secret")
         self.coracle("user", "grant-role", "root", "root")

@@ -76,7 +76,7 @@ class ResourceLimitsTest(e2e.TestCase):
                     self.skipTest("this system lacks the feature anyway")
 
     @unittest.skipUnless(not e2e.SANITIZED, "sanitizers must be loaded first")
-    def test_a_backup_fails_if_a_sector_of_the_snapshot_wears_out_after_its_check(self):
+    def test_a_backup_fails_if_a_sector_of_the_snapshot_wears_out_at_any_read(self):
         node = self.node(self.directory(), flags=["--compression=off"])
         node.start()
         e2e.wait_until_writable(node)
@@ -87,9 +87,13 @@ class ResourceLimitsTest(e2e.TestCase):
         node.stop()
 
         broken = {"LD_PRELOAD": str(self.build_broken_features()), "BROKEN_FEATURE": "sector", "BROKEN_ERRNO": str(errno.EIO)}
-        done = e2e.coracle("backup", self.directory() / "saved.snap", f"--data-dir={node.data_dir}", environment=broken)
-        self.assertIn("broken: sector", done.stderr)
-        self.assertEqual(done.returncode, 1, done.stdout)
+        for reads in range(10):
+            environment = broken | {"BROKEN_READS": str(reads)}
+            done = e2e.coracle("backup", self.directory() / "saved.snap", f"--data-dir={node.data_dir}", environment=environment)
+            if "broken: sector" not in done.stderr:
+                break
+            self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertEqual((done.returncode, reads > 0), (0, True), done)
 
     @unittest.skipUnless(e2e.mounts_work(), "nothing can be mounted")
     def test_a_file_system_without_a_size_is_not_full(self):

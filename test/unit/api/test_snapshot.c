@@ -151,14 +151,27 @@ TEST(test_a_client_that_is_too_slow)
     end();
 }
 
-/* The role is deleted while its user downloads a snapshot. */
-TEST(test_a_lost_role)
+TEST(test_etcds_format_needs_the_root_role)
 {
     begin();
     transport.stream->caller = fixture_enable_auth(&fixture);
+    deliver();
+    assert_true(transport.finished);
+    assert_int_equal(transport.status, GRPC_PERMISSION_DENIED);
+    end();
+}
+
+/* The role is revoked while its user downloads a snapshot. */
+TEST(test_a_lost_role)
+{
+    struct users_change change = {.kind = USER_GRANT, .name = bytes_of_string("ann"), .role = bytes_of_string("root")};
+    begin();
+    transport.stream->caller = fixture_enable_auth(&fixture);
+    fixture_change_users(&fixture, &change);
     fake_transport_complete(&transport, &(struct kv_result){.error = ERR_OK});
     assert_false(transport.finished);
-    fixture_change_users(&fixture, &(struct users_change){.kind = ROLE_DELETE, .name = bytes_of_string("all")});
+    change.kind = USER_REVOKE;
+    fixture_change_users(&fixture, &change);
     while (fake_transport_take(&transport) != NULL) continue;
     assert_true(transport.finished);
     assert_int_equal(transport.status, GRPC_PERMISSION_DENIED);

@@ -288,7 +288,7 @@ static const struct bad_case bad_cases[] = {
     {"", "", NULL,
      "node_id: is required (not set); give --id or NODE_ID, or --single-node to try Coracle with one node\n"},
     {"--id=a b", "", NULL,
-     "node_id: is not a valid node name (\"a b\", from --id); use at most 255 letters, digits, '-', '_' and '.', "
+     "node_id: is not a valid node name (\"a b\", from --id); use at most 255 ASCII letters, digits, '-', '_' and '.', "
      "beginning with a letter or digit\n"},
     {"--id=", "", NULL, "node_id: is empty (\"\", from --id); give a nonempty string\n"},
     {"--id=a\n--api-port=0", "", NULL, "api_port: is out of range (0, from --api-port); give a port from 1 to 65535\n"},

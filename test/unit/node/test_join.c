@@ -158,9 +158,9 @@ TEST(a_cluster_file_names_the_members)
     assert_int_equal(cluster.items[0].client_urls.count, 1);
     assert_true(cluster.items[0].client_urls.items[0].https);
 
-    /* as a Windows editor writes it */
-    assert_true(join_static_parse(bytes_of_string("\xEF\xBB\xBF[" ROW("node-1", "h:1", "h:2") "]\r\n"), "c.json",
-                                  &cluster, &problems));
+    /* with a Windows line end */
+    assert_true(
+        join_static_parse(bytes_of_string("[" ROW("node-1", "h:1", "h:2") "]\r\n"), "c.json", &cluster, &problems));
     assert_string_equal(cluster.items[0].node_id, "node-1");
 }
 

@@ -30,6 +30,7 @@ cli_sources = files(
     'cluster/top.c',
     'cluster/top_table.c',
     'cluster/usage.c',
+    'config/text_diff.c',
     'credentials.c',
     'etcd/etcd.c',
     'etcd/etcd_config_file.c',

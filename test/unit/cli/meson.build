@@ -11,5 +11,6 @@ cli_tests = [
     'progress',
     'restore',
     'table',
+    'text_diff',
     'txn',
 ]

@@ -20,6 +20,7 @@ NUMBERS = {
     "getrandom": 318,
     "inotify_init1": 294,
     "io_getevents": 208,
+    "io_setup": 206,
     "io_uring_setup": 425,
     "landlock_add_rule": 445,
     "landlock_create_ruleset": 444,

@@ -42,7 +42,7 @@ class ProblemsTest(e2e.TestCase):
         self.assertEqual(result.returncode, exit_code, result)
         self.assertEqual(result.stdout, "", result)
         self.assertEqual(sorted(self.work_dir.rglob("*")), before, "nothing is created")
-        lines = result.stderr.splitlines()
+        lines = e2e.without_manual_line(result.stderr).splitlines()
         for line in lines:
             self.assertRegex(line, r"^coracle: [-a-z0-9_]+: .+; .+$")
         return [line.split(": ", 2)[1] for line in lines], result.stderr
@@ -540,10 +540,9 @@ class CorruptionTest(e2e.TestCase):
                 flip(path, offset)
             corrupted = path.read_bytes()
             self.assert_rejects(node, path)
-            # The corrupt file was moved aside unchanged. Without it, the node must still not treat itself as empty.
-            self.assertFalse(path.exists())
-            aside = sorted(path.parent.glob(f"{path.name}.*"))
-            self.assertEqual(aside[-1].read_bytes(), corrupted)
+            # A node that can't start changes no file. Without the snapshot, it must still not treat itself as empty.
+            self.assertEqual(path.read_bytes(), corrupted)
+            path.unlink()
             node.start()
             self.assertEqual(node.wait(), 1)
             path.write_bytes(intact)

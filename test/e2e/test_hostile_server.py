@@ -170,7 +170,7 @@ REST_LIES = {
 }
 GRPC_COMMANDS = [
     *("get app/ --prefix", "get app/ --separator=/", "put b 1 --json", "del c --json", "hashkv", "lease grant 600", "alarm disarm"),
-    *("lock {unique} true", "elect {unique} v true", "undo app/ --rev=2 --dry-run", "compare {node}", "move-leader node-1", "backup {unique}"),
+    *("lock {unique} true", "elect {unique} v true", "undo app/ --rev=2 --dry-run", "compare {twin}", "move-leader node-1", "backup {unique}"),
     *("etcdctl endpoint status", "etcdctl endpoint status -w fields", "etcdctl endpoint health --cluster", "etcdctl member list -w table"),
 ]
 FOLLOWING_COMMANDS = [
@@ -184,10 +184,11 @@ class HostileServerTest(e2e.TestCase):
     def setUp(self):
         self.work_dir = self.directory()
         self.names = itertools.count()
-        self.node = self.start_node()
-        for key in ("app/a", "app/b/c", "app/d"):
-            self.assertEqual(self.node.request("PUT", f"/v1/data/{key}", b"value").status, 200)
-        self.assertEqual(self.node.request("POST", "/v3/lease/grant", {"ID": 7, "TTL": 3600}).status, 200)
+        self.node, self.twin = self.start_node(), self.start_node()
+        for node in (self.node, self.twin):
+            for key in ("app/a", "app/b/c", "app/d"):
+                self.assertEqual(node.request("PUT", f"/v1/data/{key}", b"value").status, 200)
+            self.assertEqual(node.request("POST", "/v3/lease/grant", {"ID": 7, "TTL": 3600}).status, 200)
 
     def start_node(self):
         cluster = self.cluster(1).start()
@@ -196,7 +197,7 @@ class HostileServerTest(e2e.TestCase):
 
     def run_through(self, command, follows=False, other=None, **lies):
         """Returns the exit code, and stdout and stderr together. Fails if the command crashes or hangs."""
-        words = command.format(node=self.node.endpoint(), other=other, unique=f"name-{next(self.names)}").split()
+        words = command.format(twin=self.twin.endpoint(), other=other, unique=f"name-{next(self.names)}").split()
         with contextlib.closing(Proxy(self.node, **lies)) as proxy:
             environment = {**e2e.clean_environment(), "CORACLE_ENDPOINTS": proxy.endpoint, "ETCDCTL_ENDPOINTS": proxy.endpoint}
             output = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
@@ -237,7 +238,7 @@ class HostileServerTest(e2e.TestCase):
             with self.subTest(lie=name, command=command), contextlib.closing(Proxy(self.node, rest=lie)) as proxy:
                 done = e2e.coracle(*command.split(), f"--endpoints={proxy.endpoint},{self.node.endpoint()}", binary=e2e.BINARY_CHECKED)
                 self.assertIn(done.returncode, (0, 1), done)
-                self.assertEqual(done.stderr, "")
+                self.assertEqual(e2e.without_manual_line(done.stderr), "")
                 self.assert_harmless(done.stdout)
                 if "--json" in command:
                     self.assertIn("findings", json.loads(done.stdout))
@@ -254,7 +255,7 @@ class HostileServerTest(e2e.TestCase):
 
     def test_an_invalid_event_aborts_the_command(self):
         other = self.start_node().endpoint()
-        for command in ("watch app/ --prefix --rev=2", "compare {node}", "etcdctl make-mirror {other} --prefix=app/ --rev=2"):
+        for command in ("watch app/ --prefix --rev=2", "compare {twin}", "etcdctl make-mirror {other} --prefix=app/ --rev=2"):
             for lie, problem in (
                 (without(11, 2), "an event has no key"),
                 (lambda path, value: b"" if path == (11, 2, 1) else value, "a key that wasn't requested"),

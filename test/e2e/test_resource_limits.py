@@ -76,7 +76,7 @@ class ResourceLimitsTest(e2e.TestCase):
                     self.skipTest("this system lacks the feature anyway")
 
     @unittest.skipUnless(not e2e.SANITIZED, "sanitizers must be loaded first")
-    def test_a_backup_fails_if_a_sector_of_the_snapshot_wears_out_at_any_read(self):
+    def test_a_backup_is_complete_or_fails_if_a_sector_of_the_snapshot_wears_out_at_any_read(self):
         node = self.node(self.directory(), flags=["--compression=off"])
         node.start()
         e2e.wait_until_writable(node)
@@ -87,13 +87,19 @@ class ResourceLimitsTest(e2e.TestCase):
         node.stop()
 
         broken = {"LD_PRELOAD": str(self.build_broken_features()), "BROKEN_FEATURE": "sector", "BROKEN_ERRNO": str(errno.EIO)}
+        without_aio = [sys.executable, DENY_SYSCALLS, "io_setup=ENOSYS", "--"]  # reads ahead would bypass the library
+        outcomes = []
         for reads in range(10):
-            environment = broken | {"BROKEN_READS": str(reads)}
-            done = e2e.coracle("backup", self.directory() / "saved.snap", f"--data-dir={node.data_dir}", environment=environment)
+            environment, path = broken | {"BROKEN_READS": str(reads)}, self.directory() / "saved.snap"
+            done = e2e.coracle("backup", path, f"--data-dir={node.data_dir}", environment=environment, prefix=without_aio)
+            outcomes.append((done.returncode, done.stdout.replace(str(path), ""), path.exists()))
             if "broken: sector" not in done.stderr:
                 break
-            self.assertEqual(done.returncode, 1, done.stdout)
-        self.assertEqual((done.returncode, reads > 0), (0, True), done)
+
+        # The log still has all entries, so it can stand in for a snapshot that fails before it is used.
+        *faulty, intact = outcomes
+        self.assertEqual((intact[0], len(faulty) > 0), (0, True), done)
+        self.assertLessEqual(set(faulty), {intact, (1, "", False)})
 
     @unittest.skipUnless(e2e.mounts_work(), "nothing can be mounted")
     def test_a_file_system_without_a_size_is_not_full(self):

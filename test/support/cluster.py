@@ -21,6 +21,7 @@ import multiprocessing
 import os
 import pathlib
 import random
+import re
 import select
 import shutil
 import signal
@@ -428,6 +429,11 @@ def coracle(*arguments, environment=None, prefix=(), seconds=WAIT_S, stdin=None,
         timeout=seconds,
         cwd=cwd,
     )
+
+
+def without_manual_line(stderr):
+    """Removes the last line, which says where the manual is, if a message has named one of its pages."""
+    return re.sub(r"(?m)^\(docs/ is in .*\)\n\Z", "", stderr)
 
 
 def run(*command):

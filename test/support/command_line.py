@@ -17,7 +17,7 @@ class CommandLine(e2e.TestCase):
 
     def run_ok(self, *arguments, **named):
         result = e2e.coracle(*arguments, environment=self.environment, **named)
-        self.assertEqual((result.returncode, result.stderr), (0, ""), result)
+        self.assertEqual((result.returncode, e2e.without_manual_line(result.stderr)), (0, ""), result)
         return result.stdout
 
     def run_failing(self, code, expected, *arguments, **named):

@@ -173,6 +173,8 @@ TEST(test_a_lost_role)
     change.kind = USER_REVOKE;
     fixture_change_users(&fixture, &change);
     while (fake_transport_take(&transport) != NULL) continue;
+    deliver();
+    assert_null(fake_transport_take(&transport));
     assert_true(transport.finished);
     assert_int_equal(transport.status, GRPC_PERMISSION_DENIED);
     assert_false(wants_step());

@@ -759,8 +759,27 @@ static bool collect_changed_keys(struct arena *arena, const struct txn_op *ops, 
     return true;
 }
 
+/* Returns true if each put and delete changes one key, which comes after *last and all keys before it. A bulk load such as
+   `coracle import` has that form, and more keys than collect_changed_keys can merge within its limit. */
+static bool changed_keys_ascend(const struct txn *txn, struct bytes *last)
+{
+    for (uint32_t i = 0; i < txn->success_count + txn->failure_count; i++) {
+        const struct txn_op *op = i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
+        if (op->kind == TXN_NESTED && !changed_keys_ascend(&op->nested, last)) return false;
+        if (op->kind != TXN_PUT && op->kind != TXN_DELETE) continue;
+
+        struct bytes key = op->kind == TXN_PUT ? op->put.key : op->delete.key;
+        work_add(WORK_COMPARE);
+        if ((op->kind == TXN_DELETE && op->delete.range_end.size > 0) || bytes_compare(*last, key) >= 0) return false;
+        *last = key;
+    }
+    return true;
+}
+
 enum etcd_txn_keys etcd_txn_keys(const struct txn *txn, struct arena *arena)
 {
+    if (changed_keys_ascend(txn, &(struct bytes){0})) return ETCD_TXN_KEYS_DISTINCT;
+
     struct touched touched;
     uint64_t work_end = work_done() + DUPLICATE_CHECK_WORK_MAX;
     bool are_distinct = collect_changed_keys(arena, txn->success, txn->success_count, work_end, &touched) &&

@@ -83,7 +83,7 @@ enum etcd_txn_keys {
     ETCD_TXN_KEYS_TOO_MANY, /* too many keys in nested transactions to check within the work limit */
 };
 /* Checks whether the transaction changes a key twice. Takes O(n log n) time for a list of n operations, plus O(n) for
-   each transaction nested in the list. */
+   each transaction nested in the list; only O(n) in all if the keys ascend. */
 enum etcd_txn_keys etcd_txn_keys(const struct txn *txn, struct arena *arena);
 
 #endif

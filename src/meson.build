@@ -15,6 +15,7 @@ subdir('client')
 subdir('node')
 subdir('client/blocking')
 subdir('backup')
+subdir('dump')
 subdir('undo')
 subdir('cli')
 
@@ -36,8 +37,9 @@ libraries = {
     'blocking': [blocking_sources, [], ['client', 'os', 'kv', 'base']],
     'backup': [backup_sources, backup_dependencies, ['blocking', 'node', 'api', 'etcd_files', 'kv', 'replog', 'os', 'base']],
     'sim': [sim_sources, [], ['backup', 'server', 'client', 'http', 'base']],
-    'undo': [undo_sources, undo_dependencies, ['backup', 'blocking', 'codec', 'base']],
-    'cli': [cli_sources, cli_dependencies, ['undo', 'backup', 'blocking', 'node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base']],
+    'dump': [dump_sources, [], ['os', 'codec', 'base']],
+    'undo': [undo_sources, undo_dependencies, ['dump', 'backup', 'blocking', 'codec', 'store', 'base']],
+    'cli': [cli_sources, cli_dependencies, ['undo', 'dump', 'backup', 'blocking', 'node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base']],
     'simulator': [simulator_sources, [], ['cli', 'sim', 'os', 'codec', 'base']],
 }
 
@@ -53,7 +55,7 @@ foreach name, row : libraries
         include_directories: include_roots,
         dependencies: dependencies,
         gnu_symbol_visibility: 'hidden',
-        override_options: name in ['node', 'blocking', 'backup', 'undo', 'cli', 'simulator'] ? unoptimized : [],
+        override_options: name in ['node', 'blocking', 'backup', 'dump', 'undo', 'cli', 'simulator'] ? unoptimized : [],
     )
     set_variable(name + '_library', archive)
     set_variable(name + '_dep', declare_dependency(include_directories: include_roots, link_with: archive, dependencies: dependencies))

@@ -62,6 +62,8 @@ static const struct cli_subcommand commands[] = {
     {.name = "lease"},
     {.name = "lock"},
     {.name = "elect"},
+    {"", NULL, "Configuration"},
+    {.name = "import"},
     {"", NULL, "History"},
     {.name = "history"},
     {.name = "undo"},

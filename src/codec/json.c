@@ -393,6 +393,11 @@ json_t *json_parse_request(struct bytes text, size_t *used_bytes, struct arena *
     return parse_within_limits(text, JSON_ALLOW_NUL, JSON_REQUEST_VALUES_MAX, used_bytes, arena, problem);
 }
 
+json_t *json_parse_data(struct bytes text, size_t *used_bytes, struct arena *arena, struct buffer *problem)
+{
+    return parse_within_limits(text, JSON_ALLOW_NUL, SIZE_MAX, used_bytes, arena, problem);
+}
+
 json_t *json_parse_document(struct bytes text, struct arena *arena)
 {
     if (text.size == 0) return NULL;

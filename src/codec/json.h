@@ -38,6 +38,9 @@ json_t *json_parse(struct bytes text, struct arena *arena, struct buffer *proble
    `used_bytes` isn't NULL, parsing stops after the first object or array, and *used_bytes is set to its end offset. */
 json_t *json_parse_request(struct bytes text, size_t *used_bytes, struct arena *arena, struct buffer *problem);
 
+/* Like json_parse_request, for a file of keys and values. It has no limit on values. */
+json_t *json_parse_data(struct bytes text, size_t *used_bytes, struct arena *arena, struct buffer *problem);
+
 /* Like json_parse, for a document that another program has stored, and from which only strings are read. It has no limit
    on members, allows U+0000, and rounds numbers. */
 json_t *json_parse_document(struct bytes text, struct arena *arena);

@@ -57,6 +57,12 @@ enum kubernetes_format kubernetes_unwrap(struct bytes value, struct arena *arena
     return KUBERNETES_PROTOBUF;
 }
 
+bool kubernetes_value_has_magic(struct bytes value)
+{
+    return bytes_has_prefix(value, ENCRYPTED_PREFIX) || bytes_has_prefix(value, FRAME_MAGIC) ||
+           bytes_has_prefix(value, KUBERNETES_PROTOBUF_MAGIC);
+}
+
 struct bytes kubernetes_encryption_header(struct bytes value)
 {
     enum { FIELD_COUNT = 5 };

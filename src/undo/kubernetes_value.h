@@ -29,6 +29,9 @@ enum kubernetes_format {
    is in `arena`. */
 enum kubernetes_format kubernetes_unwrap(struct bytes value, struct arena *arena, struct bytes *content);
 
+/* Returns true if the value begins in a way that only Kubernetes' values do. JSON and CBOR don't. */
+bool kubernetes_value_has_magic(struct bytes value);
+
 /* Returns the start of an encrypted value, up to and including the name of its key. Returns nothing for other values. */
 struct bytes kubernetes_encryption_header(struct bytes value);
 

@@ -1,4 +1,5 @@
 undo_sources = files(
+    'import_plan.c',
     'kubernetes_keys.c',
     'kubernetes_object.c',
     'kubernetes_rules.c',

@@ -57,6 +57,7 @@ struct undo_step *undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *
                                              : UNDO_OVERWRITE;
     struct undo_step *step = undo_plan_list(plan, proto_bytes(version->key), action);
     if (then != NULL) step->value = undo_plan_copy(plan, proto_bytes(then->value));
+    if (now != NULL && plan->keeps_present_values) step->present_value = undo_plan_copy(plan, proto_bytes(now->value));
     step->lease = version->lease;
     step->revision = now != NULL ? now->mod_revision : 0;
     step->growth_bytes = version_bytes(then) - version_bytes(now);
@@ -65,7 +66,7 @@ struct undo_step *undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *
 
 /* If the key is that of Kubernetes' namespace kube-system, records the API server's prefix. Of nested prefixes the
    shortest counts, since configmaps/namespaces/kube-system is only a ConfigMap in a namespace called "namespaces". */
-static void undo_notice_kubernetes(struct undo_plan *plan, struct bytes key)
+void undo_plan_notice_kubernetes(struct undo_plan *plan, struct bytes key)
 {
     struct bytes ending = bytes_of_string("/" KUBERNETES_SYSTEM_NAMESPACE);
     if (key.size < ending.size || key.data[0] != '/') return;
@@ -166,7 +167,7 @@ bool undo_plan_build(struct undo_plan *plan, struct session *session)
     while (key_pages_next_pair(&then, &now, &old, &present)) {
         key_pages_report(&then, &now, plan->observer, "planning");
         undo_plan_compare_histories(plan, old, present);
-        undo_notice_kubernetes(plan, proto_bytes(old != NULL ? old->key : present->key));
+        undo_plan_notice_kubernetes(plan, proto_bytes(old != NULL ? old->key : present->key));
         if (plan->api_prefix.size == 0) undo_plan_ordinary_key(plan, old, present);
     }
     observer_progress_end(plan->observer);
@@ -188,22 +189,11 @@ void undo_plan_free(struct undo_plan *plan)
 
 /* ---- transactions ---- */
 
-/* The parts of a transaction for one step. */
-struct step_messages {
-    Etcdserverpb__Compare compare;
-    Etcdserverpb__RequestOp op;
-    Etcdserverpb__PutRequest put;
-    Etcdserverpb__DeleteRangeRequest delete;
-};
-
-static void fill_messages(const struct undo_step *step, struct step_messages *out)
+void undo_step_operation(const struct undo_step *step, struct undo_operation *out)
 {
-    *out = (struct step_messages){ETCDSERVERPB__COMPARE__INIT, ETCDSERVERPB__REQUEST_OP__INIT,
-                                  ETCDSERVERPB__PUT_REQUEST__INIT, ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT};
-    out->compare.key = out->put.key = out->delete.key = proto_binary(step->key);
-    out->compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
-    out->compare.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
-    out->compare.mod_revision = step->revision;
+    *out = (struct undo_operation){ETCDSERVERPB__REQUEST_OP__INIT, ETCDSERVERPB__PUT_REQUEST__INIT,
+                                   ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT};
+    out->put.key = out->delete.key = proto_binary(step->key);
     out->put.value = proto_binary(step->value);
     out->put.lease = step->lease;
     if (step->action == UNDO_DELETE) {
@@ -215,6 +205,17 @@ static void fill_messages(const struct undo_step *step, struct step_messages *ou
     }
 }
 
+/* Returns `out`. */
+static Etcdserverpb__Compare *require_revision(struct bytes key, store_revision revision, Etcdserverpb__Compare *out)
+{
+    etcdserverpb__compare__init(out);
+    out->key = proto_binary(key);
+    out->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+    out->target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+    out->mod_revision = revision;
+    return out;
+}
+
 /* Applies the steps in one transaction, and retries if the outcome is unknown. Returns ERR_PRECONDITION if one of the
    keys has changed since planning, and ERR_WRONG_CLUSTER if the session has failed over to another cluster.
 
@@ -224,22 +225,20 @@ static enum error undo_send_txn(const struct undo_plan *plan, struct session *se
                                 size_t count)
 {
     bool rehearses = plan->rehearses;
-    struct step_messages messages[TXN_STEPS_MAX + 1];
-    Etcdserverpb__Compare *compares[TXN_STEPS_MAX + 1];
+    struct undo_operation operations[TXN_STEPS_MAX];
+    Etcdserverpb__Compare conditions[TXN_STEPS_MAX + 1], *compares[TXN_STEPS_MAX + 1];
     Etcdserverpb__RequestOp *ops[TXN_STEPS_MAX];
     for (size_t i = 0; i < count; i++) {
-        fill_messages(steps[i], &messages[i]);
-        if (rehearses) messages[i].put.value.len = 0;
-        compares[i] = &messages[i].compare;
-        ops[i] = &messages[i].op;
+        undo_step_operation(steps[i], &operations[i]);
+        if (rehearses) operations[i].put.value.len = 0;
+        compares[i] = require_revision(steps[i]->key, steps[i]->revision, &conditions[i]);
+        ops[i] = &operations[i].op;
     }
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
     request.n_compare = request.n_success = rehearses ? 0 : count;
     request.n_failure = rehearses ? count : 0;
-    if (!rehearses && plan->guard_key.size > 0) {
-        fill_messages(&(struct undo_step){.key = plan->guard_key, .revision = plan->guard_revision}, &messages[count]);
-        compares[request.n_compare++] = &messages[count].compare;
-    }
+    if (!rehearses && plan->guard_key.size > 0)
+        compares[request.n_compare++] = require_revision(plan->guard_key, plan->guard_revision, &conditions[count]);
     request.compare = compares;
     request.success = request.failure = ops;
     for (int tries = 1;; tries++) {
@@ -342,9 +341,10 @@ static bool undo_apply_batch(struct undo_plan *plan, struct session *session)
 bool undo_plan_run(struct undo_plan *plan, struct session *session, bool rehearses)
 {
     bool good = true;
+    const char *phase = rehearses ? "checking" : plan->is_import ? "importing" : "undoing";
     plan->rehearses = rehearses;
     while (good && plan->done < plan->count) {
-        observer_progress(plan->observer, rehearses ? "checking" : "undoing", PROGRESS_KEYS, plan->done, plan->count);
+        observer_progress(plan->observer, phase, PROGRESS_KEYS, plan->done, plan->count);
         good = undo_apply_batch(plan, session);
     }
     observer_progress_end(plan->observer);

@@ -2,6 +2,7 @@
  * undo_plan.h - plans an undo, and applies it.
  *
  * A plan lists the changes that revert the keys under a prefix to an earlier revision. It uses only the etcd v3 API.
+ * An import has the same steps, from another source (import_plan.h).
  *
  * Each step is applied only if its key still has the mod revision that it had at planning time. So a concurrent write
  * is never overwritten, and a transaction whose response was lost can be retried.
@@ -54,6 +55,7 @@ enum undo_action {
 struct undo_step {
     enum undo_action action;
     struct bytes key, value;
+    struct bytes present_value; /* only with undo_plan.keeps_present_values */
     int64_t lease;           /* the old version's lease; for UNDO_DELETE and UNDO_LEASE_HELD, the current version's */
     store_revision revision; /* the key's current mod revision; 0 if the key doesn't exist */
     int64_t growth_bytes;    /* how much the step adds to the size of all keys and values; may be negative */
@@ -87,6 +89,8 @@ struct undo_plan {
     bool only_deleted;               /* keys that exist now stay as they are, unless Kubernetes is deleting them */
     bool includes_leased;            /* keys with a lease are changed like others */
     bool drops_leases;               /* re-create keys whose lease has expired, without a lease */
+    bool keeps_present_values;
+    bool is_import; /* the source is a dump, so `then` is 0 */
 
     /* The prefix of the Kubernetes API server whose keys are chosen; empty if there is none. */
     struct bytes api_prefix;
@@ -113,6 +117,13 @@ struct undo_plan {
 
 /* Returns false if the step skips its key. */
 bool undo_step_writes(const struct undo_step *step);
+/* A step as an operation of a transaction. `op` points to one of the other fields, which borrow from the step. */
+struct undo_operation {
+    Etcdserverpb__RequestOp op;
+    Etcdserverpb__PutRequest put;
+    Etcdserverpb__DeleteRangeRequest delete;
+};
+void undo_step_operation(const struct undo_step *step, struct undo_operation *out);
 /* Returns the number of steps that don't skip their key. */
 size_t undo_plan_change_count(const struct undo_plan *plan);
 
@@ -132,6 +143,8 @@ struct undo_step *undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *
 void undo_plan_ordinary_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now);
 /* Adds a step that only lists the key. */
 struct undo_step *undo_plan_list(struct undo_plan *plan, struct bytes key, enum undo_action action);
+/* Sets api_prefix, or second_api_prefix, if the key shows that an API server uses it. Keys must come in order. */
+void undo_plan_notice_kubernetes(struct undo_plan *plan, struct bytes key);
 /* Sets has_other_history if the two versions can't belong to one history. */
 void undo_plan_compare_histories(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now);
 /* This comes last. Returns false if a request fails. */

@@ -11,6 +11,7 @@ fuzz_targets = {
     'certificate': [os_dep, codec_dep],
     'client': [sim_dep, cli_dep, nghttp2],
     'credentials': [server_dep],
+    'dump': [dump_dep],
     'etcd_db': [etcd_files_dep],
     'etcd_replay': [backup_dep],
     'etcd_wal': [etcd_files_dep],

@@ -4,11 +4,10 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <strings.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "base/shell_word.h"
+#include "cli/confirm.h"
 #include "cli/keys/undo_kubernetes.h"
 #include "cli/keys/undo_print.h"
 #include "cli/keys/undo_quota.h"
@@ -75,18 +74,7 @@ static void undo_print_json(struct undo_command *undo)
 
 static int undo_confirm(const struct undo_command *undo)
 {
-    char response[16] = "";
-    if (flags.yes) return CLI_OK;
-    cli_flush();
-    if (undo->run->remote.json || !isatty(STDIN_FILENO)) {
-        return cli_fail(CLI_USAGE, "%s: can't prompt for confirmation; add --yes to proceed, or --dry-run to preview",
-                        undo_unchanged_text(undo));
-    }
-    fputs("Proceed? [y/N] ", stderr);
-    if (fgets(response, sizeof response, stdin) != NULL &&
-        (strcasecmp(response, "y\n") == 0 || strcasecmp(response, "yes\n") == 0))
-        return CLI_OK;
-    return cli_fail(CLI_FAILED, "%s", undo_unchanged_text(undo));
+    return flags.yes ? CLI_OK : cli_confirm(undo->run->remote.json ? NULL : stdin, undo_unchanged_text(undo));
 }
 
 /* Prints the error that has stopped a run of the plan. Returns the exit code. */

@@ -35,7 +35,12 @@ static const struct {
     [UNDO_OUTSIDE] = {"leave", "outside"},
 };
 
-static void count_actions(const struct undo_plan *plan, size_t end, uint64_t counts[static UNDO_ACTION_COUNT])
+const char *undo_action_name(enum undo_action action)
+{
+    return actions[action].json;
+}
+
+void undo_count_actions(const struct undo_plan *plan, size_t end, uint64_t counts[static UNDO_ACTION_COUNT])
 {
     memset(counts, 0, UNDO_ACTION_COUNT * sizeof *counts);
     for (size_t i = 0; i < end; i++) counts[plan->steps[i].action]++;
@@ -305,7 +310,7 @@ void undo_append_plan(const struct undo_plan *plan, const struct undo_verdict *v
                       struct buffer *out)
 {
     uint64_t counts[UNDO_ACTION_COUNT];
-    count_actions(plan, plan->count, counts);
+    undo_count_actions(plan, plan->count, counts);
     bool is_kubernetes = plan->api_prefix.size > 0;
     (is_kubernetes ? append_kinds : undo_append_steps)(plan, out);
     append_unchecked(plan, out);
@@ -341,7 +346,7 @@ void undo_append_plan(const struct undo_plan *plan, const struct undo_verdict *v
 void undo_append_outcome(const struct undo_plan *plan, struct buffer *out)
 {
     uint64_t counts[UNDO_ACTION_COUNT];
-    count_actions(plan, plan->done, counts);
+    undo_count_actions(plan, plan->done, counts);
     buffer_append_format(out, "%s %" PRIu64 " recreated, %" PRIu64 " overwritten, %" PRIu64 " deleted",
                          plan->done == plan->count ? "Done:" : "So far:", counts[UNDO_RECREATE], counts[UNDO_OVERWRITE],
                          counts[UNDO_DELETE]);

@@ -18,6 +18,11 @@ void undo_append_outcome(const struct undo_plan *plan, struct buffer *out);
 void undo_append_json(const struct undo_plan *plan, const struct undo_verdict *verdict, uint64_t protected_count,
                       struct buffer *out);
 
+/* Returns the action's name in JSON. */
+const char *undo_action_name(enum undo_action action);
+/* Counts the steps before the index `end`. */
+void undo_count_actions(const struct undo_plan *plan, size_t end, uint64_t counts[static UNDO_ACTION_COUNT]);
+
 /* Returns why a value in this format can't be read, such as "encrypted". */
 const char *undo_format_name(enum kubernetes_format format);
 

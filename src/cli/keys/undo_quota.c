@@ -141,7 +141,7 @@ static int undo_check_etcd_quota(const struct call_run *run, const struct undo_p
     if (status->dbsizequota > 0 && needed_bytes > status->dbsizequota) {
         return cli_fail_with(run->remote.json, ERR_QUOTA,
                              "%s: etcd's database could grow to %" PRId64 " bytes, but its quota is %" PRId64
-                             ". A full etcd rejects the writes of all clients. Undo fewer keys, or raise its "
+                             ". A full etcd rejects the writes of all clients. Write fewer keys, or raise its "
                              "--quota-backend-bytes. Don't compact it to make space, unless you have a backup or an "
                              "archive: that would discard the old values",
                              state, needed_bytes, status->dbsizequota);
@@ -178,10 +178,10 @@ int undo_check_quotas(struct call_run *run, const struct undo_plan *plan, const 
     if (would_exceed(usage, "bytes", growth.bytes, capacity)) {
         return cli_fail_with(run->remote.json, ERR_QUOTA,
                              "%s: afterward, the keys would exceed the cluster's capacity of %" PRId64
-                             " bytes. Raise its quota or memory, delete keys, or undo fewer",
+                             " bytes. Raise its quota or memory, delete keys, or write fewer",
                              state, capacity);
     }
-    if (capacity > 0 && plan->archived == NULL && growth.bytes > capacity / 4 * 3 - used) {
+    if (capacity > 0 && plan->archived == NULL && !plan->is_import && growth.bytes > capacity / 4 * 3 - used) {
         cli_flush();
         fprintf(stderr,
                 "Warning: space is short, so this undo may cause revision %" PRId64 " to be compacted. If it is then\n"

@@ -1,5 +1,5 @@
 /*
- * undo_quota.h - checks before an undo that its writes fit into the cluster's quotas, so that it doesn't stop halfway.
+ * undo_quota.h - checks before an undo or an import that its writes fit into the cluster's quotas, so that it doesn't stop halfway.
  */
 #ifndef CORACLE_CLI_KEYS_UNDO_QUOTA_H
 #define CORACLE_CLI_KEYS_UNDO_QUOTA_H

@@ -1,0 +1,309 @@
+/*
+ * import.c - `coracle import`: reads a directory or a dump, prints how the keys differ from it, asks for confirmation,
+ * and writes the difference.
+ */
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cli/config/import_print.h"
+#include "cli/confirm.h"
+#include "cli/keys/undo_quota.h"
+#include "cli/progress.h"
+
+#define UNCHANGED "nothing was changed"
+/* With --in-batches, a larger change isn't tried as one request. This is the default of --max-request-bytes. */
+#define REQUEST_BYTES_DEFAULT (1536u * 1024)
+
+static struct {
+    const char *from;
+    bool deletes, in_batches, diff, dry_run, yes;
+} flags;
+
+struct import_command {
+    struct call_run *run;
+    bool reads_stdin, is_directory, shows_values;
+    struct dump source;
+    struct import_plan plan;
+};
+
+/* Prints an error about one key, and returns its exit code. */
+static int import_reject_key(const struct import_command *import, enum error error, const char *before,
+                             struct bytes key, const char *after)
+{
+    struct buffer name = {0};
+    buffer_append_quoted(&name, key);
+    int exit_code =
+        cli_fail_with(import->run->remote.json, error, UNCHANGED ": %s%s%s", before, buffer_string(&name), after);
+    buffer_free(&name);
+    return exit_code;
+}
+
+/* ---- the source ---- */
+
+static bool ends_with_slash(const char *text)
+{
+    return strchr(text, '\0')[-1] == '/';
+}
+
+static void import_check_arguments(const struct import_command *import)
+{
+    struct call_run *run = import->run;
+    const char *prefix = run->arguments[1];
+    if (!ends_with_slash(prefix) && import->is_directory) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "for a directory, PREFIX must end in /, since paths are appended to it");
+    } else if (!ends_with_slash(prefix) && flags.deletes) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "with --delete, PREFIX must end in /, or app would also cover app2/");
+    } else if (flags.from != NULL && import->is_directory) {
+        call_reject(run, CTL_BAD_ARGUMENTS,
+                    "--from is for the keys of a dump. To import a part of a directory, give "
+                    "its subdirectory as SOURCE");
+    } else if (flags.from != NULL && ends_with_slash(flags.from) != ends_with_slash(prefix)) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "either both --from and PREFIX must end in /, or neither");
+    }
+}
+
+static bool import_read_dump(struct import_command *import, struct bytes text, struct buffer *problem)
+{
+    struct dump *source = &import->source;
+    struct bytes prefix = import->plan.changes.prefix, from = flags.from != NULL ? bytes_of_string(flags.from) : prefix;
+    if (!dump_read_json(text, source, problem)) return false;
+    if (!dump_move(source, from, prefix, problem)) {
+        return buffer_fail(problem,
+                           ". A dump has whole keys. Dump one prefix at a time, and name it as PREFIX, or with "
+                           "--from=OLD to copy its keys to PREFIX");
+    }
+    if (!flags.deletes || source->prefix.size <= from.size) return true;
+
+    buffer_append_string(problem, "it is an export of only ");
+    buffer_append_quoted(problem, source->prefix);
+    buffer_append_string(problem, ", so --delete would remove all other keys. Import it with that prefix");
+    return false;
+}
+
+/* Returns an exit code, and prints its error. */
+static int import_read_source(struct import_command *import)
+{
+    const char *path = import->run->arguments[0];
+    struct buffer text = {0}, problem = {0};
+    if (!import->is_directory && !cli_read_text(path, DUMP_BYTES_MAX, &text)) {
+        buffer_free(&text);
+        return CLI_USAGE;
+    }
+
+    bool good = import->is_directory ? dump_read_directory(path, import->plan.changes.prefix, &import->source, &problem)
+                                     : import_read_dump(import, buffer_bytes(&text), &problem);
+    if (good && flags.deletes && import->source.count == 0) {
+        good = buffer_fail(&problem, "it has no keys, so --delete would remove all. If you want that, use `coracle del "
+                                     "PREFIX --prefix`");
+    }
+    if (!good) {
+        cli_fail_with(import->run->remote.json, ERR_BAD_REQUEST, "%s: %s", import->reads_stdin ? "stdin" : path,
+                      buffer_string(&problem));
+    }
+    buffer_free(&text);
+    buffer_free(&problem);
+    return good ? CLI_OK : CLI_USAGE;
+}
+
+/* ---- writing. Each of these functions returns an exit code, and prints its error. ---- */
+
+static int import_reject_size(const struct import_command *import)
+{
+    const struct import_plan *plan = &import->plan;
+    const struct session *session = import->run->session;
+    bool was_sent = session_error(session) != ERR_OK;
+    char size[CLI_SIZE_TEXT_BYTES];
+    return cli_fail_with(import->run->remote.json, ERR_TOO_LARGE,
+                         UNCHANGED ": this change of %zu key%s and %s doesn't fit into one request (%s). Add "
+                                   "--in-batches to write it as several revisions. The server's --max-request-bytes "
+                                   "allows 1.5 MiB by default; docs/reference/limits.md has the limits on keys",
+                         plan->changes.count, cli_plural(plan->changes.count),
+                         cli_size((int64_t)import_plan_bytes(plan), size),
+                         was_sent ? session_error_text(session) : "no cluster accepts more than 64 MiB");
+}
+
+static int import_fail_other_cluster(const struct import_command *import)
+{
+    return cli_fail_with(import->run->remote.json, ERR_WRONG_CLUSTER,
+                         "%s belongs to another cluster than the plan was made for, and may now have some of the keys. "
+                         "Give --endpoints the addresses of only one cluster",
+                         session_endpoint(import->run->session));
+}
+
+static void import_print_result(struct import_command *import)
+{
+    if (!import->run->remote.json) {
+        import_print_outcome(&import->plan);
+        return;
+    }
+    undo_plan_sort_by_key(&import->plan.changes);
+    import_print_json(&import->plan, import->shows_values);
+}
+
+static int import_write_batches(struct import_command *import)
+{
+    struct call_run *run = import->run;
+    struct undo_plan *changes = &import->plan.changes;
+    undo_plan_sort_for_writing(changes);
+    bool is_permitted = undo_plan_run(changes, run->session, true);
+    bool good = is_permitted && undo_plan_run(changes, run->session, false);
+    if (good || (is_permitted && !run->remote.json)) import_print_result(import);
+
+    if (!good && changes->stop == UNDO_STOP_OTHER_CLUSTER) return import_fail_other_cluster(import);
+    if (!good) return remote_fail(run->session, is_permitted ? "the import isn't finished; run it again" : UNCHANGED);
+    if (undo_plan_change_count(changes) == changes->count) return CLI_OK;
+    return cli_fail(CLI_FAILED, "some keys were skipped, so they differ from the source");
+}
+
+static int import_write(struct import_command *import)
+{
+    struct call_run *run = import->run;
+    struct import_plan *plan = &import->plan;
+    if (flags.in_batches && import_plan_bytes(plan) > REQUEST_BYTES_DEFAULT) return import_write_batches(import);
+
+    switch (import_plan_write(plan, run->session)) {
+    case IMPORT_WRITTEN:
+        plan->changes.done = plan->changes.count;
+        import_print_result(import);
+        return CLI_OK;
+    case IMPORT_TOO_LARGE:
+        return flags.in_batches ? import_write_batches(import) : import_reject_size(import);
+    case IMPORT_CONFLICT:
+        return import_reject_key(import, ERR_PRECONDITION, "another client has written ",
+                                 buffer_bytes(&plan->newest_key),
+                                 " since the plan was made. Run the command again to get a new plan");
+    case IMPORT_BUSY:
+        return cli_fail_with(run->remote.json, ERR_PRECONDITION,
+                             UNCHANGED ": other clients keep writing keys with a lease below PREFIX. Run the command "
+                                       "again, or choose a prefix without those keys");
+    case IMPORT_UNKNOWN:
+        return cli_fail_with(run->remote.json, ERR_TIMEOUT,
+                             "a response was lost, so the change was written either completely or not at all. Run the "
+                             "command again: its plan shows what still differs");
+    case IMPORT_OTHER_CLUSTER:
+        return import_fail_other_cluster(import);
+    case IMPORT_REQUEST_FAILED:
+        break;
+    }
+    return remote_fail(run->session, UNCHANGED);
+}
+
+/* ---- the plan ---- */
+
+static int import_check_keys(const struct import_command *import)
+{
+    const struct import_plan *plan = &import->plan;
+    if (plan->kubernetes_key.size > 0) {
+        return import_reject_key(import, ERR_BAD_REQUEST, "", plan->kubernetes_key,
+                                 " belongs to Kubernetes, whose objects only its API server may write. Use kubectl, or "
+                                 "`coracle undo` to bring back deleted objects");
+    }
+    for (size_t i = 0; i < plan->changes.count; i++) {
+        if (plan->changes.steps[i].action != UNDO_LEASE_HELD) continue;
+        return import_reject_key(import, ERR_PRECONDITION, "the source has the key ", plan->changes.steps[i].key,
+                                 ", but in the cluster it has a lease, so it belongs to a running program. Remove it "
+                                 "from the source, or delete it from the cluster");
+    }
+    return CLI_OK;
+}
+
+/* One transaction is rejected as a whole if it exceeds a limit. A preview and batches must find that out beforehand. */
+static int import_check_limits(const struct import_command *import)
+{
+    struct call_run *run = import->run;
+    if (!flags.dry_run && !flags.in_batches) return CLI_OK;
+
+    int exit_code = undo_check_quotas(run, &import->plan.changes, UNCHANGED);
+    if (exit_code != CLI_OK || flags.in_batches || import_plan_fits(&import->plan, run->session)) return exit_code;
+    return import_reject_size(import);
+}
+
+static int import_confirm(const struct import_command *import)
+{
+    if (flags.yes) return CLI_OK;
+    if (import->run->remote.json) return cli_confirm(NULL, UNCHANGED);
+    if (!import->reads_stdin) return cli_confirm(stdin, UNCHANGED);
+
+    FILE *terminal = isatty(STDERR_FILENO) ? fopen("/dev/tty", "re") : NULL;
+    int exit_code = cli_confirm(terminal, UNCHANGED);
+    if (terminal != NULL) fclose(terminal);
+    return exit_code;
+}
+
+static int import_plan_and_write(struct import_command *import)
+{
+    struct call_run *run = import->run;
+    struct import_plan *plan = &import->plan;
+    if (!import_plan_build(plan, run->session)) return remote_fail(run->session, UNCHANGED);
+    int exit_code = import_check_keys(import);
+    if (exit_code != CLI_OK) return exit_code;
+
+    if (!run->remote.json) import_print_plan(plan, import->shows_values);
+    bool differs = plan->changes.count > 0;
+    if (differs && (exit_code = import_check_limits(import)) != CLI_OK) return exit_code;
+    if (differs && !flags.dry_run && (exit_code = import_confirm(import)) == CLI_OK) return import_write(import);
+
+    if (run->remote.json) import_print_json(plan, import->shows_values);
+    return exit_code;
+}
+
+static int run_import(struct call_run *run)
+{
+    struct stat status;
+    bool reads_stdin = strcmp(run->arguments[0], "-") == 0;
+    bool shows_values = flags.diff || (!run->remote.json && isatty(STDOUT_FILENO));
+    struct import_command import = {
+        .run = run,
+        .reads_stdin = reads_stdin,
+        .is_directory = !reads_stdin && stat(run->arguments[0], &status) == 0 && S_ISDIR(status.st_mode),
+        .shows_values = shows_values,
+        .plan = {.changes = {.prefix = bytes_of_string(run->arguments[1]),
+                             .observer = cli_observer(),
+                             .keeps_present_values = shows_values},
+                 .source = &import.source,
+                 .deletes = flags.deletes},
+    };
+
+    import_check_arguments(&import);
+    if (call_connect(run, false) && (run->exit_code = import_read_source(&import)) == CLI_OK)
+        run->exit_code = import_plan_and_write(&import);
+
+    import_plan_free(&import.plan);
+    dump_free(&import.source);
+    return run->exit_code;
+}
+
+static const struct option_row import_flag_rows[] = {
+    OPT_SWITCH("delete", &flags.deletes, "Also delete the keys below PREFIX that SOURCE lacks."),
+    OPT_TEXT("from", &flags.from, "OLD", "The keys of the dump begin with OLD. Replace that with PREFIX."),
+    OPT_SWITCH("diff", &flags.diff, "Show how the values change, even if the output isn't a terminal."),
+    OPT_SWITCH("in-batches", &flags.in_batches,
+               "If the change doesn't fit into one request, write it as several revisions. Readers then see parts of "
+               "it. After an interruption, run the command again."),
+    OPT_SWITCH("dry-run", &flags.dry_run, "Only print what would change, and check that it fits."),
+    OPT_SWITCH("yes", &flags.yes, "Don't prompt for confirmation."),
+};
+
+const struct call import_calls[] = {
+    {.usage = "import SOURCE PREFIX",
+     .summary = "write a directory or a dump below a prefix, as one revision",
+     .description =
+         "Prints how the keys below PREFIX differ from SOURCE, and writes the difference after confirmation.\n"
+         "The whole change is one revision. It fails if another client has written below PREFIX since the\n"
+         "plan was made. The command also works with an etcd.\n\n"
+         "SOURCE is a directory, a JSON file, or - for JSON on stdin. Each file of a directory becomes a\n"
+         "value, and its path is appended to PREFIX; .git is left out. The JSON comes from `coracle export`,\n"
+         "`etcdctl get -w json` or `consul kv export`, and its keys must begin with PREFIX.\n\n"
+         "On a terminal, the plan has a diff of the values. Elsewhere it names only the keys, so that no\n"
+         "secret gets into a log. Keys with a lease belong to a running program, and are never copied,\n"
+         "overwritten or deleted. Kubernetes' keys are rejected.\n",
+     .examples = "  coracle import ./config app/ --delete\n"
+                 "  coracle import ./config app/ --delete --dry-run\n"
+                 "  coracle export staging/ | coracle import - prod/ --from=staging/\n"
+                 "  consul kv export app/ | coracle import - app/ --yes\n",
+     .flags = CALL_FLAGS(import_flag_rows),
+     .rest_timeout_ms = REMOTE_TIMEOUT_MS,
+     .run = run_import},
+    {0},
+};

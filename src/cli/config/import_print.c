@@ -1,0 +1,134 @@
+#include "cli/config/import_print.h"
+
+#include <inttypes.h>
+
+#include "cli/cli.h"
+#include "cli/config/text_diff.h"
+#include "cli/keys/undo_print.h"
+#include "cli/terminal.h"
+#include "codec/json.h"
+
+/* A long plan is printed in parts of this size. */
+#define PART_BYTES (64u * 1024)
+
+static void print_if_long(struct buffer *out)
+{
+    if (out->size < PART_BYTES) return;
+    cli_print(buffer_bytes(out));
+    buffer_clear(out);
+}
+
+static bool is_text_change(const struct undo_step *step)
+{
+    return text_diff_is_text(step->present_value) && text_diff_is_text(step->value);
+}
+
+static void append_diff_header(const char *marker, struct bytes key, bool exists, struct buffer *out)
+{
+    buffer_append_string(out, marker);
+    terminal_append_name(out, exists ? key : bytes_of_string("/dev/null"));
+    buffer_append_byte(out, '\n');
+}
+
+/* Appends nothing for a binary or empty value, or without `diff`. */
+static void append_diff(const struct undo_step *step, struct buffer *out)
+{
+    if (!is_text_change(step) || step->present_value.size + step->value.size == 0) return;
+
+    size_t begin = out->size;
+    append_diff_header("--- ", step->key, step->action != UNDO_RECREATE, out);
+    append_diff_header("+++ ", step->key, step->action != UNDO_DELETE, out);
+    if (!text_diff_append(step->present_value, step->value, out)) buffer_truncate(out, begin);
+}
+
+static void append_step(const struct undo_step *step, bool shows_values, struct buffer *out)
+{
+    buffer_append_string(out, step->action == UNDO_RECREATE ? "create    "
+                              : step->action == UNDO_DELETE ? "delete    "
+                                                            : "overwrite ");
+    terminal_append_name(out, step->key);
+    if (shows_values && !is_text_change(step)) {
+        buffer_append_format(out, "  (binary; %zu bytes now, %zu afterward)", step->present_value.size,
+                             step->value.size);
+    }
+    buffer_append_byte(out, '\n');
+    if (shows_values) append_diff(step, out);
+}
+
+static void append_count(const char *what, uint64_t count, const char *remark, struct buffer *out)
+{
+    if (count > 0) buffer_append_format(out, "%s: %" PRIu64 ". %s\n", what, count, remark);
+}
+
+void import_print_plan(const struct import_plan *plan, bool shows_values)
+{
+    const struct undo_plan *changes = &plan->changes;
+    struct buffer out = {0};
+    for (size_t i = 0; i < changes->count; i++) {
+        append_step(&changes->steps[i], shows_values, &out);
+        print_if_long(&out);
+    }
+
+    uint64_t counts[UNDO_ACTION_COUNT];
+    undo_count_actions(changes, changes->count, counts);
+    buffer_append_format(&out,
+                         "%sPlan: %" PRIu64 " to create, %" PRIu64 " to overwrite, %" PRIu64 " to delete, %" PRIu64
+                         " unchanged.\n",
+                         changes->count > 0 ? "\n" : "", counts[UNDO_RECREATE], counts[UNDO_OVERWRITE],
+                         counts[UNDO_DELETE], changes->unchanged_count);
+    append_count("Keys that the source lacks", plan->kept_count, "They stay, unless you add --delete.", &out);
+    append_count("Keys with a lease in the cluster", plan->leased_count, "They stay as they are.", &out);
+    append_count("Keys with a lease in the source", plan->source->leased_count, "They aren't copied.", &out);
+    append_count("Keys with Consul's flags", plan->source->flagged_count, "Only their values are copied.", &out);
+    cli_print_and_free(&out);
+}
+
+void import_print_outcome(const struct import_plan *plan)
+{
+    const struct undo_plan *changes = &plan->changes;
+    struct buffer out = {0};
+    for (size_t i = 0; i < changes->count; i++) {
+        if (!undo_step_writes(&changes->steps[i])) undo_append_step(&changes->steps[i], &out);
+    }
+
+    uint64_t counts[UNDO_ACTION_COUNT];
+    undo_count_actions(changes, changes->done, counts);
+    buffer_append_format(&out, "%s %" PRIu64 " created, %" PRIu64 " overwritten, %" PRIu64 " deleted",
+                         changes->done == changes->count ? "Done:" : "So far:", counts[UNDO_RECREATE],
+                         counts[UNDO_OVERWRITE], counts[UNDO_DELETE]);
+    uint64_t skipped_count = counts[UNDO_CONFLICT] + counts[UNDO_TOO_LARGE];
+    if (skipped_count > 0) buffer_append_format(&out, ", %" PRIu64 " skipped", skipped_count);
+    if (plan->written_revision != 0) buffer_append_format(&out, ", as revision %" PRId64, plan->written_revision);
+    buffer_append_string(&out, ".\n");
+    cli_print_and_free(&out);
+}
+
+void import_print_json(const struct import_plan *plan, bool shows_values)
+{
+    const struct undo_plan *changes = &plan->changes;
+    struct buffer out = {0}, diff = {0};
+    json_append_format(&out, "{'from_revision':%ld", changes->now);
+    if (plan->written_revision != 0) json_append_format(&out, ",'revision':%ld", plan->written_revision);
+    json_append_format(&out, ",'done':%hhd,'unchanged':%lu,'kept':%lu,'leased':%lu,'leased_in_source':%lu",
+                       (bool)(changes->done == changes->count), changes->unchanged_count, plan->kept_count,
+                       plan->leased_count, plan->source->leased_count);
+    json_append_format(&out, ",'dropped_flags':%lu,'keys':[", plan->source->flagged_count);
+
+    for (size_t i = 0; i < changes->count; i++) {
+        const struct undo_step *step = &changes->steps[i];
+        print_if_long(&out);
+        buffer_append_string(&out, i > 0 ? ",{" : "{");
+        json_append_data(&out, "k", step->key);
+        json_append_format(&out, ",'action':%s",
+                           step->action == UNDO_RECREATE ? "create" : undo_action_name(step->action));
+        if (step->revision != 0) json_append_format(&out, ",'revision':%ld", step->revision);
+
+        buffer_clear(&diff);
+        if (shows_values && undo_step_writes(step)) append_diff(step, &diff);
+        if (diff.size > 0) json_append_data(&out, "diff", buffer_bytes(&diff));
+        buffer_append_byte(&out, '}');
+    }
+    buffer_append_string(&out, "]}\n");
+    buffer_free(&diff);
+    cli_print_and_free(&out);
+}

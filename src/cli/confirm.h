@@ -1,0 +1,13 @@
+/*
+ * confirm.h - asks the user before a command applies its plan.
+ */
+#ifndef CORACLE_CLI_CONFIRM_H
+#define CORACLE_CLI_CONFIRM_H
+
+#include <stdio.h>
+
+/* Reads the response from `input`. If that is NULL or no terminal, fails and names --yes. `state` begins an error, as in
+   "nothing was changed". Returns an exit code, which is CLI_OK only if the user has agreed. */
+int cli_confirm(FILE *input, const char *state);
+
+#endif

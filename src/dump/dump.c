@@ -1,0 +1,58 @@
+#include "dump/dump.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+
+void dump_add(struct dump *dump, struct bytes key, struct bytes value)
+{
+    struct dump_entry entry = {bytes_of(arena_copy(&dump->arena, key.data, key.size), key.size),
+                               bytes_of(arena_copy(&dump->arena, value.data, value.size), value.size)};
+    MEM_APPEND(dump->entries, dump->count, dump->capacity, entry);
+}
+
+static int compare_entries(const void *a, const void *b)
+{
+    return bytes_compare(((const struct dump_entry *)a)->key, ((const struct dump_entry *)b)->key);
+}
+
+bool dump_sort(struct dump *dump, struct buffer *problem)
+{
+    if (dump->count > 0) qsort(dump->entries, dump->count, sizeof *dump->entries, compare_entries);
+
+    for (size_t i = 1; i < dump->count; i++) {
+        if (!bytes_equal(dump->entries[i - 1].key, dump->entries[i].key)) continue;
+        buffer_append_string(problem, "the key ");
+        buffer_append_quoted(problem, dump->entries[i].key);
+        return buffer_fail(problem, " occurs twice");
+    }
+    return true;
+}
+
+bool dump_move(struct dump *dump, struct bytes from, struct bytes to, struct buffer *problem)
+{
+    for (size_t i = 0; i < dump->count; i++) {
+        struct bytes *key = &dump->entries[i].key;
+        if (!bytes_has_prefix(*key, from)) {
+            buffer_append_string(problem, "the key ");
+            buffer_append_quoted(problem, *key);
+            buffer_append_string(problem, " doesn't begin with ");
+            buffer_append_quoted(problem, from);
+            return false;
+        }
+        if (bytes_equal(from, to)) continue;
+
+        size_t rest_bytes = key->size - from.size;
+        uint8_t *moved = arena_alloc(&dump->arena, to.size + rest_bytes);
+        memcpy(moved, to.data, to.size);
+        memcpy(moved + to.size, key->data + from.size, rest_bytes);
+        *key = bytes_of(moved, to.size + rest_bytes);
+    }
+    return true;
+}
+
+void dump_free(struct dump *dump)
+{
+    mem_free(dump->entries);
+    arena_free(&dump->arena);
+}

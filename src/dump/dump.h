@@ -1,0 +1,50 @@
+/*
+ * dump.h - keys and values that were read from a file or a directory, as the source of an import.
+ *
+ * A reader takes all of its input, or fails. An import may delete what its source lacks, so a source that is cut off, or
+ * only partly readable, must never look like a smaller one. No message quotes a value, which might be a secret.
+ */
+#ifndef CORACLE_DUMP_DUMP_H
+#define CORACLE_DUMP_DUMP_H
+
+#include "base/arena.h"
+#include "base/bytes.h"
+
+/* The limit for a JSON file, and for all names and files of a directory. */
+#define DUMP_BYTES_MAX ((size_t)2 << 30)
+/* The limit for one file of a directory. No cluster accepts a larger value. */
+#define DUMP_FILE_BYTES_MAX ((size_t)64 << 20)
+
+struct dump_entry {
+    struct bytes key, value;
+};
+
+/* A zeroed struct is an empty dump. */
+struct dump {
+    struct dump_entry *entries; /* after a successful read, in the order of their keys, each key once */
+    size_t count, capacity;
+    uint64_t leased_count;  /* keys with a lease, which aren't among the entries */
+    uint64_t flagged_count; /* entries for which Consul had flags, which a key can't have here */
+    struct bytes prefix;    /* what `coracle export` was asked for; empty for other sources */
+    struct arena arena;     /* keys and values */
+};
+
+/* The functions that return a bool append the reason for a failure to `problem`. The caller frees the dump either way. */
+
+/* Reads the output of `coracle export`, `etcdctl get -w json` or `consul kv export`. */
+bool dump_read_json(struct bytes text, struct dump *dump, struct buffer *problem);
+
+/* Reads each file below `path` as the value of `prefix` plus the file's relative path. Leaves out all that is named
+   .git. Follows links, but fails if one leads out of the directory, or into .git. */
+bool dump_read_directory(const char *path, struct bytes prefix, struct dump *dump, struct buffer *problem);
+
+/* Replaces the beginning `from` of each key with `to`, which may be equal. Fails if a key doesn't begin with `from`. */
+bool dump_move(struct dump *dump, struct bytes from, struct bytes to, struct buffer *problem);
+
+void dump_free(struct dump *dump);
+
+/* For the readers. dump_add copies the key and the value. dump_sort comes last, and fails if a key occurs twice. */
+void dump_add(struct dump *dump, struct bytes key, struct bytes value);
+bool dump_sort(struct dump *dump, struct buffer *problem);
+
+#endif

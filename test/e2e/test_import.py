@@ -1,0 +1,223 @@
+#!/usr/bin/env python3
+"""Tests `coracle import`. test/compat/etcd/test_import.py runs the shared cases with an etcd."""
+
+import json
+import os
+import select
+import shlex
+import socket
+
+from support import cluster as e2e
+from support import import_cases
+from support.import_cases import encode, export_of
+
+
+class OneNode(import_cases.ImportTestCase):
+    def setUp(self):
+        self.store = self.cluster(1).start().nodes[0]
+        e2e.wait_until(lambda: e2e.coracle("get", "", "--prefix", self.endpoint_flag()).returncode == 0, "the node serves")
+
+
+class SharedCases(OneNode, import_cases.ImportCases):
+    pass
+
+
+class Sources(OneNode):
+    def test_a_dump_of_consul(self):
+        entries = [{"key": "app/", "flags": 0, "value": ""}, {"key": "app/a", "flags": 2**64 - 1, "value": encode(b"\0\xff")}]
+        output = self.run_import(self.file(json.dumps(entries, indent="\t")), "app", "--yes")
+        self.assertIn("Keys with Consul's flags: 1. Only their values are copied.", output)
+        self.assertEqual(self.keys(), {b"app/": b"", b"app/a": b"\0\xff"})
+
+    def test_a_dump_that_was_saved_on_windows(self):
+        text = '{"prefix":"app/","keys":[\n{"k":"app/ü","v":"a\\r\\n\\u0000"}\n],"count":1}\n'.replace("\n", "\r\n")
+        self.assert_rejected(2, "UTF-16", self.file(text.encode("utf-16")), "app/")
+        self.run_import(self.file(text.encode("utf-8-sig")), "app/", "--yes")
+        self.assertEqual(self.keys(), {"app/ü".encode(): b"a\r\n\0"})
+
+    def test_no_part_of_a_dump_is_taken_for_all_of_it(self):
+        self.put("app/a", "hunter2")
+        self.put("app/b", "2")
+        etcd = e2e.coracle("get", "app/", "--prefix", "-w", "json", self.endpoint_flag()).stdout.strip()
+        consul = json.dumps([{"key": key, "flags": 0, "value": "MQ=="} for key in ("app/a", "app/b")])
+        for dump in (etcd, consul, export_of({"app/a": "1", "app/b": "2"})):
+            for size in sorted({0, 1, *(at + 1 for at, character in enumerate(dump[:-1]) if character in "}],")}):
+                self.assert_rejected(2, "stdin: ", "-", "app/", "--delete", stdin=dump[:size])
+        lines = e2e.coracle("get", "app/", "--prefix", "--json", self.endpoint_flag()).stdout
+        for text in (lines, lines.splitlines()[0]):
+            self.assert_rejected(2, "the lines of `get --json`", "-", "app/", stdin=text)
+
+    def test_a_wrong_dump_is_named_without_its_values(self):
+        def export(*entries, **members):
+            return json.dumps({"prefix": "app/", "keys": entries, "count": len(entries)} | members)
+
+        good = {"k": "app/a", "v": "hunter2"}
+        for dump, message in (
+            (export(good, count=2), 'it lists 1 keys, but its "count" is 2'),
+            (export(good, more=True), 'unknown member "more"'),
+            (export(good, good), 'the key "app/a" occurs twice'),
+            (export(good, {"k": "app/b", "value": "hunter2"}), 'unknown member "value" (entry 2)'),
+            (export({"k": "app/b"}), '"v" is missing'),
+            (export({"k": "app/b", "v": 5432}), '"v" isn\'t a string'),
+            (export(good | {"v_base64": ""}), 'both "v" and "v_base64"'),
+            (export({"k": "app2/b", "v": ""}), '"app2/b" doesn\'t begin with "app/"'),
+            (export(good) * 2, "more text follows"),
+            ('[{"key": "app/a", "value": "hunter2!"}]', '"value" isn\'t base64'),
+            ('{"db": {"password": "hunter2"}}', "coracle put KEY --file"),
+            ("hunter2 = 1", "line 1"),
+            ("7", "isn't from"),
+        ):
+            self.assertNotIn("hunter2", self.assert_rejected(2, message, "-", "app/", stdin=dump))
+
+    def test_delete_needs_a_source_for_all_of_the_prefix(self):
+        self.put("app/a", "1")
+        for source in (self.tree({}), self.tree({".git/config": "x"}), self.file("[]"), self.file('{"header":{}}')):
+            self.assert_rejected(2, "it has no keys", source, "app/", "--delete")
+            self.assertIn("Keys that the source lacks: 1.", self.run_import(source, "app/"))
+        self.assert_rejected(2, 'an export of only "app/db/"', self.file(export_of({"app/db/a": "1"}, "app/db/")), "app/", "--delete")
+
+    def test_arguments(self):
+        root, dump = self.tree({"a": "1"}), self.file(export_of({"app/a": "1"}))
+        self.assert_rejected(2, "must end in /", root, "app")
+        self.assert_rejected(2, "must end in /", dump, "app", "--delete")
+        self.assert_rejected(2, "must end in /, or neither", dump, "new/", "--from=app")
+        self.assert_rejected(2, "--from is for", root, "new/", "--from=app/")
+        self.assert_rejected(2, "empty", dump, "")
+        self.assert_rejected(2, "empty", dump, "new/", "--from=")
+        self.assert_rejected(2, "No such file", root / "missing", "app/")
+
+    def test_links_are_followed_only_within_the_directory(self):
+        root = self.tree({"config/common/a": "1", "config/.git/config": "token", "config/module/.git": "gitdir", "config2/a": "secret"})
+        source = root / "config"
+        (source / "alias").symlink_to("common/a")
+        (source / "site").symlink_to(source / "common")
+        (root / "current").symlink_to("config")
+        self.run_import(root / "current", "app/", "--yes")
+        self.assertEqual(self.keys(), {b"app/alias": b"1", b"app/common/a": b"1", b"app/site/a": b"1"})
+
+        link = source / "common/link"
+        for target, message in (
+            ("../../config2/a", "out of the directory"),
+            ("../..", "out of the directory"),
+            ("../.git/config", "into .git"),
+            ("../.git", "into .git"),
+            ("..", "a directory that contains it"),
+            ("link", "symbolic links"),
+            ("missing", "target is missing"),
+        ):
+            link.symlink_to(target)
+            self.assertIn('/link": ', self.assert_rejected(2, message, source, "new/"))
+            link.unlink()
+
+    def test_files_that_cant_be_values(self):
+        root = self.tree({"a": "1"})
+        os.mkfifo(root / "pipe")
+        self.assert_rejected(2, '"pipe": it is neither a file nor a directory', root, "app/")
+        root = self.tree({"huge": ""})
+        os.truncate(root / "huge", 1 << 40)
+        self.assert_rejected(2, '"huge": the file is larger than 64 MiB', root, "app/")
+
+
+class Plans(OneNode):
+    def setUp(self):
+        super().setUp()
+        for key, value in {"app/conf": "a\nold-secret\nc\n", "app/gone": "gone-secret", "app/same": "1"}.items():
+            self.put(key, value)
+        self.root = self.tree({"conf": "a\nnew-secret\nc\n", "logo": b"\0secret", "same": "1"})
+
+    def test_a_log_gets_only_keys(self):
+        expected = "overwrite app/conf\ndelete    app/gone\ncreate    app/logo\n\nPlan: 1 to create, 1 to overwrite, 1 to delete, 1 unchanged.\n"
+        self.assertEqual(self.run_import(self.root, "app/", "--delete", "--dry-run"), expected)
+        self.assertIn("add --yes", self.run_import(self.root, "app/", "--delete", code=2, stdin="y\n"))
+        self.assertEqual(self.revision(), 4)
+        self.assertEqual(self.run_import(self.root, "app/", "--delete", "--yes"), expected + "Done: 1 created, 1 overwritten, 1 deleted, as revision 5.\n")
+
+    def test_a_terminal_gets_the_diff_and_is_asked(self):
+        prompt = self.prompt(self.root, "app/", "--delete")
+        self.assertIn("--- app/conf\n+++ app/conf\n@@ -1,3 +1,3 @@\n a\n-old-secret\n+new-secret\n c\n", prompt.shown)
+        self.assertIn("+++ /dev/null\n@@ -1 +0,0 @@\n-gone-secret\n", prompt.shown)
+        self.assertIn("create    app/logo  (binary; 0 bytes now, 7 afterward)\n", prompt.shown)
+        self.assertIn(self.run_import(self.root, "app/", "--delete", "--dry-run", "--diff"), prompt.shown)
+        self.assertEqual((prompt.respond(""), self.revision()), (1, 4))
+
+    def test_the_terminal_is_asked_when_the_dump_comes_from_a_pipe(self):
+        command = shlex.join([str(e2e.BINARY), "import", "-", "app/", self.endpoint_flag()])
+        prompt = import_cases.Prompt(self, "sh", "-c", f"cat {self.file(export_of({'app/same': '2'}))} | {command}")
+        self.assertEqual((prompt.respond("yes"), self.keys()[b"app/same"]), (0, b"2"))
+
+    def test_without_diff_the_plan_lists_the_keys(self):
+        output = self.run_import(self.root, "app/", "--delete", "--dry-run", "--diff", environment={"PATH": str(self.directory())})
+        self.assertIn("overwrite app/conf\ndelete    app/gone\n", output)
+
+    def test_json(self):
+        preview = json.loads(self.run_import(self.root, "app/", "--dry-run", "--json", "--diff"))
+        self.assertEqual((preview["done"], preview["kept"]), (False, 1))
+        self.assertIn("+new-secret\n", preview["keys"][0]["diff"])
+        result = json.loads(self.run_import(self.root, "app/", "--yes", "--json"))
+        self.assertEqual(result["keys"], [{"k": "app/conf", "action": "overwrite", "revision": 2}, {"k": "app/logo", "action": "create"}])
+        self.assertEqual([result[name] for name in ("from_revision", "revision", "done", "unchanged")], [4, 5, True, 1])
+        error = json.loads(self.run_import("-", "app/", "--json", code=2, stdin="{"))
+        self.assertEqual(error["error"]["code"], "bad_request")
+
+    def test_a_reader_may_preview_and_a_quota_is_found_early(self):
+        def run(*words):
+            self.assertEqual(e2e.coracle(*words, self.endpoint_flag()).returncode, 0, words)
+
+        run("quota", "set", "app/", "--keys=3")
+        for flags in ([], ["--dry-run"], ["--in-batches"]):
+            self.assert_rejected(1, "quota", self.root, "app/", *flags)
+        for words in ("user add root:r", "user grant-role root root", "user add ci:c", "role add ci", "user grant-role ci ci"):
+            run("etcdctl", *words.split())
+        run("etcdctl", "role", "grant-permission", "ci", "read", "app/", "--prefix")
+        run("etcdctl", "auth", "enable")
+
+        self.assertNotIn("Warning", self.run_import(self.root, "app/", "--delete", "--dry-run", "--user=ci:c"))
+        self.assertIn('nothing was changed: user "ci" may not', self.run_import(self.root, "app/", "--delete", "--yes", "--user=ci:c", code=1))
+
+
+class Interruptions(OneNode):
+    def through(self, act):
+        """Returns the flag for endpoints whose first one calls `act` when it gets a transaction."""
+        return f"--endpoints={e2e.Interceptor(self.store, 'KV/Txn', act).endpoint},{self.store.endpoint()}"
+
+    def lose_response(self, then=lambda: None):
+        def act(client, server, data):
+            before = self.revision()
+            server.sendall(data)
+            while self.revision() == before:
+                if select.select([client], [], [], 0.01)[0]:
+                    server.sendall(client.recv(65536))
+            then()
+            client.shutdown(socket.SHUT_RDWR)
+
+        return self.through(act)
+
+    def test_a_lost_response_is_neither_a_conflict_nor_a_second_write(self):
+        self.put("app/stale", "old")
+        for files in ({"a": "1", "b": "2"}, {"a": "1"}):
+            before = self.revision()
+            self.assertIn("Done: ", self.run_import(self.tree(files), "app/", "--delete", "--yes", self.lose_response()))
+            self.assertEqual((len(self.keys()), self.revision()), (len(files), before + 1))
+
+    def test_a_later_write_survives_a_lost_response(self):
+        output = self.run_import(self.tree({"a": "1"}), "app/", "--yes", self.lose_response(lambda: self.put("app/a", "theirs")), code=4)
+        self.assertIn("either completely or not at all", output)
+        self.assertEqual(self.keys(), {b"app/a": b"theirs"})
+
+    def test_batches_can_be_run_again(self):
+        keys = {f"app/{i}".encode(): b"v" * 100 for i in range(30_000)}
+        dump = self.file(export_of(keys))
+        self.run_import("-", "app/", "--yes", stdin=export_of(dict(list(keys.items())[:1000])))
+        self.assertIn("29000 to create, 0 to overwrite, 0 to delete, 1000 unchanged", self.run_import(dump, "app/", "--yes", "--in-batches"))
+        self.assertEqual(self.keys(), keys)
+
+    def test_batches_skip_a_key_that_another_client_has_written(self):
+        prompt = self.prompt(self.tree({name: b"\0" * 900_000 for name in "abc"}), "app/", "--in-batches")
+        self.put("app/b", "theirs")
+        self.assertEqual(prompt.respond("y"), 1)
+        self.assertIn("app/b  (modified by another client after planning)\nDone: 2 created, 0 overwritten, 0 deleted, 1 skipped.", prompt.shown)
+        self.assertEqual(self.keys()[b"app/b"], b"theirs")
+
+
+if __name__ == "__main__":
+    e2e.main()

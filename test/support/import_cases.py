@@ -1,0 +1,224 @@
+"""The cases of `coracle import` that hold for Coracle and for etcd. A subclass sets `self.store` in setUp."""
+
+import base64
+import contextlib
+import http.client
+import json
+import os
+import pty
+import random
+import select
+import subprocess
+
+from support import cluster as e2e
+
+
+def encode(data):
+    return base64.b64encode(data if isinstance(data, bytes) else data.encode()).decode()
+
+
+def export_of(keys, prefix="app/"):
+    """Returns the text that `coracle export` prints for these keys."""
+    entries = [{"k_base64": encode(key), "v_base64": encode(value)} for key, value in keys.items()]
+    return json.dumps({"prefix": prefix, "revision": 1, "keys": entries, "count": len(entries), "leased": 0})
+
+
+class Prompt:
+    """Runs a command on a terminal until it asks for confirmation. `shown` is what it has printed."""
+
+    def __init__(self, test, *command):
+        self.terminal, other_end = pty.openpty()
+        test.addCleanup(os.close, self.terminal)
+        streams = {"stdin": other_end, "stdout": other_end, "stderr": other_end}
+        self.process = subprocess.Popen(["setsid", "--ctty", "--wait", *map(str, command)], env=e2e.clean_environment(), **streams)
+        test.addCleanup(self.process.kill)
+        os.close(other_end)
+        self.shown = ""
+        while "Proceed? [y/N]" not in self.shown:
+            test.assertTrue(self.read(), self.shown)
+
+    def read(self):
+        assert select.select([self.terminal], [], [], e2e.WAIT_S)[0], self.shown
+        try:
+            data = os.read(self.terminal, 1 << 16)
+        except OSError:  # the terminal was closed
+            return False
+        self.shown += data.decode().replace("\r", "")
+        return True
+
+    def respond(self, text):
+        os.write(self.terminal, text.encode() + b"\n")
+        while self.read():
+            continue
+        return self.process.wait(e2e.WAIT_S)
+
+
+class ImportTestCase(e2e.TestCase):
+    store = None  # has api_host and api_port
+
+    def endpoint_flag(self):
+        return f"--endpoints={self.store.api_host}:{self.store.api_port}"
+
+    def call(self, path, body):
+        with contextlib.closing(http.client.HTTPConnection(self.store.api_host, self.store.api_port, timeout=e2e.WAIT_S)) as connection:
+            connection.request("POST", f"/v3/{path}", json.dumps(body), {"Content-Type": "application/json"})
+            response = connection.getresponse()
+            document = json.load(response)
+        self.assertEqual(response.status, 200, document)
+        return document
+
+    def put(self, key, value, lease=0):
+        self.call("kv/put", {"key": encode(key), "value": encode(value), "lease": lease})
+
+    def grant(self):
+        return self.call("lease/grant", {"TTL": 600})["ID"]
+
+    def records(self, prefix=""):
+        found = self.call("kv/range", {"key": encode(prefix or "\0"), "range_end": encode(prefix.encode() + b"\xff\xff")})
+        return {base64.b64decode(kv["key"]): kv for kv in found.get("kvs", [])}
+
+    def keys(self, prefix=""):
+        return {key: base64.b64decode(kv.get("value", "")) for key, kv in self.records(prefix).items()}
+
+    def revision(self):
+        return int(self.call("kv/range", {"key": encode("x")})["header"]["revision"])
+
+    def tree(self, files):
+        root = self.directory()
+        for name, content in files.items():
+            path = root / os.fsdecode(name)
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(content if isinstance(content, bytes) else content.encode())
+        return root
+
+    def file(self, content):
+        return self.tree({"dump.json": content}) / "dump.json"
+
+    def run_import(self, *arguments, code=0, **named):
+        done = e2e.coracle("import", self.endpoint_flag(), *arguments, **named)
+        self.assertEqual(done.returncode, code, done.stdout[-1000:] + done.stderr)
+        return done.stdout + done.stderr
+
+    def assert_rejected(self, code, message, *arguments, **named):
+        before = self.revision()
+        output = self.run_import(*arguments, "--yes", code=code, **named)
+        self.assertIn(message, output)
+        self.assertEqual(self.revision(), before)
+        return output
+
+    def prompt(self, *arguments):
+        return Prompt(self, e2e.BINARY, "import", self.endpoint_flag(), *arguments)
+
+
+class ImportCases(ImportTestCase):
+    def test_random_trees_arrive_byte_for_byte_and_only_differences_are_written(self):
+        generator = random.Random(1)
+        names = [b"a", b"a.txt", b"b/c", b"b/d/e", b"b0", b"sp ace", b"line\nend", b"\xff\xfe", "ü/ß".encode(), b".hidden", b"-"]
+        values = [b"", b"\n", b"x", b"x\r\n", b"\xef\xbb\xbfmarked", b"\0\xff", generator.randbytes(70_000)]
+        self.put("app", "outside")
+        self.put("app2/a", "outside")
+        expected = self.keys()
+        for _ in range(15):
+            files = {name: generator.choice(values) for name in generator.sample(names, generator.randint(1, len(names)))}
+            deletes = generator.random() < 0.5
+            wanted = {key: value for key, value in expected.items() if not (deletes and key.startswith(b"app/"))}
+            wanted |= {b"app/" + name: value for name, value in files.items()}
+
+            before, root = self.revision(), self.tree(files)
+            for _ in range(2):
+                self.run_import(root, "app/", "--yes", "--json", *["--delete"] * deletes)
+                self.assertEqual((self.keys(), self.revision()), (wanted, before + (wanted != expected)))
+            written = {key for key, kv in self.records().items() if int(kv["mod_revision"]) > before}
+            self.assertEqual(written, {key for key in wanted if wanted[key] != expected.get(key)})
+            expected = wanted
+
+    def test_any_number_of_keys_that_fits_is_one_revision(self):
+        for count in (96, 97, 128, 129, 769, 10_000, 50_000, 3):
+            keys, before = {f"a/{i}".encode(): str(count % 7).encode() for i in range(count)}, self.revision()
+            self.run_import("-", "a/", "--yes", "--delete", stdin=export_of(keys, "a/"))
+            self.assertEqual((self.keys(), self.revision()), (keys, before + 1), count)
+
+    def test_a_dump_of_etcdctl_is_copied_without_its_leased_keys(self):
+        for key, value in {"staging/a": "1", "staging/empty": "", b"staging/\xff": b"\0\xff"}.items():
+            self.put(key, value)
+        self.put("staging/instance", "up", self.grant())
+        dump = e2e.coracle("etcdctl", self.endpoint_flag(), "get", "staging/", "--prefix", "-w", "json").stdout
+        output = self.run_import("-", "prod/", "--from=staging/", "--yes", "--json", stdin=dump)
+        self.assertEqual(json.loads(output)["leased_in_source"], 1)
+        self.assertEqual(self.keys("prod/"), {b"prod/a": b"1", b"prod/empty": b"", b"prod/\xff": b"\0\xff"})
+
+    def test_incomplete_dumps_of_etcdctl_are_rejected(self):
+        for key in ("app/a", "app/b"):
+            self.put(key, "1")
+        for flag, message in {"--limit=1": '"more"', "--keys-only": "--keys-only", "--count-only": '"count" is 2'}.items():
+            dump = e2e.coracle("get", self.endpoint_flag(), "app/", "--prefix", "-w", "json", flag).stdout
+            self.assert_rejected(2, message, "-", "app/", "--delete", stdin=dump)
+
+    def test_a_write_since_the_plan_fails_the_whole_import(self):
+        lease = self.grant()
+        for key in ("app/m/1", "app/m/3", "app/x"):
+            self.put(key, "up", lease)
+        root = self.tree({f"key{i}": "new" for i in range(500)})
+        writes = [("app/key499", 0), ("app/key7", lease), ("app/", 0), ("app/m/2", 0), ("app/m/3", 0), ("app/x\0", 0), (b"app/\xff", 0)]
+        for key, its_lease in writes:
+            with self.subTest(key=key):
+                prompt = self.prompt(root, "app/")
+                self.put(key, "theirs", its_lease)
+                before = self.revision()
+                self.assertEqual((prompt.respond("y"), self.revision()), (1, before), prompt.shown[-300:])
+                self.assertIn("nothing was changed: another client has written", prompt.shown)
+                self.call("kv/deleterange", {"key": encode(key)})
+
+    def test_programs_with_leases_neither_disturb_an_import_nor_lose_their_keys(self):
+        for count in (1, 47, 300):
+            with self.subTest(count=count):
+                prefix, lease, expiring = f"app{count}/", self.grant(), self.grant()
+                leased = [prefix, *(f"{prefix}{i}/instance{j}" for i in range(count) for j in range(2))]
+                for key in leased:
+                    self.put(key, "up", lease)
+                for key in ("z1", "z2"):
+                    self.put(prefix + key, "up", expiring)
+                self.put(prefix + "stale", "old")
+                files = {f"{i}/setting": "new" for i in range(count)} | {"y": "new"}
+
+                prompt = self.prompt(self.tree(files), prefix, "--delete")
+                for key in (*leased, prefix + "newcomer"):
+                    self.put(key, "still up", lease)
+                self.call("lease/revoke", {"ID": expiring})
+                self.put(prefix[:-1] + "0", "just outside")
+                before = self.revision()
+                self.assertEqual((prompt.respond("y"), self.revision()), (0, before + 1), prompt.shown[-300:])
+                expected = {key.encode(): b"still up" for key in (*leased, prefix + "newcomer")}
+                self.assertEqual(self.keys(prefix), expected | {(prefix + name).encode(): b"new" for name in files})
+
+    def test_a_leased_key_is_not_overwritten(self):
+        self.put("app/leader", "me", self.grant())
+        for flags in ([], ["--in-batches"], ["--dry-run"]):
+            self.assert_rejected(1, '"app/leader", but in the cluster it has a lease', self.tree({"a": "1", "leader": "you"}), "app/", *flags)
+
+    def test_a_large_change_needs_batches(self):
+        files = {f"file{i}": e2e.incompressible(100_000).encode() for i in range(18)}
+        root = self.tree(files)
+        self.put("app/stale", "old")
+        for flags in ([], ["--dry-run"]):
+            self.assertIn("--max-request-bytes", self.assert_rejected(1, "--in-batches", root, "app/", *flags))
+        self.run_import(root, "app/", "--in-batches", "--delete", "--yes")
+        self.assertEqual(self.keys(), {f"app/{name}".encode(): value for name, value in files.items()})
+
+    def test_a_change_that_fits_is_previewed_without_a_write_and_needs_no_batches(self):
+        root, before = self.tree({f"file{i}": e2e.incompressible(100_000) for i in range(14)}), self.revision()
+        self.assertIn("14 to create", self.run_import(root, "app/", "--dry-run"))
+        self.assertEqual(self.revision(), before)
+        self.run_import(root, "app/", "--in-batches", "--yes")
+        self.assertEqual(self.revision(), before + 1)
+
+    def test_kubernetes_keys_are_rejected(self):
+        cluster_dump = export_of({"/k/namespaces/kube-system": "{}", "/k/pods/a/b": "{}"}, "/")
+        self.assert_rejected(1, "belongs to Kubernetes", "-", "/", stdin=cluster_dump)
+        self.assert_rejected(1, "belongs to Kubernetes", "-", "/k/", stdin=export_of({"/k/pods/a/b": b"k8s\0pod"}, "/k/"))
+
+        self.put("/registry/namespaces/kube-system", "{}")
+        self.assert_rejected(1, "belongs to Kubernetes", self.tree({"shop/a": "{}"}), "/registry/configmaps/")
+        self.assert_rejected(1, "belongs to Kubernetes", self.tree({"app/a": "1"}), "/", "--delete")
+        self.run_import(self.tree({"app/a": "1"}), "/", "--yes")
+        self.assertEqual(self.keys("/app/"), {b"/app/a": b"1"})

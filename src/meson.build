@@ -37,7 +37,7 @@ libraries = {
     'blocking': [blocking_sources, [], ['client', 'os', 'kv', 'base']],
     'backup': [backup_sources, backup_dependencies, ['blocking', 'node', 'api', 'etcd_files', 'kv', 'replog', 'os', 'base']],
     'sim': [sim_sources, [], ['backup', 'server', 'client', 'http', 'base']],
-    'dump': [dump_sources, [], ['os', 'codec', 'base']],
+    'dump': [dump_sources, [], ['backup', 'blocking', 'os', 'codec', 'base']],
     'undo': [undo_sources, undo_dependencies, ['dump', 'backup', 'blocking', 'codec', 'store', 'base']],
     'cli': [cli_sources, cli_dependencies, ['undo', 'dump', 'backup', 'blocking', 'node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base']],
     'simulator': [simulator_sources, [], ['cli', 'sim', 'os', 'codec', 'base']],

@@ -88,6 +88,7 @@ if unit_tests
             'embed',
             'endurance',
             'evidence',
+            'export',
             'foreign_files',
             'fork',
             'deleted_files',

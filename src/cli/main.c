@@ -64,6 +64,7 @@ static const struct cli_subcommand commands[] = {
     {.name = "elect"},
     {"", NULL, "Configuration"},
     {.name = "import"},
+    {.name = "export"},
     {"", NULL, "History"},
     {.name = "history"},
     {.name = "undo"},

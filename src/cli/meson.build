@@ -30,6 +30,7 @@ cli_sources = files(
     'cluster/top.c',
     'cluster/top_table.c',
     'cluster/usage.c',
+    'config/export.c',
     'config/import.c',
     'config/import_print.c',
     'config/text_diff.c',

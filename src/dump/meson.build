@@ -2,4 +2,9 @@ dump_sources = files(
     'dump.c',
     'dump_directory.c',
     'dump_json.c',
+    'export_json.c',
+    'export_reader.c',
+    'file_tree.c',
+    'key_paths.c',
+    'new_directory.c',
 )

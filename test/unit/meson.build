@@ -18,6 +18,7 @@ unit_folders = [
     'node',
     'backup',
     'undo',
+    'dump',
     'cli',
     'sim',
 ]
@@ -36,6 +37,7 @@ subdir('client')
 subdir('node')
 subdir('backup')
 subdir('undo')
+subdir('dump')
 subdir('cli')
 subdir('sim')
 

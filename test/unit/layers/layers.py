@@ -24,7 +24,7 @@ MAY_INCLUDE = {
     "node": {"server", "replog", "os", "codec", "port", "base"},
     "blocking": {"client", "os", "codec", "kv", "store", "port", "base"},
     "backup": {"blocking", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
-    "dump": {"os", "codec", "base"},
+    "dump": {"backup", "blocking", "os", "codec", "base"},
     "undo": {"dump", "backup", "blocking", "codec", "store", "base"},
     "cli": {"undo", "dump", "backup", "blocking", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
     "simulator": {"sim", "cli", "os", "codec", "base"},

@@ -1,0 +1,152 @@
+/* export.c - `coracle export`: writes the keys below a prefix as JSON, or as files. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "cli/call.h"
+#include "cli/cli.h"
+#include "cli/keys/history_query.h"
+#include "cli/keys/key_requests.h"
+#include "cli/progress.h"
+#include "dump/export_json.h"
+#include "dump/new_directory.h"
+
+#define FILE_MODE_DEFAULT 0600
+
+static const char *at_time, *mode_text;
+static uint64_t revision;
+static struct history_archive archive;
+
+static mode_t read_file_mode(struct call_run *run)
+{
+    if (mode_text == NULL) return FILE_MODE_DEFAULT;
+    unsigned long mode = strtoul(mode_text, NULL, 8);
+    if (mode_text[strspn(mode_text, "01234567")] != '\0' || mode > ACCESSPERMS || (mode & S_IRUSR) == 0) {
+        call_reject(run, CTL_BAD_ARGUMENTS,
+                    "--mode: invalid mode \"%s\"; use an octal mode from 0400 to 0777, such as 0644", mode_text);
+    }
+    return (mode_t)mode;
+}
+
+static void check_export_flags(struct call_run *run, const char *prefix, const char *directory)
+{
+    if (at_time != NULL && revision != 0) call_reject(run, CTL_BAD_ARGUMENTS, "--at and --rev are mutually exclusive");
+    if (archive.location == NULL && archive.timeline != 0)
+        call_reject(run, CTL_BAD_ARGUMENTS, "--timeline needs --archive");
+    if (!call_prints_text(run))
+        call_reject(run, CTL_BAD_ARGUMENTS, "an export has its own JSON format; omit --write-out");
+    if (directory == NULL && mode_text != NULL) call_reject(run, CTL_BAD_ARGUMENTS, "--mode needs a DIRECTORY");
+    if (directory != NULL && prefix[strlen(prefix) - 1] != '/') {
+        call_reject(run, CTL_BAD_ARGUMENTS,
+                    "with a DIRECTORY, PREFIX must end in \"/\", since the rest of each key becomes a path");
+    }
+}
+
+/* Sets the source's archive and revision from the flags. On failure, prints the error and returns false. */
+static bool choose_export_state(struct call_run *run, struct export_source *source)
+{
+    source->revision = (store_revision)revision;
+    if (archive.location != NULL) {
+        source->archived = history_load_archive(run, &archive, at_time, source->revision);
+        if (source->archived == NULL) return false;
+        source->revision = archive_state_point(source->archived).revision;
+        /* A session catches signals only after its loop has run, and no request will run it. */
+        session_wait(run->session, session_now(run->session) + 10 * TIME_NS_PER_MS);
+    } else if (at_time != NULL) {
+        const json_t *page = history_query_at(run, source->prefix, at_time);
+        if (page == NULL) return false;
+        source->revision = json_get_integer(page, "revision");
+    }
+    return true;
+}
+
+static int fail_export(struct call_run *run, enum export_outcome outcome, struct export_result *result)
+{
+    if (outcome == EXPORT_READ_FAILED) return call_fail(run);
+    if (outcome == EXPORT_EMPTY || run->remote.json) {
+        enum error error = outcome == EXPORT_EMPTY          ? ERR_NOT_FOUND
+                           : outcome == EXPORT_WRITE_FAILED ? ERR_IO
+                                                            : ERR_PRECONDITION;
+        return cli_print_failure(run->remote.json, error, NULL, buffer_string(&result->problem));
+    }
+    buffer_append_byte(&result->problem, '\n');
+    cli_print_error(buffer_bytes(&result->problem));
+    return CLI_FAILED;
+}
+
+static void export_print_summary(const struct call_run *run, const char *destination,
+                                 const struct export_result *result)
+{
+    struct buffer out = {0};
+    if (run->remote.json) {
+        export_json_append_summary(bytes_of_string(run->arguments[0]), result, &out);
+    } else {
+        buffer_append_format(&out, "exported %" PRIu64 " key%s at revision %" PRId64 " to %s", result->key_count,
+                             cli_plural(result->key_count), result->revision, destination);
+        if (result->leased_count > 0) {
+            buffer_append_format(&out, "; left out %" PRIu64 " key%s with a lease", result->leased_count,
+                                 cli_plural(result->leased_count));
+        }
+        buffer_append_byte(&out, '\n');
+    }
+    cli_print_and_free(&out);
+}
+
+static int run_export(struct call_run *run)
+{
+    const char *prefix = run->arguments[0];
+    const char *directory = run->argument_count > 1 && strcmp(run->arguments[1], "-") != 0 ? run->arguments[1] : NULL;
+    mode_t file_mode = read_file_mode(run);
+    check_export_flags(run, prefix, directory);
+    /* An interrupted export to a directory removes its files before it exits. */
+    if (!call_connect(run, directory != NULL)) return run->exit_code;
+
+    struct export_source source = {
+        .session = run->session, .prefix = bytes_of_string(prefix), .observer = cli_observer()};
+    if (!choose_export_state(run, &source)) return run->exit_code;
+
+    struct export_result result = {0};
+    enum export_outcome outcome = directory != NULL ? new_directory_export(directory, file_mode, &source, &result)
+                                                    : export_json(&source, cli_print, &result);
+    int exit_code = CLI_OK;
+    if (outcome != EXPORT_OK) {
+        exit_code = fail_export(run, outcome, &result);
+    } else if (directory != NULL) {
+        export_print_summary(run, directory, &result);
+    } else if (result.leased_count > 0) {
+        fprintf(stderr, "left out %" PRIu64 " key%s with a lease\n", result.leased_count,
+                cli_plural(result.leased_count));
+    }
+    buffer_free(&result.problem);
+    archive_state_free(source.archived);
+    return exit_code;
+}
+
+static const struct option_row export_flags[] = {
+    OPT_TEXT("mode", &mode_text, "MODE",
+             "The files' mode in octal, whatever the umask is. The default is 0600. Directories get the matching mode, "
+             "such as 0755 for 0644. A DIRECTORY that exists keeps its own mode."),
+    REVISION_ROW("rev", &revision, "Export the state at this revision. 0 means now."),
+    OPT_TEXT("at", &at_time, "TIME", "Export the state as of the start of this second: " TIMESTAMP_EXAMPLES "."),
+    HISTORY_ARCHIVE_ROWS(&archive),
+};
+
+const struct call export_calls[] = {
+    {.usage = "export PREFIX [DIRECTORY]",
+     .summary = "write the keys below a prefix as JSON or as files",
+     .description =
+         "Exports the keys that begin with PREFIX, all at one revision. Keys with a lease belong to a running\n"
+         "program, so they are left out, and counted. An empty result is an error.\n\n"
+         "Without DIRECTORY, prints one JSON document, with one key on each line. With DIRECTORY, which must\n"
+         "be missing or empty, writes each value to a file whose path is the rest of the key. PREFIX must then\n"
+         "end in \"/\". If a key can't be a path, or anything else fails, nothing is written. `coracle import`\n"
+         "reads both forms.\n",
+     .examples = "  coracle export app/ > app.json\n"
+                 "  coracle export app/ ./config\n"
+                 "  coracle export app/ ./before --at=-10m\n",
+     .own_flags = CALL_FLAGS(export_flags),
+     .own_json = true,
+     .run = run_export},
+    {0},
+};

@@ -1,0 +1,57 @@
+/*
+ * file_tree.h - writes the keys of an export as a tree of files, and removes such a tree again.
+ *
+ * Each file and directory is added to a manifest before it is created. Only what the manifest lists is ever removed, so
+ * a file that somebody else has put into the tree survives. The manifest has one relative path for each entry, followed
+ * by a zero byte. The path of a directory ends in a slash, and precedes those of its contents.
+ *
+ * Unless a function says otherwise, it returns false or -1, and sets `errno`, if it fails.
+ */
+#ifndef CORACLE_DUMP_FILE_TREE_H
+#define CORACLE_DUMP_FILE_TREE_H
+
+#include <sys/types.h>
+
+#include "dump/export_reader.h"
+
+/* The caller sets the first five fields, and frees `manifest`. The name and the descriptors are borrowed. */
+struct file_tree {
+    int parent_fd;
+    const char *name;        /* of the tree's root in `parent_fd` */
+    const char *destination; /* the directory that messages name */
+    mode_t file_mode;
+    int manifest_fd; /* a file that gets a copy of the manifest, for the cleanup after a crash; or -1 */
+    struct buffer manifest;
+};
+
+/* Creates the root, which must not exist, and writes the source's keys below it. Other users can enter the root only
+   once all files are complete. They are then on disk. After a failure, the caller removes the tree. */
+enum export_outcome file_tree_write(struct file_tree *tree, const struct export_source *source,
+                                    struct export_result *result);
+
+/* Removes the entries of the manifest, and then the root. Follows no links, and ignores what is missing, as well as
+   entries that file_tree_write can't have listed. Fails with ENOTEMPTY if only other people's files are left. */
+bool file_tree_remove(int parent_fd, const char *name, struct bytes manifest);
+
+/* Returns the number of files in a manifest. */
+uint64_t file_tree_count_files(struct bytes manifest);
+/* Returns true if `path` is a regular file with exactly this content and mode. */
+bool file_tree_has_file(int root_fd, struct bytes path, struct bytes content, mode_t file_mode);
+
+/* Sets the mode of a directory for files with `file_mode`. Its owner may do everything. Others may enter it if they may
+   read the files: 0640 gives 0750. The set-group-ID bit is kept, so that new files still get the directory's group. */
+bool file_tree_set_directory_mode(int parent_fd, const char *name, mode_t file_mode);
+/* Opens a directory in `parent_fd`, unless it is a link. */
+int file_tree_open_directory(int parent_fd, const char *name);
+/* Calls `visit` with each name in the directory except "." and "..", until it returns false. Returns true if it never
+   did. */
+bool file_tree_list(int directory_fd, bool (*visit)(void *user, const char *name), void *user);
+
+/* These two return false after appending a message about `path` to `problem`. */
+
+/* Locks the directory against other exports, until the descriptor is closed. */
+bool file_tree_lock(int directory_fd, const char *path, struct buffer *problem);
+/* Checks that the directory is empty. It may have "lost+found", as the root of a new file system does. */
+bool file_tree_check_empty(int directory_fd, const char *path, struct buffer *problem);
+
+#endif

@@ -1,0 +1,1 @@
+dump_tests = ['key_paths']

@@ -175,6 +175,21 @@ struct credentials_options credentials_options_default(void)
     return options;
 }
 
+#define VARIABLES_OF(name)                                                                                             \
+    (char[]){"CORACLE_" name}, (char[])                                                                                \
+    {                                                                                                                  \
+        "ETCDCTL_" name                                                                                                \
+    }
+char *const credentials_variables[] = {
+    VARIABLES_OF("USER"),
+    VARIABLES_OF("PASSWORD"),
+    VARIABLES_OF("PASSWORD_FILE"),
+    VARIABLES_OF("AUTH_JWT_TOKEN"),
+    VARIABLES_OF("CERT"),
+    VARIABLES_OF("KEY"),
+    NULL,
+};
+
 /* The prefix of a setting's name in messages, indexed by enum credentials_source. */
 static const char *const prefixes[] = {"--", "CORACLE_", "ETCDCTL_"};
 

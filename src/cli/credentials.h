@@ -36,6 +36,10 @@ struct credentials_options {
 /* Returns the options that the environment variables set. */
 struct credentials_options credentials_options_default(void);
 
+/* The names of the environment variables that identify a client, followed by NULL. As the `variables` of
+   os_process_start, they keep a child from inheriting the credentials. */
+extern char *const credentials_variables[];
+
 /* The credentials that are chosen after applying the precedence rules. */
 struct credentials_choice {
     struct bytes user;         /* data is NULL if there is none */

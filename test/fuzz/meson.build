@@ -19,6 +19,7 @@ fuzz_targets = {
     'http1': [http_dep],
     'http2': [http_dep],
     'json_body': [api_dep, jansson],
+    'key_paths': [dump_dep],
     'kubernetes_object': [undo_dep],
     'kv_requests': [api_dep],
     'kv_responses': [backup_dep],

@@ -30,12 +30,24 @@ int file_tree_open_directory(int parent_fd, const char *name)
     return openat(parent_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 }
 
-bool file_tree_set_directory_mode(int parent_fd, const char *name, mode_t file_mode)
+static mode_t directory_mode_of(mode_t file_mode)
+{
+    return S_IRWXU | file_mode | (file_mode & (S_IRGRP | S_IROTH)) >> 2;
+}
+
+/* The set-group-ID bit is kept, so that new files still get the directory's group. */
+static bool set_directory_mode(int parent_fd, const char *name, mode_t file_mode)
 {
     struct stat status;
     if (fstatat(parent_fd, name, &status, AT_SYMLINK_NOFOLLOW) != 0) return false;
-    mode_t mode = S_IRWXU | file_mode | (file_mode & (S_IRGRP | S_IROTH)) >> 2 | (status.st_mode & S_ISGID);
+    mode_t mode = directory_mode_of(file_mode) | (status.st_mode & S_ISGID);
     return (status.st_mode & MODE_BITS) == mode || fchmodat(parent_fd, name, mode, 0) == 0;
+}
+
+bool file_tree_create_directory(int parent_fd, const char *name, mode_t file_mode)
+{
+    return mkdirat(parent_fd, name, directory_mode_of(file_mode)) == 0 &&
+           set_directory_mode(parent_fd, name, file_mode);
 }
 
 bool file_tree_list(int directory_fd, bool (*visit)(void *user, const char *name), void *user)
@@ -114,8 +126,7 @@ static bool tree_writer_create(struct tree_writer *writer, struct bytes path, st
     for (size_t i = key_path_shared_bytes(buffer_bytes(&writer->last), path); i < path.size; i++) {
         if (path.data[i] != '/') continue;
         const char *name = tree_writer_list(writer, bytes_of(path.data, i + 1));
-        if (name == NULL || mkdirat(writer->root_fd, name, S_IRWXU) != 0) return false;
-        if (!file_tree_set_directory_mode(writer->root_fd, name, mode)) return false;
+        if (name == NULL || !file_tree_create_directory(writer->root_fd, name, mode)) return false;
     }
     buffer_set(&writer->last, path);
 
@@ -148,7 +159,7 @@ static bool tree_writer_finish(const struct tree_writer *writer)
         }
     }
     if (tree->manifest_fd >= 0 && fsync(tree->manifest_fd) != 0) return false;
-    return file_tree_set_directory_mode(tree->parent_fd, tree->name, tree->file_mode) && fsync(writer->root_fd) == 0;
+    return set_directory_mode(tree->parent_fd, tree->name, tree->file_mode) && fsync(writer->root_fd) == 0;
 }
 
 static enum export_outcome file_tree_fail(const struct file_tree *tree, struct export_result *result)
@@ -160,8 +171,7 @@ static enum export_outcome file_tree_fail(const struct file_tree *tree, struct e
 enum export_outcome file_tree_write(struct file_tree *tree, const struct export_source *source,
                                     struct export_result *result)
 {
-    if (mkdirat(tree->parent_fd, tree->name, S_IRWXU) != 0 ||
-        !file_tree_set_directory_mode(tree->parent_fd, tree->name, 0))
+    if (!file_tree_create_directory(tree->parent_fd, tree->name, FILE_TREE_PRIVATE))
         return file_tree_fail(tree, result);
     struct tree_writer writer = {.tree = tree, .root_fd = file_tree_open_directory(tree->parent_fd, tree->name)};
     if (writer.root_fd < 0) return file_tree_fail(tree, result);

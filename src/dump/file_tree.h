@@ -14,6 +14,9 @@
 
 #include "dump/export_reader.h"
 
+/* The mode of files that only their owner may use. */
+#define FILE_TREE_PRIVATE 0600
+
 /* The caller sets the first five fields, and frees `manifest`. The name and the descriptors are borrowed. */
 struct file_tree {
     int parent_fd;
@@ -38,9 +41,9 @@ uint64_t file_tree_count_files(struct bytes manifest);
 /* Returns true if `path` is a regular file with exactly this content and mode. */
 bool file_tree_has_file(int root_fd, struct bytes path, struct bytes content, mode_t file_mode);
 
-/* Sets the mode of a directory for files with `file_mode`. Its owner may do everything. Others may enter it if they may
-   read the files: 0640 gives 0750. The set-group-ID bit is kept, so that new files still get the directory's group. */
-bool file_tree_set_directory_mode(int parent_fd, const char *name, mode_t file_mode);
+/* Creates a directory for files with `file_mode`, whatever the umask is. Its owner may do everything. Others may enter
+   it if they may read the files: 0640 gives 0750. */
+bool file_tree_create_directory(int parent_fd, const char *name, mode_t file_mode);
 /* Opens a directory in `parent_fd`, unless it is a link. */
 int file_tree_open_directory(int parent_fd, const char *name);
 /* Calls `visit` with each name in the directory except "." and "..", until it returns false. Returns true if it never

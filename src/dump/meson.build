@@ -1,4 +1,5 @@
 dump_sources = files(
+    'current_link.c',
     'dump.c',
     'dump_directory.c',
     'dump_json.c',

@@ -9,7 +9,6 @@ from support import cluster as e2e
 from support import export_cases
 from support.archiver import Archiver, next_second
 from support.export_cases import ExportTest, files_in, modes_in
-from support.mirrors import call
 from support.terminal import run_until_bar
 
 
@@ -24,6 +23,10 @@ class Arguments(ExportTest):
             self.assert_writes_nothing(2, "invalid mode", f"--mode={mode}")
         self.assert_writes_nothing(2, "mutually exclusive", "--rev=2", "--at=-1m")
         self.assert_writes_nothing(2, "omit --write-out", "-w", "json")
+        self.assert_writes_nothing(2, "a COMMAND needs --watch", "--", "true")
+        for flag in ("--rev=2", "--at=-1m", "--archive=file"):
+            self.assert_writes_nothing(2, "--watch follows the cluster", "--watch", flag)
+        self.run_failing(2, "--watch needs a DIRECTORY", "export", "app/", "--watch", "--", "true")
         self.run_failing(2, 'must end in "/"', "export", "app", self.out)
         self.run_failing(2, "needs a DIRECTORY", "export", "app/", "--mode=644")
         self.run_failing(2, "empty", "export", "")
@@ -100,7 +103,7 @@ class Directory(ExportTest):
                 self.put({key: ""})
                 self.assert_writes_nothing(1, expected)
                 self.assertIn(key.encode(), self.exported("app/"))
-                call(self.node, "kv/deleterange", key=export_cases.encoded(key))
+                self.call("kv/deleterange", key=export_cases.encoded(key))
 
         self.put({f"app/folder{i}/": "" for i in range(30)})
         lines = e2e.coracle("export", "app/", self.out, environment=self.environment).stderr.splitlines()
@@ -146,7 +149,7 @@ class Midway(ExportTest):
         self.assertEqual({b"app/" + path: value for path, value in files_in(self.out).items()}, self.pairs)
 
     def compact(self, _):
-        call(self.node, "kv/compaction", revision=self.put({"other": ""}), physical=True)
+        self.call("kv/compaction", revision=self.put({"other": ""}), physical=True)
 
     def test_a_compaction_a_signal_and_a_lost_cluster_leave_nothing(self):
         def stop(process):

@@ -25,12 +25,12 @@ class CommandLine(e2e.TestCase):
         self.assertEqual(result.returncode, code, result)
         self.assertIn(expected, result.stdout + result.stderr)
 
-    def launch(self, *arguments, stderr=None):
+    def launch(self, *arguments, stderr=None, prefix=()):
         """Starts a long-running command. Its output goes to a file, so that it can't block on a full pipe."""
         output = self.directory() / "output"
         with output.open("wb") as file:
             process = subprocess.Popen(
-                [e2e.BINARY, *map(str, arguments)],
+                [*prefix, e2e.BINARY, *map(str, arguments)],
                 env={**e2e.clean_environment(), **self.environment},
                 stdin=subprocess.DEVNULL,
                 stdout=file,

@@ -6,21 +6,22 @@
 
 #include "cli/call.h"
 #include "cli/cli.h"
+#include "cli/config/export_watch.h"
 #include "cli/keys/history_query.h"
 #include "cli/keys/key_requests.h"
 #include "cli/progress.h"
 #include "dump/export_json.h"
+#include "dump/file_tree.h"
 #include "dump/new_directory.h"
-
-#define FILE_MODE_DEFAULT 0600
 
 static const char *at_time, *mode_text;
 static uint64_t revision;
+static bool watches;
 static struct history_archive archive;
 
 static mode_t read_file_mode(struct call_run *run)
 {
-    if (mode_text == NULL) return FILE_MODE_DEFAULT;
+    if (mode_text == NULL) return FILE_TREE_PRIVATE;
     unsigned long mode = strtoul(mode_text, NULL, 8);
     if (mode_text[strspn(mode_text, "01234567")] != '\0' || mode > ACCESSPERMS || (mode & S_IRUSR) == 0) {
         call_reject(run, CTL_BAD_ARGUMENTS,
@@ -36,6 +37,12 @@ static void check_export_flags(struct call_run *run, const char *prefix, const c
         call_reject(run, CTL_BAD_ARGUMENTS, "--timeline needs --archive");
     if (!call_prints_text(run))
         call_reject(run, CTL_BAD_ARGUMENTS, "an export has its own JSON format; omit --write-out");
+    if (run->child != NULL && !watches) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "unexpected argument \"%s\"; a COMMAND needs --watch", run->child[0]);
+    }
+    if (watches && (at_time != NULL || revision != 0 || archive.location != NULL))
+        call_reject(run, CTL_BAD_ARGUMENTS, "--watch follows the cluster, so omit --rev, --at and --archive");
+    if (directory == NULL && watches) call_reject(run, CTL_BAD_ARGUMENTS, "--watch needs a DIRECTORY");
     if (directory == NULL && mode_text != NULL) call_reject(run, CTL_BAD_ARGUMENTS, "--mode needs a DIRECTORY");
     if (directory != NULL && prefix[strlen(prefix) - 1] != '/') {
         call_reject(run, CTL_BAD_ARGUMENTS,
@@ -75,24 +82,6 @@ static int fail_export(struct call_run *run, enum export_outcome outcome, struct
     return CLI_FAILED;
 }
 
-static void export_print_summary(const struct call_run *run, const char *destination,
-                                 const struct export_result *result)
-{
-    struct buffer out = {0};
-    if (run->remote.json) {
-        export_json_append_summary(bytes_of_string(run->arguments[0]), result, &out);
-    } else {
-        buffer_append_format(&out, "exported %" PRIu64 " key%s at revision %" PRId64 " to %s", result->key_count,
-                             cli_plural(result->key_count), result->revision, destination);
-        if (result->leased_count > 0) {
-            buffer_append_format(&out, "; left out %" PRIu64 " key%s with a lease", result->leased_count,
-                                 cli_plural(result->leased_count));
-        }
-        buffer_append_byte(&out, '\n');
-    }
-    cli_print_and_free(&out);
-}
-
 static int run_export(struct call_run *run)
 {
     const char *prefix = run->arguments[0];
@@ -104,6 +93,7 @@ static int run_export(struct call_run *run)
 
     struct export_source source = {
         .session = run->session, .prefix = bytes_of_string(prefix), .observer = cli_observer()};
+    if (watches) return export_watch_run(run, &source, directory, file_mode);
     if (!choose_export_state(run, &source)) return run->exit_code;
 
     struct export_result result = {0};
@@ -124,6 +114,7 @@ static int run_export(struct call_run *run)
 }
 
 static const struct option_row export_flags[] = {
+    OPT_SWITCH("watch", &watches, "Keep DIRECTORY/current up to date, and run COMMAND for each new state."),
     OPT_TEXT("mode", &mode_text, "MODE",
              "The files' mode in octal, whatever the umask is. The default is 0600. Directories get the matching mode, "
              "such as 0755 for 0644. A DIRECTORY that exists keeps its own mode."),
@@ -134,17 +125,27 @@ static const struct option_row export_flags[] = {
 
 const struct call export_calls[] = {
     {.usage = "export PREFIX [DIRECTORY]",
-     .summary = "write the keys below a prefix as JSON or as files",
+     .child = "[-- COMMAND [ARGUMENT]...]",
+     .summary = "write the keys below a prefix as JSON or as files, or keep such files up to date",
      .description =
          "Exports the keys that begin with PREFIX, all at one revision. Keys with a lease belong to a running\n"
          "program, so they are left out, and counted. An empty result is an error.\n\n"
          "Without DIRECTORY, prints one JSON document, with one key on each line. With DIRECTORY, which must\n"
          "be missing or empty, writes each value to a file whose path is the rest of the key. PREFIX must then\n"
          "end in \"/\". If a key can't be a path, or anything else fails, nothing is written. `coracle import`\n"
-         "reads both forms.\n",
+         "reads both forms.\n\n"
+         "With --watch, the files are in DIRECTORY/current, which is kept up to date until Ctrl-C. It is a link\n"
+         "that switches from one complete version to the next, at most once a second. A reader that resolves\n"
+         "it once never sees half a change. The previous version is kept, and only files that the export wrote\n"
+         "are deleted. The link keeps its last state while the cluster is down, and while the new state is\n"
+         "empty or can't be written. The export can be restarted on its directory.\n\n"
+         "COMMAND runs at the start, and then once for each new state. It should reload a program, and exit:\n"
+         "the link doesn't switch while COMMAND runs, and the changes of that time become one new state. If\n"
+         "COMMAND fails, it is retried after 1 to 30 seconds. It doesn't inherit Coracle's credentials.\n",
      .examples = "  coracle export app/ > app.json\n"
                  "  coracle export app/ ./config\n"
-                 "  coracle export app/ ./before --at=-10m\n",
+                 "  coracle export app/ ./before --at=-10m\n"
+                 "  coracle export nginx/ /etc/nginx/live --watch --mode=0644 -- nginx -s reload\n",
      .own_flags = CALL_FLAGS(export_flags),
      .own_json = true,
      .run = run_export},

@@ -132,6 +132,7 @@ nav:
           - All commands: reference/commands.md
           - reference/commands/run.md
           - reference/commands/keys.md
+          - reference/commands/configuration.md
           - reference/commands/history.md
           - reference/commands/cluster.md
           - reference/commands/users.md

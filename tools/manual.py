@@ -18,7 +18,7 @@ import sys
 
 SECTIONS = ["DESCRIPTION", "COMMANDS", "OPTIONS", "ENVIRONMENT", "EXIT STATUS", "EXAMPLES"]
 HEADINGS = {"Examples:": "EXAMPLES", "Quick start:": "EXAMPLES"}
-GROUPS = ["Run:", "Keys:", "History:", "Cluster:", "Users:", "Backups:", "Tools:", "Rarely needed:"]  # of `coracle help --all`
+GROUPS = ["Run:", "Keys:", "Configuration:", "History:", "Cluster:", "Users:", "Backups:", "Tools:", "Rarely needed:"]  # of `coracle help --all`
 OPTIONAL_SUBCOMMANDS = "Subcommands, each with its own --help:"  # of a command that also runs without one
 ETCD = ["etcd", "etcdctl", "etcdutl"]
 TERM = r"  (\S+(?: \S+)*)  +(\S.*)"

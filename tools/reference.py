@@ -92,6 +92,7 @@ def page(title, origin, *blocks):
 GROUP_TITLES = {
     "Run": "Commands that run nodes",
     "Keys": "Commands for keys",
+    "Configuration": "Commands for configuration",
     "History": "Commands for the history",
     "Cluster": "Commands for the cluster",
     "Users": "Commands for users",

@@ -329,6 +329,7 @@ class JsonTour:
         self.run("lease ttl", lease, "--keys")
         self.run("lease list")
         self.run("lease keepalive", lease, "--once")
+        self.run("export", "app/", self.directory / "exported")
         self.run("txn", stdin=f'version("new") = "0"\n\nput app/a 5 --prev-kv --lease={lease}\nget app/ --prefix --limit=1\ndel app/sub/b --prev-kv\n\n')
         self.run("undo", "app/", f"--rev={first + 4}", "--include-leased", "--yes")
         self.run("quota set", "app/", "--keys=100", "--bytes=1MiB", route="PUT /v1/quotas")

@@ -246,7 +246,7 @@ def allowed_values(remedy):
         return ""
     if remedy.startswith("one of "):
         return f"One of {code_list(remedy.removeprefix('one of ').split(', '))}."
-    return sentence(remedy.partition(", without")[0].replace("bytes, KiB, MiB or GiB,", "a size"))
+    return sentence(re.split(", without|, or a duration", remedy)[0].replace("bytes, KiB, MiB or GiB,", "a size"))
 
 
 SETTINGS_INTRODUCTION = """These are the settings of a node, which `coracle serve` runs. Each has a flag, an environment variable, and a field in the JSON
@@ -254,7 +254,8 @@ file that `--config-file` names. A flag overrides the variable, which overrides 
 So `--id`,
 `CORACLE_ID` and `node_id` are one setting. A switch is turned on as in `--witness`, and off as in `--console=false`."""
 
-SETTINGS_UNITS = """Times are milliseconds, unless a setting says otherwise. A size is a number of bytes, or ends with `KiB`, `MiB` or `GiB`. Where the table
+SETTINGS_UNITS = """Times are milliseconds, unless a setting says otherwise. In a flag or a variable, a time may have a unit, as in `5s` or
+`1h30m`. A size is a number of bytes, or ends with `KiB`, `MiB` or `GiB`. Where the table
 has no default, the setting is off, or its description gives the rule. To check the settings, see [Configuration](configuration.md)."""
 
 

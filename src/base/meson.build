@@ -5,6 +5,7 @@ base_sources = files(
     'check.c',
     'crc32c.c',
     'digest.c',
+    'duration.c',
     'duration_histogram.c',
     'error.c',
     'fair_queue.c',

@@ -146,13 +146,21 @@ bool options_parse_go_integer(const char *text, int64_t *out)
     return true;
 }
 
+static bool takes_duration(const struct option_row *row)
+{
+    return row->kind == OPTION_DURATION && !uses_go_syntax;
+}
+
 static void set_number_option(const struct option_row *row, const char *text, struct buffer *problems)
 {
     int64_t integer = 0;
     bool size = row->kind == OPTION_SIZE, is_signed = uses_go_syntax && row->is_signed;
     bool is_go_integer = uses_go_syntax && options_parse_go_integer(text, &integer) && (integer >= 0 || is_signed);
     uint64_t value = (uint64_t)integer;
-    if (!is_go_integer && !parse_option_number(text, size, &value)) {
+    if (takes_duration(row) && !duration_parse_or_number(text, row->unit, &value)) {
+        buffer_append_format(problems, "--%s: invalid duration \"%s\"; expected whole %s, such as 30 or %s\n",
+                             row->name, text, duration_unit_name(row->unit), duration_example(row->unit));
+    } else if (!takes_duration(row) && !is_go_integer && !parse_option_number(text, size, &value)) {
         const char *expected = is_signed ? "an integer" : "a nonnegative integer";
         buffer_append_format(problems, "--%s: invalid number \"%s\"; expected %s\n", row->name, text,
                              size ? "a size in bytes, KiB, MiB or GiB" : expected);
@@ -162,10 +170,12 @@ static void set_number_option(const struct option_row *row, const char *text, st
         buffer_append_format(problems, "--%s: %s is out of range; expected %llu", row->name, text,
                              (unsigned long long)row->low);
         if (row->high != 0) {
-            buffer_append_format(problems, " to %llu\n", (unsigned long long)row->high);
+            buffer_append_format(problems, " to %llu", (unsigned long long)row->high);
         } else {
-            buffer_append_string(problems, " or more\n");
+            buffer_append_string(problems, " or more");
         }
+        if (takes_duration(row)) buffer_append_format(problems, " %s", duration_unit_name(row->unit));
+        buffer_append_byte(problems, '\n');
     } else {
         *(uint64_t *)row->value = value;
     }
@@ -289,7 +299,7 @@ static void append_option_default(const struct option_row *row, struct buffer *o
     if (row->kind == OPTION_TEXT && *(const char **)row->value != NULL) {
         const char *text = *(const char **)row->value;
         if (text[0] != '\0') buffer_append_format(out, "   [%s]", text);
-    } else if ((row->kind == OPTION_NUMBER || row->kind == OPTION_SIZE) && *(uint64_t *)row->value >= row->low) {
+    } else if (row->kind != OPTION_TEXT && row->kind != OPTION_SWITCH && *(uint64_t *)row->value >= row->low) {
         buffer_append_format(out, "   [%llu]", (unsigned long long)*(uint64_t *)row->value);
     }
 }
@@ -323,7 +333,13 @@ void options_describe(const struct option_row *rows, size_t row_count, struct bu
         if (row->second_name != NULL) buffer_append_format(out, " (also --%s)", row->second_name);
         append_option_default(row, out);
         buffer_append_byte(out, '\n');
-        append_wrapped_help(row->help, out);
+
+        struct buffer help = {0};
+        buffer_append_string(&help, row->help);
+        if (takes_duration(row))
+            buffer_append_format(&help, " Also takes a unit, as in %s.", duration_example(row->unit));
+        append_wrapped_help(buffer_string(&help), out);
+        buffer_free(&help);
     }
 }
 

@@ -11,12 +11,14 @@
 #include <stddef.h>
 
 #include "base/bytes.h"
+#include "base/duration.h"
 
 enum option_kind {
-    OPTION_TEXT,   /* const char *, borrowed from the arguments */
-    OPTION_NUMBER, /* uint64_t, in the range from option_row.low to option_row.high */
-    OPTION_SIZE,   /* uint64_t, in bytes; accepts KiB, MiB, GiB */
-    OPTION_SWITCH, /* bool */
+    OPTION_TEXT,     /* const char *, borrowed from the arguments */
+    OPTION_NUMBER,   /* uint64_t, in the range from option_row.low to option_row.high */
+    OPTION_SIZE,     /* uint64_t, in bytes; accepts KiB, MiB, GiB */
+    OPTION_DURATION, /* uint64_t, in option_row.unit; accepts 5m and the like, except with Go's syntax */
+    OPTION_SWITCH,   /* bool */
 };
 
 struct option_row {
@@ -25,7 +27,8 @@ struct option_row {
     void *value;             /* the flag's variable: holds the default, and is overwritten if the flag is given */
     const char *placeholder; /* the value's name in --help, such as "PORT"; NULL for a switch */
     const char *help;        /* one or two sentences; NULL if --help doesn't list the flag */
-    uint64_t low, high;      /* range of a number or size; `high` = 0 means unlimited */
+    enum duration_unit unit; /* of a duration's variable and range, and of a plain number */
+    uint64_t low, high;      /* range of a number, size or duration; `high` = 0 means unlimited */
     const char *second_name; /* an alias, or NULL */
     const char *mistaken;    /* a wrong name that users often type, or NULL; the error message then suggests `name` */
     const char *implied;     /* the value of a text flag that is given without "=value"; NULL if a value is required */
@@ -38,7 +41,7 @@ struct option_row {
  * Initializers for each kind of flag. Designated initializers for other fields may follow:
  *
  *     OPT_SWITCH("once", &once, "Renew the lease once, and exit."),
- *     OPT_NUMBER("ttl", &ttl_s, "SECONDS", "The lease's time to live.", .low = 1),
+ *     OPT_DURATION("ttl", &ttl_s, "SECONDS", "The lease's time to live.", .unit = DURATION_S, .low = 1),
  */
 #define OPT_SWITCH(flag, variable, text, ...)                                                                          \
     {                                                                                                                  \
@@ -51,6 +54,7 @@ struct option_row {
 #define OPT_TEXT(...) OPT_WITH_VALUE(OPTION_TEXT, __VA_ARGS__)
 #define OPT_NUMBER(...) OPT_WITH_VALUE(OPTION_NUMBER, __VA_ARGS__)
 #define OPT_SIZE(...) OPT_WITH_VALUE(OPTION_SIZE, __VA_ARGS__)
+#define OPT_DURATION(...) OPT_WITH_VALUE(OPTION_DURATION, __VA_ARGS__)
 
 struct option_table {
     const char *usage;       /* for example "coracle put KEY VALUE [flags]" */

@@ -63,9 +63,9 @@ struct remote_options {
                    "Use TLS, but don't verify the nodes' certificates.", .second_name = "insecure-skip-tls-verify",    \
                    .is_common = true)
 #define REMOTE_TIMEOUT_ROW(options)                                                                                    \
-    OPT_NUMBER("timeout", &(options)->timeout_ms, "MS",                                                                \
-               "Request timeout in milliseconds. Large writes get an extra second per 4 MiB.", .is_common = true,      \
-               .low = 1, .high = 3600000)
+    OPT_DURATION("timeout", &(options)->timeout_ms, "MS",                                                              \
+                 "Request timeout in milliseconds. Large writes get an extra second per 4 MiB.", .unit = DURATION_MS,  \
+                 .is_common = true, .low = 1, .high = 3600000)
 #define REMOTE_JSON_ROW(options) OPT_SWITCH("json", &(options)->json, "Print the output as JSON.")
 
 #define REMOTE_WRITE_OUT_ROW(options)                                                                                  \

@@ -557,15 +557,22 @@ static const struct {
     uint64_t factor;
 } size_units[] = {{"", 1}, {"KiB", KIB}, {"MiB", MIB}, {"GiB", GIB}};
 
+static bool parse_quantity(enum setting_kind kind, const char *text, uint64_t *number)
+{
+    if (kind == SETTING_IS_MILLIS) return duration_parse_or_number(text, DURATION_MS, number);
+    if (kind == SETTING_IS_SECONDS) return duration_parse_or_number(text, DURATION_S, number);
+    return kind == SETTING_IS_BYTES ? options_parse_size(text, number) : options_parse_number(text, number);
+}
+
 static const char *parse_setting_number(const struct setting *setting, const char *text, uint64_t *number)
 {
-    bool (*parse)(const char *, uint64_t *) =
-        setting->kind == SETTING_IS_BYTES ? options_parse_size : options_parse_number;
-    if (parse(text, number)) return *number < setting->min || *number > setting->max ? "is out of range" : NULL;
+    if (parse_quantity(setting->kind, text, number))
+        return *number < setting->min || *number > setting->max ? "is out of range" : NULL;
 
     /* If the text is valid from its last digit on, the number only exceeds 64 bits. */
     size_t digits = strspn(text, "0123456789");
-    return digits > 0 && parse(text + digits - 1, &(uint64_t){0}) ? "is out of range" : "is not an integer";
+    return digits > 0 && parse_quantity(setting->kind, text + digits - 1, &(uint64_t){0}) ? "is out of range"
+                                                                                          : "is not an integer";
 }
 
 bool settings_parse_count(const char *text, uint64_t high, uint64_t *out)
@@ -665,7 +672,7 @@ void settings_remedy(const struct setting *setting, struct buffer *out)
         [SETTING_IS_PATH] = "a path",
         [SETTING_IS_PORT] = "a port",
         [SETTING_IS_MILLIS] = "milliseconds",
-        [SETTING_IS_SECONDS] = "a number",
+        [SETTING_IS_SECONDS] = "seconds",
         [SETTING_IS_NUMBER] = "a number",
         [SETTING_IS_PERCENT] = "a percentage",
         [SETTING_IS_BYTES] = "bytes",
@@ -684,7 +691,8 @@ void settings_remedy(const struct setting *setting, struct buffer *out)
             buffer_append_format(out, *at == '|' ? ", " : "%c", *at);
     } else if (setting->kind != SETTING_IS_SWITCH && !setting_kind_is_string(setting->kind)) {
         buffer_append_format(out, " from %" PRIu64 " to %" PRIu64, setting->min, setting->max);
-        if (setting->kind == SETTING_IS_MILLIS) buffer_append_string(out, ", without a unit");
+        if (setting->kind == SETTING_IS_MILLIS) buffer_append_string(out, ", or a duration such as 5s");
+        if (setting->kind == SETTING_IS_SECONDS) buffer_append_string(out, ", or a duration such as 5m");
         if (setting->kind == SETTING_IS_PERCENT) buffer_append_string(out, ", without a percent sign");
     }
 }

@@ -757,6 +757,7 @@ watch-progress-notify-interval: 5000000000
             ),
             (["--watch-progress-notify-interval=10"], "--watch-progress-notify-interval: isn't a valid duration"),
             (["--initial-cluster-state=old"], "--initial-cluster-state: is neither new nor existing"),
+            (["--election-timeout=5s"], "give a number without a unit"),
             (["--election-timeout=no"], "election_timeout_in_millis: is not an integer (no, from --election-timeout)"),
             (["--quota-backend-bytes=no"], "from --quota-backend-bytes)"),
             (["--auto-tls", "--listen-client-url=x"], "did you mean --listen-client-urls?"),

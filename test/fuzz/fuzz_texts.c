@@ -1,6 +1,6 @@
 /*
  * fuzz_texts.c - reads any bytes as each kind of text that users write: settings (including etcd's), lists of members,
- * join tokens, endpoints, times, transactions, provision files and seeds.
+ * join tokens, endpoints, times, durations, transactions, provision files and seeds.
  *
  * If a reader rejects a text, it must give a reason.
  */
@@ -10,6 +10,7 @@
 
 #include "backup/timestamp.h"
 #include "base/check.h"
+#include "base/duration.h"
 #include "cli/etcd/etcd_config_file.h"
 #include "cli/keys/txn_json.h"
 #include "cli/keys/txn_text.h"
@@ -87,6 +88,9 @@ static void read_arguments(struct bytes text, struct buffer *problems)
     check_problems(count > 0, problems);
     int64_t seconds;
     check_problems(timestamp_parse((const char *)copy.data, INT32_MAX, &seconds, problems), problems);
+    uint64_t whole_s, ms;
+    if (duration_parse((const char *)copy.data, DURATION_S, &whole_s))
+        CHECK(duration_parse((const char *)copy.data, DURATION_MS, &ms) && ms == whole_s * 1000);
     buffer_free(&copy);
 }
 

@@ -3,7 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/duration.h"
+
 #define COUNT_DIGITS_MAX 6u
+#define DURATION_MAX_S (UINT64_C(999999) * 7 * 24 * 3600) /* the longest span */
 #define MINUTE_MS UINT64_C(60000)
 #define HOUR_MS (60 * MINUTE_MS)
 /*
@@ -38,9 +41,8 @@ static uint64_t span_ms(const struct retention_span *span)
 
 uint64_t retention_parse_duration_ms(const char *text)
 {
-    struct retention_span span;
-    const char *rest = parse_span(text, &span);
-    return rest != NULL && rest[0] == '\0' ? span_ms(&span) : 0;
+    uint64_t seconds;
+    return duration_parse(text, DURATION_S, &seconds) && seconds <= DURATION_MAX_S ? seconds * 1000 : 0;
 }
 
 static const char *parse_retention_spans(const char *text, uint64_t copy_interval_ms, struct retention *out)

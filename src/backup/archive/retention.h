@@ -30,7 +30,7 @@ struct retention {
     uint64_t released_timeline; /* --expire-timeline: backups of this and earlier timelines may expire; 0 for none */
 };
 
-/* Parses a duration such as "6h", with one of the units s, m, h, d and w. Returns 0 for anything else. */
+/* Parses a duration of whole seconds, such as "6h" (base/duration.h). Returns 0 for anything else. */
 uint64_t retention_parse_duration_ms(const char *text);
 /* Parses a list such as "7d,4w". Returns false, with the reason in `problem`, if it is malformed or is probably a
    mistake. */

@@ -418,8 +418,8 @@ int bench_command(int argument_count, char **arguments)
         OPT_SIZE("value-size", &options.value_bytes, "BYTES",
                  "Size of each value. Values are random printable characters.", .low = BENCH_VALUE_BYTES_MIN,
                  .high = 16 * 1024 * 1024),
-        OPT_NUMBER("duration", &options.duration_s, "SECONDS", "Duration of the measurement. Ignored with --count.",
-                   .low = 1, .high = 1000000),
+        OPT_DURATION("duration", &options.duration_s, "SECONDS", "Duration of the measurement. Ignored with --count.",
+                     .unit = DURATION_S, .low = 1, .high = 1000000),
         OPT_NUMBER("count", &options.count, "N", "Number of requests. 0 means as many as fit into --duration."),
         OPT_NUMBER("rate", &options.rate, "N",
                    "Requests per second, evenly spaced. 0 means unlimited. With a rate, latency is measured from when "

@@ -8,7 +8,6 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "base/calendar.h"
 #include "base/mem.h"
 #include "cli/cluster/top_table.h"
 #include "cli/screen.h"
@@ -269,11 +268,9 @@ static int top_run_screen(struct top *top)
 static bool top_parse_age(const char *flag, const char *text, int64_t *out_s)
 {
     if (text == NULL) return true;
-    char *relative = mem_format("-%s", text + (text[0] == '-'));
-    int64_t rest_s = 0;
-    bool is_valid = calendar_parse(bytes_of_string(relative), PERIOD_MAX_S, &rest_s); /* rejects times before 0 */
-    mem_free(relative);
-    *out_s = PERIOD_MAX_S - rest_s;
+    uint64_t age_s = 0;
+    bool is_valid = duration_parse(text + (text[0] == '-'), DURATION_S, &age_s) && age_s <= PERIOD_MAX_S;
+    *out_s = (int64_t)age_s;
     return is_valid || cli_error("--%s: \"%s\" isn't a duration of up to 15m, such as 30s or 5m", flag, text);
 }
 

@@ -604,7 +604,10 @@ static const char *translate_number(struct etcd_given *given, unsigned flag, con
         }
     } else if (!options_parse_go_integer(value, &number) &&
                !(given->file[flag].text != NULL && parse_whole_float(value, &number))) {
-        return value; /* the setting accepts it, such as 8GiB, or says what is wrong with it */
+        if (!duration_parse(value, DURATION_MS, &(uint64_t){0}))
+            return value; /* the setting accepts it, such as 8GiB, or says what is wrong with it */
+        etcd_add_problem(given, flag, "isn't an integer", "give a number without a unit");
+        return NULL;
     }
 
     if (flag == FLAG_QUOTA && number <= 0) return number == 0 ? NULL : "0"; /* a negative quota means none */

@@ -35,12 +35,13 @@ static void fill_lease_grant(struct call_run *run, void *message)
     Etcdserverpb__LeaseGrantRequest *request = message;
     uint64_t ttl = 0;
     bool is_negative = run->as_etcdctl && run->arguments[0][0] == '-';
-    bool is_number = options_parse_number(run->arguments[0] + is_negative, &ttl);
+    bool is_number = run->as_etcdctl ? options_parse_number(run->arguments[0] + is_negative, &ttl)
+                                     : duration_parse_or_number(run->arguments[0], DURATION_S, &ttl);
     if (is_negative) ttl = 0;
     /* When running as etcdctl, don't check the range: etcdctl accepts a TTL of 0, which etcd raises to its minimum. */
     if (!is_number || (!run->as_etcdctl && (ttl == 0 || ttl > SECONDS_MAX))) {
-        call_reject(run, CTL_BAD_ARGUMENTS, "invalid TTL \"%s\"; use a number of seconds from 1 to %llu",
-                    run->arguments[0], SECONDS_MAX);
+        call_reject(run, CTL_BAD_ARGUMENTS, "invalid TTL \"%s\"; use a number of seconds from 1 to %llu%s",
+                    run->arguments[0], SECONDS_MAX, run->as_etcdctl ? "" : ", or a duration such as 5m");
     } else if (wanted_id != NULL && !lease_id_read(wanted_id, &request->id)) {
         call_reject(run, CTL_BAD_ARGUMENTS,
                     "--id: invalid lease ID \"%s\"; use a nonzero number of up to 16 hexadecimal digits", wanted_id);
@@ -196,7 +197,7 @@ const struct call lease_calls[] = {
      .summary = "create a lease",
      .description =
          "Creates a lease and prints its ID. After SECONDS without a renewal, the lease expires and its keys\n"
-         "are deleted.\n",
+         "are deleted. SECONDS may have a unit, as in 5m.\n",
      .examples = "  lease=$(coracle lease grant 60)\n"
                  "  coracle put session/4711 alice --lease=$lease\n",
      .own_flags = CALL_FLAGS(own_grant_flags),

@@ -578,12 +578,12 @@ static int run_elect(struct call_run *run)
 }
 
 #define TTL_ROW                                                                                                        \
-    OPT_NUMBER("ttl", &ttl_s, "SECONDS",                                                                               \
-               "Lease TTL: how long others wait if this client fails. etcd's default minimum is 2 seconds.", .low = 1, \
-               .high = 86400, .is_signed = true)
+    OPT_DURATION("ttl", &ttl_s, "SECONDS",                                                                             \
+                 "Lease TTL: how long others wait if this client fails. etcd's default minimum is 2 seconds.",         \
+                 .unit = DURATION_S, .low = 1, .high = 86400, .is_signed = true)
 #define WAIT_ROW                                                                                                       \
-    OPT_NUMBER("wait", &wait_s, "SECONDS", "Stop waiting after this time, with exit code 1. 0 means no limit.",        \
-               .high = 1000000000)
+    OPT_DURATION("wait", &wait_s, "SECONDS", "Stop waiting after this time, with exit code 1. 0 means no limit.",      \
+                 .unit = DURATION_S, .high = 1000000000)
 
 static const struct option_row lock_flags[] = {TTL_ROW};
 static const struct option_row own_lock_flags[] = {WAIT_ROW};

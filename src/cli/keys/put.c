@@ -96,8 +96,8 @@ static const struct option_row put_flags[] = {PUT_ROWS(&put_options)};
 
 static const struct option_row own_put_flags[] = {
     OPT_TEXT("file", &file, "PATH", "Read the value from a file, which may be binary; \"-\" is stdin."),
-    OPT_NUMBER("ttl", &ttl_s, "SECONDS", "Delete the key after this time, unless it is put again. 0 means never.",
-               .high = TTL_MAX_S),
+    OPT_DURATION("ttl", &ttl_s, "SECONDS", "Delete the key after this time, unless it is put again. 0 means never.",
+                 .unit = DURATION_S, .high = TTL_MAX_S),
 };
 
 const struct call put_calls[] = {

@@ -277,8 +277,8 @@ static int cert_show_command(int argument_count, char **arguments)
     const char *paths[FILES_MAX];
     size_t path_count;
     const struct option_row rows[] = {
-        OPT_NUMBER("warn-days", &show.warn_days, "N", "Warn about certificates that expire within N days.",
-                   .high = CERTIFICATE_DAYS_MAX),
+        OPT_DURATION("warn-days", &show.warn_days, "N", "Warn about certificates that expire within N days.",
+                     .unit = DURATION_DAYS, .high = CERTIFICATE_DAYS_MAX),
         OPT_SWITCH("json", &show.json, "Print the output as JSON."),
     };
     const struct option_table table = {
@@ -320,9 +320,9 @@ static struct cert_options cert_options_default(void)
 
 #define CERT_ROWS(options)                                                                                             \
     OPT_TEXT("cert-dir", &(options)->files.directory, "DIR", "The directory of the CA and its certificates."),         \
-        OPT_NUMBER("days", &(options)->files.days, "N",                                                                \
-                   "Validity of new certificates, in days; limited by the CA's expiry.", .low = 1,                     \
-                   .high = CERTIFICATE_DAYS_MAX),                                                                      \
+        OPT_DURATION("days", &(options)->files.days, "N",                                                              \
+                     "Validity of new certificates, in days; limited by the CA's expiry.", .unit = DURATION_DAYS,      \
+                     .low = 1, .high = CERTIFICATE_DAYS_MAX),                                                          \
         OPT_SWITCH("renew", &(options)->files.renew,                                                                   \
                    "Renew existing certificates. Their keys and hosts are kept, so only the .crt files have to be "    \
                    "copied."),                                                                                         \

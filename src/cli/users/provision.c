@@ -16,7 +16,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "backup/archive/retention.h"
 #include "cli/call.h"
 #include "cli/users/provision_file.h"
 
@@ -31,7 +30,7 @@
 #define QUOTA_ENTRY "quota/"
 
 #define PASS_PAUSE (500 * TIME_NS_PER_MS)
-#define WAIT_MS_MAX (24u * 3600 * 1000)
+#define WAIT_MAX_S (24u * 3600)
 
 static const char *provision_wait = "4m";
 static bool prunes, keeps_others, is_dry_run;
@@ -620,8 +619,8 @@ static bool load_provision_file(const char *path, struct arena *arena, struct pr
 static int run_provision(struct call_run *run)
 {
     struct provision provision = {.prints_json = run->remote.json};
-    uint64_t wait_ms = retention_parse_duration_ms(provision_wait);
-    if (wait_ms == 0 || wait_ms > WAIT_MS_MAX)
+    uint64_t wait_s;
+    if (!duration_parse(provision_wait, DURATION_S, &wait_s) || wait_s == 0 || wait_s > WAIT_MAX_S)
         return cli_fail(CLI_USAGE, "--wait: invalid duration \"%s\"; use one from 1s to 1d, such as 10m",
                         provision_wait);
     if (prunes && keeps_others) return cli_fail(CLI_USAGE, "--prune and --keep-others are mutually exclusive");
@@ -629,7 +628,7 @@ static int run_provision(struct call_run *run)
     if (!call_connect(run, true)) return run->exit_code;
 
     provision.session = run->session;
-    int exit_code = run_provision_passes(&provision, (time_ns)wait_ms * TIME_NS_PER_MS);
+    int exit_code = run_provision_passes(&provision, (time_ns)wait_s * TIME_NS_PER_S);
     if (exit_code != CLI_OK && provision.changes.size > 0 && !is_dry_run)
         cli_error("the file was applied only in part; to finish, run the same command again");
     arena_free(&provision.arena);

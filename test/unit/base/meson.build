@@ -4,6 +4,7 @@ base_tests = [
     'calendar',
     'crc32c',
     'digest',
+    'duration',
     'duration_histogram',
     'error',
     'hash_table',

@@ -302,9 +302,9 @@ static const struct bad_case bad_cases[] = {
      "api_port: is not an integer (0x10, from --api-port); give a port from 1 to 65535\n"},
     {"--id=a\n--api-port= 80", "", NULL,
      "api_port: is not an integer ( 80, from --api-port); give a port from 1 to 65535\n"},
-    {"--id=a", "CORACLE_RPC_TIMEOUT=1s", NULL,
-     "rpc_timeout_in_millis: is not an integer (1s, from CORACLE_RPC_TIMEOUT); give milliseconds from 10 to 3600000, "
-     "without a unit\n"},
+    {"--id=a", "CORACLE_RPC_TIMEOUT=1.5", NULL,
+     "rpc_timeout_in_millis: is not an integer (1.5, from CORACLE_RPC_TIMEOUT); give milliseconds from 10 to 3600000, "
+     "or a duration such as 5s\n"},
     {"--id=a\n--heartbeat=500\n--election-timeout=1000", "", NULL,
      "heartbeat_interval_in_millis: is more than a third of election_timeout_in_millis, 1000 (500, from --heartbeat); "
      "shorten it, or increase the election timeout; a tenth of the timeout is typical\n"},

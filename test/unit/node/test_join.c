@@ -512,7 +512,7 @@ TEST(problems_of_settings_and_cluster_come_together)
     assert_string_equal(
         text_of(&resolved.problems),
         "heartbeat_interval_in_millis: is out of range (0, from --heartbeat); give milliseconds from 5 to 3600000, "
-        "without a unit\n"
+        "or a duration such as 5s\n"
         "node_id: is not in the cluster configuration (\"z\", from --id); give one of a, or add it to c.json\n");
     release(&resolved);
 

@@ -374,7 +374,8 @@ def errors_page():
         fenced("json", ['{"error": {"code": "not_found", "message": "key not found"}}']),
         "## Exit codes",
         table(["code", "meaning"], codes),
-        paragraph("""After code 4, stderr says whether the request may have taken effect. A command that runs another program, such as `coracle lock`, exits
+        paragraph("""After code 4, stderr says whether the request may have taken effect. Code 5 comes from `--if-revision` and `coracle edit`, with
+            the error `precondition_failed`. A command that runs another program, such as `coracle lock`, exits
             with that program's code. `coracle etcdctl` has etcdctl's codes. If a command checks something, such as `coracle doctor`,
             its [description](commands.md) says what exit code 1 means."""),
         "## When to retry",

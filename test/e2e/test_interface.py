@@ -190,6 +190,8 @@ EXIT_CASES = [
     "get key --unknown-flag",
     "get",
     "del missing",
+    "put key value --if-revision=0",
+    "del key --if-revision=1",
     "txn",
     "lock name -- false",
     "lease revoke 1",

@@ -5,6 +5,7 @@
 
 #include "cli/call.h"
 #include "cli/cli.h"
+#include "cli/keys/key_condition.h"
 #include "cli/keys/key_requests.h"
 #include "codec/json.h"
 
@@ -13,6 +14,7 @@
 
 static struct del_options del_options;
 static bool all, is_range;
+static const char *if_revision;
 
 /* Rejects arguments that could delete many keys by mistake: two keys, which etcdctl treats as a range, or an empty
    argument from an unset shell variable. */
@@ -67,6 +69,10 @@ static int run_del(struct call_run *run)
     }
     if (run->problem.size == 0)
         request = del_request(&del_options, run->arguments, run->argument_count, &run->arena, &run->problem);
+    struct key_condition given, *condition = if_revision != NULL ? &given : NULL;
+    if (condition != NULL) given = key_condition_parse(run, if_revision);
+    if (condition != NULL && request != NULL && request->range_end.len > 0)
+        call_reject(run, CTL_BAD_ARGUMENTS, "--if-revision applies to one key, not to a range; use `coracle txn`");
     if (request != NULL && run->argument_count > 1 && !is_range) {
         fprintf(stderr,
                 "Warning: all keys from \"%s\" up to \"%s\" will be deleted in %u seconds, unless you press Ctrl-C. "
@@ -75,7 +81,7 @@ static int run_del(struct call_run *run)
         sleep(DELETE_PAUSE_S);
     }
     const Etcdserverpb__DeleteRangeResponse *response =
-        call_request_text(run, ETCD_DELETE, (ProtobufCMessage *)request);
+        key_condition_request_text(run, condition, ETCD_DELETE, (ProtobufCMessage *)request);
     if (response != NULL) print_del(run, request->range_end.len == 0, response);
     return run->exit_code;
 }
@@ -88,6 +94,7 @@ static const struct option_row del_flags[] = {
 static const struct option_row own_del_flags[] = {
     RANGE_ROW(&del_options.range),
     OPT_SWITCH("all", &all, "Delete all keys. Takes no KEY."),
+    KEY_CONDITION_ROW(&if_revision),
 };
 
 static const struct option_row ctl_del_flags[] = {
@@ -102,6 +109,7 @@ const struct call del_calls[] = {
      .description =
          "Deletes a key or, with a flag, a range of keys. Deleting a key that doesn't exist isn't an error.\n",
      .examples = "  coracle del message\n"
+                 "  coracle del owner --if-revision=1200\n"
                  "  coracle del services/web/ --prefix\n",
      .flags = CALL_FLAGS(del_flags),
      .own_flags = CALL_FLAGS(own_del_flags),

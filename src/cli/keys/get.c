@@ -223,6 +223,7 @@ static int run_get(struct call_run *run)
     }
     struct key_style style = call_key_style(run);
     style.raw = raw;
+    style.has_revision = true;
     if (get_options.keys_only && !run->as_etcdctl) {
         style.parts = KEY_ONLY;
     } else if (value_only || raw || (request->range_end.len == 0 && !run->as_etcdctl)) {

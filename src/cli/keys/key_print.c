@@ -1,5 +1,7 @@
 #include "cli/keys/key_print.h"
 
+#include <inttypes.h>
+
 #include "cli/terminal.h"
 #include "codec/json.h"
 
@@ -26,6 +28,7 @@ void key_print(const struct key_style *style, const Mvccpb__KeyValue *kv, struct
     json_append_format(out, "{");
     json_append_data(out, "k", proto_bytes(kv->key));
     if (value) json_append_data(out, "v", proto_bytes(kv->value));
+    if (style->has_revision) json_append_format(out, ",'revision':%" PRId64, kv->mod_revision);
     json_append_format(out, "}\n");
 }
 

@@ -5,6 +5,7 @@
 
 #include "cli/call.h"
 #include "cli/cli.h"
+#include "cli/keys/key_condition.h"
 #include "cli/keys/key_requests.h"
 #include "codec/json.h"
 #include "store/store_request.h"
@@ -14,7 +15,7 @@
 #define VALUE_BYTES_MAX (64u * 1024 * 1024)
 
 static struct put_options put_options;
-static const char *file;
+static const char *file, *if_revision;
 static uint64_t ttl_s;
 
 /* Reads the value from the arguments, a file or stdin. In the last two cases, `value` points into `content`. On a read
@@ -41,8 +42,9 @@ static bool read_put_value(struct call_run *run, struct buffer *content, struct 
     return true;
 }
 
-/* Grants a lease of `ttl_s` seconds, and puts the key with it. Returns the same as call_request_text. */
-static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, Etcdserverpb__PutRequest *request)
+/* Grants a lease of `ttl_s` seconds, and puts the key with it. Returns the same as key_condition_request_text. */
+static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, struct key_condition *condition,
+                                                       Etcdserverpb__PutRequest *request)
 {
     if (!call_connect(run, false)) return NULL;
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
@@ -53,11 +55,12 @@ static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, Etc
         return NULL;
     }
     request->lease = lease->id;
-    const Etcdserverpb__PutResponse *response = call_request_text(run, ETCD_PUT, &request->base);
+    const Etcdserverpb__PutResponse *response = key_condition_request_text(run, condition, ETCD_PUT, &request->base);
     /* If the put failed, revoke the new lease, but only if the put was definitely rejected. After a failure with an
        unknown outcome the key might exist, and revoking the lease would delete it. */
     enum error error = session_error(run->session);
-    if (error != ERR_OK && (error_may_retry(error) || error_http_status(error) < 500)) {
+    bool is_rejected = error != ERR_OK && (error_may_retry(error) || error_http_status(error) < 500);
+    if (is_rejected || run->exit_code == CLI_CONFLICT) {
         Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
         revoke.id = request->lease;
         session_call(run->session, ETCD_LEASE_REVOKE, &revoke.base, 0);
@@ -76,10 +79,15 @@ static int run_put(struct call_run *run)
     if (!read_put_value(run, &content, &value)) return run->exit_code;
     if (ttl_s > 0 && (put_options.lease != NULL || put_options.ignore_lease))
         call_reject(run, CTL_BAD_ARGUMENTS, "--ttl, --lease and --ignore-lease are mutually exclusive");
+    struct key_condition given, *condition = if_revision != NULL ? &given : NULL;
+    if (condition != NULL) given = key_condition_parse(run, if_revision);
+    if (condition != NULL && given.expected == 0 && (put_options.ignore_value || put_options.ignore_lease))
+        call_reject(run, CTL_BAD_ARGUMENTS, "--if-revision=0 creates the key, so there is no value or lease to keep");
     if (run->problem.size == 0)
         request = put_request(&put_options, run->arguments[0], value, &run->arena, &run->problem);
     const Etcdserverpb__PutResponse *response =
-        ttl_s > 0 ? put_with_lease(run, request) : call_request_text(run, ETCD_PUT, (ProtobufCMessage *)request);
+        ttl_s > 0 ? put_with_lease(run, condition, request)
+                  : key_condition_request_text(run, condition, ETCD_PUT, (ProtobufCMessage *)request);
     buffer_free(&content);
     if (response == NULL) return run->exit_code;
     if (style.json) {
@@ -98,6 +106,7 @@ static const struct option_row own_put_flags[] = {
     OPT_TEXT("file", &file, "PATH", "Read the value from a file, which may be binary; \"-\" is stdin."),
     OPT_DURATION("ttl", &ttl_s, "SECONDS", "Delete the key after this time, unless it is put again. 0 means never.",
                  .unit = DURATION_S, .high = TTL_MAX_S),
+    KEY_CONDITION_ROW(&if_revision),
 };
 
 const struct call put_calls[] = {
@@ -109,7 +118,8 @@ const struct call put_calls[] = {
      .examples = "  coracle put message hello\n"
                  "  coracle put config/app --file=app.json\n"
                  "  date | coracle put now\n"
-                 "  coracle put session/4711 alice --ttl=60\n"
+                 "  coracle put session/4711 alice --ttl=5m\n"
+                 "  coracle put owner alice --if-revision=0\n"
                  "  coracle put session/4711 alice --lease=694d7c3a1f2b4e05\n"
                  "  coracle put -- --odd-key value\n",
      .flags = CALL_FLAGS(put_flags),

@@ -55,6 +55,7 @@ cli_sources = files(
     'keys/history_query.c',
     'keys/history_writers.c',
     'keys/key_condition.c',
+    'keys/key_hint.c',
     'keys/key_print.c',
     'keys/key_requests.c',
     'keys/lease.c',

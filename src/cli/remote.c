@@ -250,22 +250,29 @@ void remote_append_etcdctl_flags(const struct remote_options *options, const cha
     buffer_free(&problem);
 }
 
+void remote_append_command(const struct remote_options *options, const char *command, const char *argument,
+                           const char *flags, struct buffer *out)
+{
+    buffer_append_format(out, "coracle %s", command);
+    bool looks_like_flag = argument[0] == '-';
+    if (argument[0] != '\0' && !looks_like_flag) {
+        buffer_append_byte(out, ' ');
+        shell_append_word(out, argument);
+    }
+    if (flags != NULL) buffer_append_format(out, " %s", flags);
+    remote_append_flags(options, out);
+    if (looks_like_flag) {
+        buffer_append_string(out, " -- ");
+        shell_append_word(out, argument);
+    }
+}
+
 /* Appends the clause that ends an error message. */
 static void append_suggestion(const struct remote_options *options, const struct suggestion *suggestion,
                               struct buffer *out)
 {
-    buffer_append_format(out, "; %s`coracle %s", suggestion->effect == NULL ? "see " : "", suggestion->command);
-    bool looks_like_flag = suggestion->argument[0] == '-';
-    if (suggestion->argument[0] != '\0' && !looks_like_flag) {
-        buffer_append_byte(out, ' ');
-        shell_append_word(out, suggestion->argument);
-    }
-    if (suggestion->flag != NULL) buffer_append_format(out, " %s", suggestion->flag);
-    remote_append_flags(options, out);
-    if (looks_like_flag) {
-        buffer_append_string(out, " -- ");
-        shell_append_word(out, suggestion->argument);
-    }
+    buffer_append_format(out, "; %s`", suggestion->effect == NULL ? "see " : "");
+    remote_append_command(options, suggestion->command, suggestion->argument, suggestion->flag, out);
     buffer_append_byte(out, '`');
     if (suggestion->effect != NULL) buffer_append_format(out, " %s", suggestion->effect);
 }

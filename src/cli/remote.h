@@ -129,6 +129,10 @@ bool remote_may_query(const struct remote_options *options, const char *address)
 
 /* Appends these flags, each after a space, and quoted for a shell. */
 void remote_append_flags(const struct remote_options *options, struct buffer *out);
+/* Appends a complete command with these flags. `argument` isn't quoted yet, and is "" if there is none. `flags` are the
+   command's own, already quoted, or NULL. */
+void remote_append_command(const struct remote_options *options, const char *command, const char *argument,
+                           const char *flags, struct buffer *out);
 /* Appends the flags with which `coracle etcdctl` reaches this one endpoint. It doesn't read Coracle's variables, so these
    include what came from them. */
 void remote_append_etcdctl_flags(const struct remote_options *options, const char *endpoint, struct buffer *out);

@@ -6,6 +6,7 @@
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/keys/key_condition.h"
+#include "cli/keys/key_hint.h"
 #include "cli/keys/key_requests.h"
 #include "codec/json.h"
 
@@ -82,7 +83,12 @@ static int run_del(struct call_run *run)
     }
     const Etcdserverpb__DeleteRangeResponse *response =
         key_condition_request_text(run, condition, ETCD_DELETE, (ProtobufCMessage *)request);
-    if (response != NULL) print_del(run, request->range_end.len == 0, response);
+    if (response == NULL) return run->exit_code;
+
+    bool is_one_key = request->range_end.len == 0;
+    print_del(run, is_one_key, response);
+    if (is_one_key && response->deleted == 0 && condition == NULL)
+        key_hint_suggest_prefix(run, &(struct key_hint){.command = "del", .effect = "deletes"});
     return run->exit_code;
 }
 

@@ -1,10 +1,12 @@
 /* get.c - `coracle get`: prints keys and values, from the cluster, an archive or a snapshot. */
 #include <inttypes.h>
+#include <unistd.h>
 
 #include "backup/key_pages.h"
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/keys/history_query.h"
+#include "cli/keys/key_hint.h"
 #include "cli/keys/key_requests.h"
 #include "cli/terminal.h"
 #include "codec/json.h"
@@ -24,11 +26,13 @@ static struct history_archive archive;
 static struct archive_state *archived; /* NULL when reading from the cluster */
 static bool value_only, raw, ignored;
 
-static int print_get(const struct call_run *run, const struct key_style *style,
-                     const Etcdserverpb__RangeRequest *request, const Etcdserverpb__RangeResponse *response)
+static int print_get(struct call_run *run, const struct key_style *style, const Etcdserverpb__RangeRequest *request,
+                     const Etcdserverpb__RangeResponse *response)
 {
     if (response->count == 0 && request->range_end.len == 0 && !request->count_only && !run->as_etcdctl) {
-        return remote_fail_with(run->session, ERR_NOT_FOUND, NULL);
+        int exit_code = remote_fail_with(run->session, ERR_NOT_FOUND, NULL);
+        key_hint_suggest_prefix(run, &(struct key_hint){"get", "prints", request->revision, archived});
+        return exit_code;
     }
     struct buffer out = {0};
     if (request->count_only) {
@@ -224,6 +228,7 @@ static int run_get(struct call_run *run)
     struct key_style style = call_key_style(run);
     style.raw = raw;
     style.has_revision = true;
+    style.omits_large_binary = !run->as_etcdctl && isatty(STDOUT_FILENO);
     if (get_options.keys_only && !run->as_etcdctl) {
         style.parts = KEY_ONLY;
     } else if (value_only || raw || (request->range_end.len == 0 && !run->as_etcdctl)) {
@@ -260,7 +265,9 @@ const struct call get_calls[] = {
      .summary = "print keys and values",
      .description =
          "Prints the value of a key or, for a range, each key and its value on separate lines. By default the\n"
-         "read is linearizable: it reflects every write that was acknowledged before it.\n\n"
+         "read is linearizable: it reflects every write that was acknowledged before it. --json also\n"
+         "prints the revision at which each key was last changed. On a terminal, a binary value of more than\n"
+         "1 KiB is replaced with its size.\n\n"
          "With --separator, lists one level of a tree: the keys and common prefixes directly under KEY.\n",
      .examples = "  coracle get message\n"
                  "  coracle get message --at=14:02\n"

@@ -2,8 +2,13 @@
 
 #include <inttypes.h>
 
+#include "cli/cli.h"
+#include "cli/config/text_diff.h"
 #include "cli/terminal.h"
 #include "codec/json.h"
+
+/* With its escapes, a binary value of this size fills about two screens. */
+#define BINARY_SHOWN_BYTES_MAX 1024u
 
 static void append_key_or_value(const struct key_style *style, struct bytes text, bool is_name, struct buffer *out)
 {
@@ -11,6 +16,11 @@ static void append_key_or_value(const struct key_style *style, struct bytes text
         for (size_t i = 0; i < text.size; i++) buffer_append_format(out, "\\x%02x", text.data[i]);
     } else if (is_name) {
         terminal_append_name(out, text);
+    } else if (style->omits_large_binary && text.size > BINARY_SHOWN_BYTES_MAX && !text_diff_is_text(text)) {
+        char size[CLI_SIZE_TEXT_BYTES];
+        buffer_append_format(out, "(%s of binary data; to get it, use --raw and redirect the output)\n",
+                             cli_size((int64_t)text.size, size));
+        return;
     } else {
         buffer_append(out, text.data, text.size);
     }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <time.h>
 
 #include "cli/keys/history_archived.h"
 #include "cli/keys/history_writers.h"
@@ -14,7 +15,7 @@
 static struct history_archive archive;
 static bool is_prefix;
 static uint64_t limit = 50;
-static const char *at;
+static const char *at, *since;
 static const char *audit_files;
 
 /* A key that needs escapes is printed as a JSON string, so that each change takes one line. */
@@ -54,14 +55,26 @@ static void append_history_row(const json_t *change, const char *who, struct buf
     append_history_key(change, out);
 }
 
-/* Prints a page of changes, up to --limit. Returns true if the limit truncated the page. */
-static bool print_history_page(const json_t *page, bool json, struct writers *writers, uint64_t *printed)
+enum page_end {
+    PAGE_COMPLETE,
+    PAGE_AT_LIMIT, /* there are older changes, but --limit is reached */
+    PAGE_AT_START, /* the older changes are before --since */
+};
+
+/* Prints the changes of a page that are after the revision `start`, up to --limit. */
+static enum page_end print_history_page(const json_t *page, store_revision start, bool json, struct writers *writers,
+                                        uint64_t *printed)
 {
+    /* A page of the cluster may be empty, if other keys have had many changes. */
+    enum page_end end = start > 0 && json_get_integer(page, "revision") <= start ? PAGE_AT_START : PAGE_COMPLETE;
     struct buffer out = {0};
     const json_t *changes = json_object_get(page, "changes"), *change;
     bool has_who = writers_look_up(writers, changes);
-    for (size_t i = 0; (change = json_array_get(changes, i)) != NULL && (limit == 0 || *printed < limit);
-         i++, ++*printed) {
+    for (size_t i = 0; (change = json_array_get(changes, i)) != NULL; i++, ++*printed) {
+        if (limit > 0 && *printed == limit) end = PAGE_AT_LIMIT;
+        if (start > 0 && json_get_integer(change, "revision") <= start) end = PAGE_AT_START;
+        if (end != PAGE_COMPLETE) break;
+
         const struct writer *writer = writers_find(writers, json_get_integer(change, "revision"));
         if (json) {
             json_append_value(&out, change, "");
@@ -79,7 +92,29 @@ static bool print_history_page(const json_t *page, bool json, struct writers *wr
         buffer_append_byte(&out, '\n');
     }
     cli_print_and_free(&out);
-    return change != NULL;
+    return end;
+}
+
+/* Parses --since, which may also be a duration: 1h means -1h. Returns it in the syntax of --at, and sets *out_s. Records
+   a usage error in `run` if it is invalid. */
+static const char *parse_since(struct call_run *run, int64_t *out_s)
+{
+    char relative[32];
+    uint64_t age_s;
+    const char *text = since;
+    if (duration_parse(since, DURATION_S, &age_s)) {
+        snprintf(relative, sizeof relative, "-%" PRIu64 "s", age_s);
+        text = arena_copy(&run->arena, relative, strlen(relative));
+    }
+
+    int64_t now_s = time(NULL), at_s;
+    if (run->problem.size > 0 || !timestamp_parse(text, now_s, out_s, &run->problem)) return text;
+    if (history_archive_is_snapshot(&archive)) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "--since needs times, which a snapshot doesn't have; use --limit");
+    } else if (at != NULL && timestamp_parse(at, now_s, &at_s, &run->problem) && at_s <= *out_s) {
+        call_reject(run, CTL_BAD_ARGUMENTS, "--since must be earlier than --at");
+    }
+    return text;
 }
 
 static int run_history(struct call_run *run)
@@ -96,10 +131,20 @@ static int run_history(struct call_run *run)
     buffer_append_format(&path, "&limit=%" PRIu64,
                          limit > 0 && limit < HISTORY_PAGE_CHANGES ? limit + 1 : HISTORY_PAGE_CHANGES);
     uint64_t printed = 0;
-    bool is_cut = false, is_snapshot = history_archive_is_snapshot(&archive);
+    bool is_snapshot = history_archive_is_snapshot(&archive);
     struct archived_changes archived = {.from = &archive, .key = key, .is_prefix = is_prefix, .at = at};
-    const json_t *page;
-    do {
+
+    store_revision start = 0;
+    if (since != NULL) {
+        int64_t since_s = 0;
+        const char *since_text = parse_since(run, &since_s);
+        archived.since_ms = (uint64_t)since_s * 1000;
+        if (archive.location == NULL) history_find_start(run, key, is_prefix, since_text, &start);
+    }
+
+    const json_t *page = NULL;
+    enum page_end end = PAGE_COMPLETE;
+    for (bool has_more = run->exit_code == CLI_OK; has_more; has_more = path.size > 0 && end == PAGE_COMPLETE) {
         arena_reset(&arena);
         if (is_snapshot) {
             page = snapshot_changes_next(run, &archived, &arena);
@@ -108,12 +153,22 @@ static int run_history(struct call_run *run)
         } else {
             page = history_query(run, buffer_bytes(&path), &arena);
         }
-        if (page != NULL) is_cut = print_history_page(page, run->remote.json, writers, &printed);
+        if (page != NULL) end = print_history_page(page, start, run->remote.json, writers, &printed);
         buffer_set(&path, bytes_of_string(json_get_text(page, "next")));
-    } while (path.size > 0 && !is_cut);
+    }
+
+    /* Without this error, a list that lacks its oldest changes would pass for all that has happened. */
+    bool is_cut = end == PAGE_AT_LIMIT, covers_since = since == NULL || start > 0 || archived.has_reached_since;
+    if (page != NULL && !is_cut && !covers_since) {
+        run->exit_code =
+            cli_fail(CLI_FAILED, "the %s doesn't go back to the time of --since, so changes may be missing",
+                     archive.location != NULL ? "archive" : "history");
+    }
     if (page != NULL && printed == 0 && run->exit_code == CLI_OK) run->exit_code = CLI_NOT_FOUND;
     if (page != NULL && !run->remote.json && cli_flush()) {
-        if (printed == 0)
+        if (printed == 0 && since != NULL && !is_prefix)
+            buffer_append_string(&note, "No changes of this key since then; to search by prefix, add --prefix. ");
+        else if (printed == 0)
             buffer_append_string(&note, is_prefix ? "No changes under this prefix. "
                                                   : "No versions of this key; to search by prefix, add --prefix. ");
         if (is_cut) buffer_append_string(&note, "There are older changes; --limit=0 prints all. ");
@@ -144,6 +199,9 @@ static const struct option_row history_flags[] = {
     HISTORY_ARCHIVE_ROWS(&archive),
     OPT_NUMBER("limit", &limit, "N", "Print at most N changes. 0 means no limit.", .high = INT64_MAX),
     OPT_TEXT("at", &at, "TIME", "Start with the last change before this time: " TIMESTAMP_EXAMPLES "."),
+    OPT_TEXT("since", &since, "TIME",
+             "Show only the changes from this time on. TIME is as for --at, or a duration such as 1h. If the history "
+             "doesn't go back that far, prints what there is, and exits with 1."),
     OPT_TEXT("audit-log", &audit_files, "FILE,…", "Also search these audit log files for who made each change."),
 };
 
@@ -160,7 +218,7 @@ const struct call history_calls[] = {
          "only users with the root role see the authors. Each node remembers the authors of up to 65536 recent\n"
          "changes, until it restarts. For older changes, pass the nodes' audit log files as --audit-log.\n",
      .examples = "  coracle history app/color\n"
-                 "  coracle history app/ --prefix\n"
+                 "  coracle history app/ --prefix --since=10m\n"
                  "  coracle history app/ --prefix --archive=snapshot.db\n"
                  "  coracle history \"\" --prefix --at=14:03 --limit=10\n",
      .flags = CALL_FLAGS(history_flags),

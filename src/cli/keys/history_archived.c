@@ -76,12 +76,14 @@ static json_t *change_from_archive(const struct archive_change *archived)
 }
 
 /* Appends the matching changes of the current change file, newest first. Returns false if there are none. */
-static bool append_changes_of_file(const struct archived_changes *query, json_t *changes)
+static bool append_changes_of_file(struct archived_changes *query, json_t *changes)
 {
     struct reader reader = reader_of(query->archive->file.records);
     struct archive_change change = {0}, *found = NULL;
     size_t count = 0, capacity = 0;
     while (change_next(&reader, &change) && change.seen_ms < query->before_ms) {
+        query->has_reached_since |= change.seen_ms < query->since_ms;
+        if (change.seen_ms < query->since_ms) continue;
         if (!(query->is_prefix ? bytes_has_prefix : bytes_equal)(change.key, query->key)) continue;
         MEM_APPEND(found, count, capacity, change);
     }
@@ -140,6 +142,9 @@ const json_t *archived_changes_next(struct call_run *run, struct archived_change
         if (query->from->timeline != 0 && head->timeline > query->from->timeline) continue;
         found = append_changes_of_file(query, changes);
         query->has_reached_time |= found || head->position.cutoff_ms < query->before_ms;
+        query->has_reached_since |= head->position.cutoff_ms < query->since_ms;
+        if (query->has_reached_since) query->number = 0;
+        query->has_reached_since |= query->number == 0 && head->revision_before <= 1; /* the store was still empty */
         if (head->chain != head->number || !query->has_reached_time || query->number == 0) continue;
         if (head->cause == CHAIN_OTHER_CLUSTER) query->number = 0;
         if (!change_header_continues_revisions(head)) {

@@ -6,18 +6,20 @@
 
 #include "cli/keys/history_query.h"
 
-/* An iterator over the changes in an archive or a snapshot. The caller sets the first four fields, and zeroes the rest. */
+/* An iterator over the changes in an archive or a snapshot. The caller sets the first five fields, and zeroes the rest. */
 struct archived_changes {
     const struct history_archive *from;
     struct bytes key;
     bool is_prefix;
-    const char *at; /* only changes before this time; or NULL */
+    const char *at;    /* only changes before this time; or NULL */
+    uint64_t since_ms; /* only changes that the archiver saw at this time or later; 0 for all */
 
     struct archive *archive; /* the caller closes it */
     uint64_t before_ms;
     uint64_t number; /* the number of the next change file to read; 0 if there is none */
     uint32_t corrupt_count;
-    bool has_reached_time; /* a change file with data from before `at` has been read */
+    bool has_reached_time;  /* a change file with data from before `at` has been read */
+    bool has_reached_since; /* the files that have been read have all changes since `since_ms` */
 
     struct archive_state *snapshot;     /* the caller frees it */
     uint64_t position;                  /* for a prefix: the position in the snapshot's history to continue from */

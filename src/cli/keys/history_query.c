@@ -32,11 +32,9 @@ void history_append_path(struct call_run *run, struct bytes key, bool is_prefix,
     buffer_append_format(path, "&at=%s", at[0] == '-' ? at : calendar_format(second, text));
 }
 
-const json_t *history_query(struct call_run *run, struct bytes path, struct arena *arena)
+/* Returns the page that was received for `path`. If it is NULL or invalid, prints the error and returns NULL. */
+static const json_t *check_history_page(struct call_run *run, const char *path, const json_t *page)
 {
-    if (!call_connect(run, false)) return NULL;
-    const char *terminated = arena_copy(arena, path.data, path.size);
-    const json_t *page = session_call_json(run->session, "GET", terminated, "", "changes", arena);
     if (page == NULL) {
         call_fail(run);
         if (session_error(run->session) == ERR_COMPACTED && !run->remote.json) {
@@ -50,9 +48,33 @@ const json_t *history_query(struct call_run *run, struct bytes path, struct aren
     }
 
     /* Reject a page whose "next" link points to itself, which would loop forever. */
-    if (json_get_integer(page, "revision") > 0 && strcmp(json_get_text(page, "next"), terminated) != 0) return page;
+    if (json_get_integer(page, "revision") > 0 && strcmp(json_get_text(page, "next"), path) != 0) return page;
     run->exit_code = cli_fail(CLI_FAILED, "invalid response from %s", session_endpoint(run->session));
     return NULL;
+}
+
+const json_t *history_query(struct call_run *run, struct bytes path, struct arena *arena)
+{
+    if (!call_connect(run, false)) return NULL;
+    const char *terminated = arena_copy(arena, path.data, path.size);
+    return check_history_page(run, terminated,
+                              session_call_json(run->session, "GET", terminated, "", "changes", arena));
+}
+
+bool history_find_start(struct call_run *run, struct bytes key, bool is_prefix, const char *since, store_revision *out)
+{
+    struct buffer path = {0};
+    history_append_path(run, key, is_prefix, since, &path);
+    buffer_append_string(&path, "&limit=1");
+
+    *out = 0;
+    if (call_connect(run, false)) {
+        const json_t *page = session_call_json(run->session, "GET", buffer_string(&path), "", "changes", &run->arena);
+        if (page != NULL || session_error(run->session) != ERR_COMPACTED)
+            *out = json_get_integer(check_history_page(run, buffer_string(&path), page), "revision");
+    }
+    buffer_free(&path);
+    return run->exit_code == CLI_OK;
 }
 
 const json_t *history_query_at(struct call_run *run, struct bytes key, const char *at)

@@ -24,6 +24,10 @@ const char *history_time_text(const json_t *object, const char *name, char out[s
    read permission for `key`. */
 const json_t *history_query_at(struct call_run *run, struct bytes key, const char *at);
 
+/* Sets *out to the store's revision at the time `since`, or to 0 if the history doesn't go back that far. On failure,
+   prints the error and returns false. */
+bool history_find_start(struct call_run *run, struct bytes key, bool is_prefix, const char *since, store_revision *out);
+
 /* The flags for reading from an archive or a snapshot instead of the cluster. */
 struct history_archive {
     const char *location, *key_file; /* NULL if the flag isn't given */

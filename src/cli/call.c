@@ -33,6 +33,12 @@ bool call_connect(struct call_run *run, bool signals)
     return false;
 }
 
+void call_disconnect(struct call_run *run)
+{
+    session_free(run->session);
+    run->session = NULL;
+}
+
 const char *call_ctl_error(const struct call_run *run)
 {
     static const char from_server[] = "etcdserver: ";

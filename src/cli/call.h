@@ -83,6 +83,7 @@ struct call {
     struct call_flags flags;                /* flags that `coracle` and etcdctl share */
     struct call_flags own_flags, ctl_flags; /* flags that only `coracle` has, and flags that only etcdctl has */
     bool own_json;                          /* --json prints the command's own JSON format instead of etcd's */
+    bool prints_only_text;                  /* the command has neither --json nor -w */
 
     /* The default of --timeout if the command uses the REST API, or 0 if it uses gRPC. A REST command has no -w
        flag. */
@@ -112,7 +113,7 @@ extern const struct call lease_calls[], lock_calls[], user_calls[], role_calls[]
 extern const struct call hashkv_calls[], move_leader_calls[], member_calls[], status_calls[], doctor_calls[];
 extern const struct call compare_calls[], backup_calls[], history_calls[], undo_calls[], usage_calls[];
 extern const struct call mirror_calls[], quota_calls[], provision_calls[], top_calls[];
-extern const struct call import_calls[], export_calls[];
+extern const struct call import_calls[], export_calls[], env_calls[];
 /* Commands that only etcdctl has. */
 extern const struct call ctl_node_calls[], ctl_member_calls[], ctl_mirror_calls[];
 
@@ -128,6 +129,8 @@ void call_reject(struct call_run *run, enum ctl_exit code, const char *format, .
 /* Creates the session unless it exists. `signals` is passed to remote_connect. If a usage error was recorded or the
    connection flags are invalid, prints the error, sets run->exit_code and returns false. */
 bool call_connect(struct call_run *run, bool signals);
+/* Frees the session. The next call_connect creates a new one, without asking for the password again. */
+void call_disconnect(struct call_run *run);
 /* Sends a request on the open session, and prints nothing. Returns the response, which is valid until the next request,
    or NULL on failure (see session_error). */
 void *call_try_request(struct call_run *run, enum client_method method, const ProtobufCMessage *request);

@@ -10,7 +10,7 @@ static const struct call *const tables[] = {
     get_calls,    put_calls,    del_calls,    compact_calls,   txn_calls,    watch_calls,   lease_calls,
     lock_calls,   user_calls,   role_calls,   auth_calls,      alarm_calls,  hashkv_calls,  move_leader_calls,
     member_calls, status_calls, doctor_calls, compare_calls,   backup_calls, history_calls, undo_calls,
-    usage_calls,  mirror_calls, quota_calls,  provision_calls, top_calls,    import_calls, export_calls};
+    usage_calls,  mirror_calls, quota_calls,  provision_calls, top_calls,    import_calls, export_calls, env_calls};
 
 #define GROUP_CALLS_MAX 16u
 #define FLAGS_MAX 32u
@@ -82,6 +82,7 @@ static int run_call(const struct call *call, int argument_count, char **argument
         run.remote.timeout_ms = call->rest_timeout_ms;
         flags.count--;
     }
+    if (call->prints_only_text) flags.count -= 2;
     /* Save the flags' default values, and restore them after the command, so that tests can run several commands in one
        process. */
     uint64_t kept[2][FLAGS_MAX];

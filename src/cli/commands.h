@@ -1,7 +1,7 @@
 /*
  * commands.h - the entry points of the commands. main.c has the table that maps names to them.
  *
- * The directories run/, keys/, cluster/, users/, backup/ and bench/ follow the groups of `coracle help`; etcd/ has the
+ * The directories run/, keys/, config/, cluster/, users/, backup/ and bench/ follow the groups of `coracle help`; etcd/ has the
  * replacements for etcd, etcdctl and etcdutl. Files are named after their commands.
  */
 #ifndef CORACLE_CLI_COMMANDS_H

@@ -193,6 +193,23 @@ char *const credentials_variables[] = {
 /* The prefix of a setting's name in messages, indexed by enum credentials_source. */
 static const char *const prefixes[] = {"--", "CORACLE_", "ETCDCTL_"};
 
+bool credentials_is_variable(struct bytes name)
+{
+    /* The last five are named after flags of etcdctl's `user add` and `make-mirror`. */
+    static const char *const ends[] = {"USER",          "PASSWORD",  "PASSWORD_FILE",     "AUTH_JWT_TOKEN",
+                                       "CERT",          "KEY",       "NEW_USER_PASSWORD", "DEST_USER",
+                                       "DEST_PASSWORD", "DEST_CERT", "DEST_KEY"};
+    for (int source = CREDENTIALS_CORACLE; source < CREDENTIALS_SOURCE_COUNT; source++) {
+        struct bytes prefix = bytes_of_string(prefixes[source]);
+        if (!bytes_has_prefix(name, prefix)) continue;
+        struct bytes end = bytes_of(name.data + prefix.size, name.size - prefix.size);
+        for (size_t i = 0; i < ARRAY_COUNT(ends); i++) {
+            if (bytes_equal(end, bytes_of_string(ends[i]))) return true;
+        }
+    }
+    return false;
+}
+
 static const char *credential_source_name(int source, const char *flag, const char *variable_end)
 {
     return source == CREDENTIALS_FLAGS ? flag : variable_end;

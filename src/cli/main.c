@@ -65,6 +65,7 @@ static const struct cli_subcommand commands[] = {
     {"", NULL, "Configuration"},
     {.name = "import"},
     {.name = "export"},
+    {.name = "env"},
     {"", NULL, "History"},
     {.name = "history"},
     {.name = "undo"},

@@ -30,6 +30,7 @@ cli_sources = files(
     'cluster/top.c',
     'cluster/top_table.c',
     'cluster/usage.c',
+    'config/env.c',
     'config/export.c',
     'config/export_watch.c',
     'config/import.c',

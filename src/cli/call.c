@@ -51,6 +51,12 @@ const char *call_ctl_error(const struct call_run *run)
     return responded ? text : "context deadline exceeded";
 }
 
+bool call_was_rejected(const struct call_run *run)
+{
+    enum error error = session_error(run->session);
+    return error != ERR_OK && (error_may_retry(error) || error_http_status(error) < 500);
+}
+
 int call_fail(struct call_run *run)
 {
     const struct session *session = run->session;

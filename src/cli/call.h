@@ -113,7 +113,7 @@ extern const struct call lease_calls[], lock_calls[], user_calls[], role_calls[]
 extern const struct call hashkv_calls[], move_leader_calls[], member_calls[], status_calls[], doctor_calls[];
 extern const struct call compare_calls[], backup_calls[], history_calls[], undo_calls[], usage_calls[];
 extern const struct call mirror_calls[], quota_calls[], provision_calls[], top_calls[];
-extern const struct call import_calls[], export_calls[], env_calls[];
+extern const struct call import_calls[], export_calls[], env_calls[], edit_calls[];
 /* Commands that only etcdctl has. */
 extern const struct call ctl_node_calls[], ctl_member_calls[], ctl_mirror_calls[];
 
@@ -137,6 +137,8 @@ void *call_try_request(struct call_run *run, enum client_method method, const Pr
 /* Calls call_connect and call_try_request, and sets run->exit_code. On failure, prints the error and returns NULL.
    `request` may be NULL if call_reject was called. */
 void *call_request(struct call_run *run, enum client_method method, const ProtobufCMessage *request);
+/* Returns true if the last request has failed, and certainly wasn't applied. */
+bool call_was_rejected(const struct call_run *run);
 /* Prints why the last request failed, and returns the exit code. */
 int call_fail(struct call_run *run);
 /* Returns the text that etcdctl would print for the session's last error. */

@@ -66,6 +66,7 @@ static const struct cli_subcommand commands[] = {
     {.name = "import"},
     {.name = "export"},
     {.name = "env"},
+    {.name = "edit"},
     {"", NULL, "History"},
     {.name = "history"},
     {.name = "undo"},

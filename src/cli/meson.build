@@ -30,6 +30,8 @@ cli_sources = files(
     'cluster/top.c',
     'cluster/top_table.c',
     'cluster/usage.c',
+    'config/draft.c',
+    'config/edit.c',
     'config/env.c',
     'config/export.c',
     'config/export_watch.c',

@@ -58,9 +58,7 @@ static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, str
     const Etcdserverpb__PutResponse *response = key_condition_request_text(run, condition, ETCD_PUT, &request->base);
     /* If the put failed, revoke the new lease, but only if the put was definitely rejected. After a failure with an
        unknown outcome the key might exist, and revoking the lease would delete it. */
-    enum error error = session_error(run->session);
-    bool is_rejected = error != ERR_OK && (error_may_retry(error) || error_http_status(error) < 500);
-    if (is_rejected || run->exit_code == CLI_CONFLICT) {
+    if (call_was_rejected(run) || run->exit_code == CLI_CONFLICT) {
         Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
         revoke.id = request->lease;
         session_call(run->session, ETCD_LEASE_REVOKE, &revoke.base, 0);

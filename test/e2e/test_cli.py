@@ -7,6 +7,7 @@ import pathlib
 import pty
 import re
 import select
+import shlex
 import signal
 import socket
 import struct
@@ -15,6 +16,7 @@ import unicodedata
 
 from support import cluster as e2e
 from support.command_line import CommandLine
+from support.edit_and_env_cases import ConditionCases
 
 
 class OutputTest(CommandLine):
@@ -90,6 +92,21 @@ class TerminalTest(CommandLine):
             [e2e.BINARY, "get", "k", "--prefix"], env={**e2e.clean_environment(), **self.environment}, capture_output=True
         )
         self.assertEqual(done.stdout, f"{key}\n".encode() + evil.encode("latin-1") + b"\n")
+
+    def test_a_large_binary_value_reaches_a_file_but_no_terminal(self):
+        self.begin(1)
+        values = {"b/large": b"\xff\0" * 50_000, "b/small": b"\xff\0", "b/text": "ü".encode() * 5000}
+        for key, value in values.items():
+            self.nodes.nodes[0].request("PUT", f"/v1/data/{key}", value)
+        for arguments in (["b/large"], ["b/large", "--raw"], ["b/", "--prefix"]):
+            shown, code = self.run_on_terminal("get", *arguments)
+            self.assertEqual(code, 0)
+            self.assertIn(b"(100 kB of binary data; to get it, use --raw and redirect the output)", shown)
+            self.assertLess(len(shown), 11_000)
+        self.assertIn(b"\\xff\\x00", shown)
+        self.assertIn(values["b/text"], shown)
+        piped = subprocess.check_output([e2e.BINARY, "get", "b/large", "--raw"], env={**e2e.clean_environment(), **self.environment})
+        self.assertEqual(piped, values["b/large"])
 
     def test_a_typed_value_ends_with_one_ctrl_d(self):
         self.begin(1)
@@ -179,6 +196,49 @@ class KeysTest(CommandLine):
         interceptor = e2e.Interceptor(node, "KV/Put", reset_after_the_put)
         self.run_failing(1, "internal", "put", "session", "alice", "--ttl=600", f"--endpoints={interceptor.endpoint}")
         self.assertEqual(self.run_ok("get", "session"), "alice\n")
+
+    def test_a_duration_may_have_a_unit_except_for_etcdctl(self):
+        self.begin(1, heartbeat="100ms", **{"election-timeout": "1s"})
+        for text, seconds in (("90", 90), ("1h30m", 5400)):
+            self.assertEqual(int(json.loads(self.run_ok("lease", "grant", text, "--json"))["TTL"]), seconds)
+        self.run_ok("put", "session", "alice", "--ttl=5m", "--timeout=30s")
+        lease = json.loads(self.run_ok("get", "session", "-w", "json"))["kvs"][0]["lease"]
+        self.assertEqual(int(json.loads(self.run_ok("lease", "ttl", f"{int(lease):x}", "--json"))["grantedTTL"]), 300)
+        self.run_ok("lock", "job", "--ttl=1m", "--wait=1h", "--", "true")
+
+        self.run_failing(2, "expected whole seconds", "put", "a", "b", "--ttl=1500ms")
+        self.run_failing(2, "2h is out of range; expected 1 to 3600000 milliseconds", "get", "a", "--timeout=2h")
+        self.run_failing(128, "invalid TTL", "etcdctl", "lease", "grant", "5m")
+        self.run_failing(1, "invalid number", "etcdctl", "lock", "job", "--ttl=5m")
+
+    def test_a_missing_key_with_keys_below_it_gets_a_hint(self):
+        self.begin(1)
+        for key in "it's/a", "it's/b", "it's2/a":
+            self.run_ok("put", key, "x")
+
+        def run(*arguments):
+            return e2e.coracle(*arguments, environment=self.environment)
+
+        for key in "it's", "it's/":
+            done = run("get", key)
+            self.assertEqual((done.returncode, done.stdout), (3, ""))
+            self.assertIn("there are 2 keys below it; `coracle get 'it'\\''s/' --prefix` prints them", done.stderr)
+        for arguments in ("get", "it"), ("del", "it"), ("get", "it's", "--json"), ("del", "it's", "--json"), ("get", "it's", "--rev=1"):
+            self.assertNotIn("below", run(*arguments).stderr)
+
+        done = run("del", "it's")
+        self.assertEqual((done.returncode, done.stdout), (0, "no such key\n"))
+        self.assertEqual(self.run_ok(*shlex.split(done.stderr.split("`")[1])[1:]), "deleted 2 keys\n")
+        self.assertEqual(self.run_ok("get", "it's2/a"), "x\n")
+
+    def test_a_hint_tells_nothing_about_keys_that_the_user_may_not_read(self):
+        self.begin(1, **{"bcrypt-cost": 4})
+        self.run_ok("put", "app/secret", "x")
+        self.add_user_and_enable_authentication("app", "other")
+        for command in "get", "del":
+            above_keys, above_none = (e2e.coracle(command, key, environment=self.environment) for key in ("app", "other"))
+            self.assertEqual(above_keys.returncode, 3 if command == "get" else 0)
+            self.assertEqual((above_keys.stdout, above_keys.stderr), (above_none.stdout, above_none.stderr))
 
     def test_a_mistake_deletes_nothing(self):
         self.begin(1)
@@ -466,6 +526,37 @@ class KeysTest(CommandLine):
         keys = self.run_ok("get", "", "--prefix", "--keys-only").splitlines()
         self.assertEqual((len(keys), keys), (4101, sorted(set(keys))))  # one key comes from wait_until_writable
         self.assertEqual(self.run_ok("get", "", "--prefix", "--keys-only", "--limit=2001").splitlines(), keys[:2001])
+
+
+class ConditionTest(ConditionCases, CommandLine):
+    def setUp(self):
+        self.begin(1, **{"bcrypt-cost": 4})
+
+    def test_what_has_no_clear_meaning_is_rejected(self):
+        for flags in ("--prefix", "--from-key", "--range=z"):
+            self.run_failing(2, "applies to one key", "del", "a", flags, "--if-revision=2")
+        self.run_failing(2, "applies to one key", "del", "--all", "--if-revision=2")
+        self.run_failing(2, "no value or lease to keep", "put", "a", "b", "--ignore-lease", "--if-revision=0")
+        for revision in "-1", "null", str(2**63):
+            self.run_failing(2, "invalid revision", "put", "a", "b", f"--if-revision={revision}")
+
+    def test_a_lost_response_is_not_reported_as_a_failed_condition(self):
+        (node,) = self.nodes.nodes
+
+        def hang_up_after_the_write(client, server, data):
+            server.sendall(data)
+            e2e.wait_until(lambda: node.request("GET", "/v1/data/owner").status == 200, "the key is there")
+            client.shutdown(socket.SHUT_RDWR)
+            return False
+
+        endpoints = f"--endpoints={e2e.Interceptor(node, 'KV/Txn', hang_up_after_the_write).endpoint},{node.endpoint()}"
+        self.run_failing(4, "unknown", "put", "owner", "alice", "--if-revision=0", "--ttl=1h", endpoints)
+        self.assertEqual(self.run_ok("get", "owner"), "alice\n")
+
+    def test_a_denial_names_the_permissions(self):
+        self.add_user_and_enable_authentication("mine")
+        self.run_ok("put", "mine", "a", "--if-revision=0")
+        self.run_failing(1, "read and write the key", "put", "theirs", "a", "--if-revision=0")
 
 
 class EtcdctlTest(CommandLine):

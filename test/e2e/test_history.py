@@ -222,6 +222,50 @@ class HistoryTest(HistoryCase):
         self.assertEqual(without_times(f"--archive={target}"), without_times())
         self.assertEqual(without_times(f"--archive={snapshot}"), without_times())
 
+    def test_since_selects_the_same_changes_in_the_cluster_and_in_an_archive(self):
+        self.begin()
+        target, snapshot = self.directory() / "archive", self.directory() / "saved.snap"
+        archiver = Archiver(self, target, self.all.endpoints()).wait_for_base_backups(1)
+        times = []
+        for keys in ("a/old", "a/both"), ("a/both", "b"), ("a/new",):
+            times.append(rfc_3339(next_second()))
+            for key in keys:
+                self.out("put", key, "x")
+            archiver.wait_until_safe()
+        end = rfc_3339(next_second())
+
+        for source in [], [f"--archive={target}"]:
+
+            def keys(*words, source=source):
+                return [change["k"] for change in self.changes(*words, *source)]
+
+            self.assertEqual(keys("a/", "--prefix", f"--since={times[1]}"), ["a/new", "a/both"])
+            self.assertEqual(keys("a/", "--prefix", f"--since={times[1]}", f"--at={times[2]}"), ["a/both"])
+            self.assertEqual(keys("a/both", f"--since={times[1]}"), ["a/both"])
+            self.assertEqual(keys("a/", "--prefix", "--since=1h"), keys("a/", "--prefix"))
+            self.assertEqual(keys("a/", "--prefix", "--since=-1h", "--limit=1"), ["a/new"])
+            self.assertNotIn("older changes", self.run_command("history", "a/", "--prefix", f"--since={times[2]}", "--limit=1", *source).stderr)
+            self.run_command("history", "a/old", f"--since={times[1]}", *source, code=3)
+            self.run_command("history", "a/", "--prefix", f"--since={end}", *source, code=3)
+
+        self.out("backup", snapshot)
+        for flags in ["--since=soon"], ["--since=1h", "--at=-2h"], ["--since=1h", f"--archive={snapshot}"]:
+            self.run_command("history", "b", *flags, code=2)
+
+    def test_since_fails_if_changes_may_be_missing(self):
+        self.begin()
+        for value in range(3):
+            revision = json.loads(self.out("put", "a", value, "--json"))["revision"]
+        self.out("compact", revision)
+        target = self.directory() / "archive"
+        archiver = Archiver(self, target, self.all.endpoints()).wait_for_base_backups(1)
+        self.out("put", "b", "x")
+        archiver.wait_until_safe()
+        for source in [], [f"--archive={target}"]:
+            done = self.run_command("history", "", "--prefix", "--since=1h", "--json", *source, code=1)
+            self.assertIn("changes may be missing", done.stderr)
+            self.assertEqual(json.loads(done.stdout.splitlines()[0])["k"], "b")
+
     def test_history_needs_read_permission(self):
         self.begin()
         self.out("put", "app/a", "1")

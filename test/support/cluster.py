@@ -476,18 +476,24 @@ def wait_until_equal(nodes):
 
 
 class Interceptor(threading.Thread):
-    """Proxies one client connection to a node. When the client calls the gRPC `method`, `act(client, server, data)` is called with both sockets. `data`
-    contains the request, and is forwarded to the node only if `act` returns True."""
+    """Proxies a number of client connections to a node, one after another. When the client calls the gRPC `method`,
+    `act(client, server, data)` is called with both sockets. `data` contains the request, and is forwarded to the node only if `act` returns True."""
 
-    def __init__(self, node, method, act):
+    def __init__(self, node, method, act, connections=1):
         super().__init__(daemon=True)
+        self.connections = connections
         self.node, self.method, self.act = node, header_blocks.encoded_path(f"/etcdserverpb.{method}"), act
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.endpoint = "127.0.0.1:%d" % self.listener.getsockname()[1]
         self.start()
 
     def run(self):
-        with contextlib.suppress(ConnectionError), self.listener, self.listener.accept()[0] as client:
+        with self.listener:
+            for _ in range(self.connections):
+                self.proxy_one_connection()
+
+    def proxy_one_connection(self):
+        with contextlib.suppress(ConnectionError), self.listener.accept()[0] as client:
             with socket.create_connection((self.node.api_host, self.node.api_port), WAIT_S) as server:
                 while True:
                     for end in select.select([client, server], [], [])[0]:

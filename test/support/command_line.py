@@ -15,6 +15,17 @@ class CommandLine(e2e.TestCase):
         self.nodes.wait_until_writable()
         self.environment = {"CORACLE_ENDPOINTS": self.nodes.endpoints()}
 
+    def add_user_and_enable_authentication(self, *keys):
+        """Later commands run as the user alice, who may read and write exactly these keys."""
+        for user in "root", "alice":
+            self.run_ok("user", "add", user, "--new-user-password-file=-", stdin=f"password-of-{user}")
+            self.run_ok("role", "add", user)
+            self.run_ok("user", "grant-role", user, user)
+        for key in keys:
+            self.run_ok("role", "grant-permission", "alice", "readwrite", key, *["--prefix"] * key.endswith("/"))
+        self.run_ok("auth", "enable")
+        self.environment |= {"CORACLE_USER": "alice", "CORACLE_PASSWORD": "password-of-alice"}
+
     def run_ok(self, *arguments, **named):
         result = e2e.coracle(*arguments, environment=self.environment, **named)
         self.assertEqual((result.returncode, e2e.without_manual_line(result.stderr)), (0, ""), result)

@@ -249,8 +249,8 @@ const struct call env_calls[] = {
      .child = "-- PROGRAM [ARGUMENT]...",
      .summary = "run a program with the keys below a prefix as its environment variables",
      .description =
-         "Reads the keys below PREFIX at one revision, and replaces itself with PROGRAM, which gets them as\n"
-         "environment variables. PREFIX must end with a slash. A variable's name is the rest of the key in\n"
+         "Reads the keys below PREFIX at one revision, and replaces itself with PROGRAM, which gets them in\n"
+         "its environment. PREFIX must end with a slash. A variable's name is the rest of the key in\n"
          "upper case, with _ for each character other than an ASCII letter or digit: app/db/host becomes\n"
          "DB_HOST. Keys with a lease are included. PROGRAM doesn't see later changes.\n\n"
          "Whoever may write below PREFIX controls PROGRAM: a variable such as LD_PRELOAD makes it run other\n"

@@ -672,7 +672,7 @@ void settings_remedy(const struct setting *setting, struct buffer *out)
         [SETTING_IS_PATH] = "a path",
         [SETTING_IS_PORT] = "a port",
         [SETTING_IS_MILLIS] = "milliseconds",
-        [SETTING_IS_SECONDS] = "seconds",
+        [SETTING_IS_SECONDS] = "a number",
         [SETTING_IS_NUMBER] = "a number",
         [SETTING_IS_PERCENT] = "a percentage",
         [SETTING_IS_BYTES] = "bytes",

@@ -135,7 +135,7 @@ class KeysTest(CommandLine):
         self.assertEqual(response["kvs"][0]["value"], "endlaQ==")
         self.assertEqual(self.run_ok("get", "a/2", f"--rev={int(response['kvs'][0]['mod_revision']) - 1}"), "two\n")
         lines = self.run_ok("get", "", "--prefix", "--json", "--consistency=s").splitlines()
-        self.assertIn({"k": "b", "v": "other"}, [json.loads(line) for line in lines])
+        self.assertIn({"k": "b", "v": "other", "revision": 6}, [json.loads(line) for line in lines])
         self.assertEqual(self.run_ok("put", "b", "new", "--prev-kv"), "ok\nb\nother\n")
         self.assertEqual(self.run_ok("put", "lines", stdin="one\ntwo\n"), "ok\n")
         self.assertEqual(self.run_ok("get", "lines", "--raw"), "one\ntwo\n")
@@ -164,7 +164,7 @@ class KeysTest(CommandLine):
         self.assertEqual(len(self.run_ok("get", "r/e/", "--separator=/").splitlines()), 70)
         self.assertIn("r/", self.run_ok("get", "", "--separator=/").splitlines())
         rows = [json.loads(line) for line in self.run_ok("get", "r/", "--separator=/", "--json").splitlines()]
-        self.assertEqual(rows[:3], [{"k": "r/0"}, {"k": "r/b/", "folder": True}, {"k": "r/c"}])
+        self.assertEqual(rows[:3], [{"k": "r/0", "revision": 4}, {"k": "r/b/", "folder": True}, {"k": "r/c", "revision": 7}])
         self.run_failing(2, "--separator", "get", "r/", "--separator=/", "--count-only")
         # REST must return the same.
         response = self.nodes.nodes[0].request("GET", "/v1/data?prefix=r/&separator=/").json()
@@ -293,7 +293,7 @@ class KeysTest(CommandLine):
         self.run_failing(3, "key not found", "get", "session")
         self.run_failing(3, "lease not found", "lease", "keepalive", lease)
         two_mistakes = e2e.coracle("lease", "grant", "x", "--id=zz")
-        self.assertEqual(two_mistakes.stderr, 'coracle: invalid TTL "x"; use a number of seconds from 1 to 9000000000\n')
+        self.assertEqual(two_mistakes.stderr, 'coracle: invalid TTL "x"; use a number of seconds from 1 to 9000000000, or a duration such as 5m\n')
         self.run_failing(3, "lease not found", "put", "session", "x", f"--lease={lease}")
         revision = json.loads(self.run_ok("put", "a", "b", "--json"))["revision"]
         self.assertEqual(self.run_ok("compact", revision), f"compacted at {revision}\n")

@@ -171,6 +171,7 @@ REST_LIES = {
 GRPC_COMMANDS = [
     *("get app/ --prefix", "get app/ --separator=/", "put b 1 --json", "del c --json", "hashkv", "lease grant 600", "alarm disarm"),
     *("lock {unique} true", "elect {unique} v true", "undo app/ --rev=2 --dry-run", "compare {twin}", "move-leader node-1", "backup {unique}"),
+    *("put {unique} 1 --if-revision=0", "del b --if-revision=1 --prev-kv", "env app/ -- true"),
     *("etcdctl endpoint status", "etcdctl endpoint status -w fields", "etcdctl endpoint health --cluster", "etcdctl member list -w table"),
 ]
 FOLLOWING_COMMANDS = [

@@ -528,8 +528,9 @@ class CommandsTest(e2e.TestCase):
         self.assertEqual(run("put", "message", "hello"), "ok\n")
         self.assertEqual(run("get", "message"), "hello\n")
         self.assertEqual(run("get", "message", "--raw"), "hello")
-        self.assertEqual(json.loads(run("get", "message", "--json")), {"k": "message", "v": "hello"})
-        self.assertGreater(json.loads(run("put", "--json", "message", "again"))["revision"], 0)
+        found = json.loads(run("get", "message", "--json"))
+        written = json.loads(run("put", "--json", "message", "again"))
+        self.assertEqual(found, {"k": "message", "v": "hello", "revision": written["revision"] - 1})
         for key, value in (("a/b c", "ü"), ("empty", ""), ("--", "--dashes"), ("100%", "%41"), ("k" * 65536, "long")):
             self.assertEqual(run("put", "--", key, value), "ok\n")
             self.assertEqual(run("get", "--raw", "--", key), value)

@@ -40,7 +40,8 @@ class ConditionCases:
         lease = f"{int(leases[0]['ID']):x}"
         self.run_ok("put", "second", "alice", f"--lease={lease}", "--if-revision=0")
         self.run_ok("lease", "revoke", lease)
-        self.assertEqual(self.run_ok("get", "", "--prefix"), "")
+        for key in "owner", "second":
+            self.run_failing(3, "not found", "get", key)
 
 
 class EnvCases:

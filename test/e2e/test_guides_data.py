@@ -119,6 +119,7 @@ class Clients(e2e.TestCase):
         page = Page(self, "guides/scripts")
         self.serve()
         self.paste(page.block("lock deploy"))
+        self.paste(page.block("--if-revision"))
         self.paste(page.block("config/missing"))
 
         watch = page.block("coracle watch")

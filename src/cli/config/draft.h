@@ -25,8 +25,8 @@ bool draft_create(struct draft *draft, const char *key, struct bytes original);
 /* Sets what a fatal signal prints. It isn't sanitized. */
 void draft_set_notice(struct draft *draft, struct bytes notice);
 
-/* Runs the editor, and returns its exit code. SIGINT and SIGQUIT are left to the editor. SIGTERM and SIGHUP are passed on
-   to it, and set *signal_number, which is otherwise 0. */
+/* Runs the editor, and returns its exit code. SIGINT and SIGQUIT are left to the editor. SIGTERM and SIGHUP are
+   passed on to it, and set *signal_number, which is otherwise 0. */
 int draft_run_editor(const struct draft *draft, const char *editor, int *signal_number);
 
 /* Reads the file into `text`. A final newline that the editor has probably added is removed, also from the file: the

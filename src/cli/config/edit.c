@@ -191,10 +191,10 @@ const struct call edit_calls[] = {
     {.usage = "edit KEY",
      .summary = "change a value in your editor",
      .description =
-         "Opens the value in $VISUAL, $EDITOR or vi. When the editor exits, prints the diff, and saves the text\n"
-         "unless somebody has changed the key meanwhile, which gives exit code 5. The key keeps its lease. A\n"
-         "missing key is created. To cancel, leave the text unchanged, or make the editor fail, as :cq does in\n"
-         "vi. A binary value and an empty text are rejected.\n\n"
+         "Opens the value in $VISUAL, $EDITOR or vi. When the editor exits, prints the diff, and saves the\n"
+         "text unless somebody has changed the key meanwhile, which gives exit code 5. The key keeps its\n"
+         "lease. A missing key is created. To cancel, leave the text unchanged, or make the editor fail, as\n"
+         ":cq does in vi. A binary value and an empty text are rejected.\n\n"
          "The text is in a private directory in $TMPDIR or /tmp. If it can't be saved, it stays there, and the\n"
          "error shows a command that saves it.\n\n"
          "Most editors end a file with a newline. That is dropped if the value had none, or if the value is\n"

@@ -1,8 +1,8 @@
 /*
  * env.c - `coracle env`: replaces the process with a program that has the keys below a prefix as its variables.
  *
- * The program starts with all of the keys or not at all. Otherwise it should find the process as the caller has left it,
- * but without Coracle's credentials. Errors name keys and variables, never values.
+ * The program starts with all of the keys or not at all. Otherwise it should find the process as the caller has
+ * left it, but without Coracle's credentials. Errors name keys and variables, never values.
  */
 #include <errno.h>
 #include <fcntl.h>

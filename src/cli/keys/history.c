@@ -95,8 +95,8 @@ static enum page_end print_history_page(const json_t *page, store_revision start
     return end;
 }
 
-/* Parses --since, which may also be a duration: 1h means -1h. Returns it in the syntax of --at, and sets *out_s. Records
-   a usage error in `run` if it is invalid. */
+/* Parses --since, which may also be a duration: 1h means -1h. Returns it in the syntax of --at, and sets *out_s.
+   Records a usage error in `run` if it is invalid. */
 static const char *parse_since(struct call_run *run, int64_t *out_s)
 {
     char relative[32];

@@ -23,8 +23,8 @@ struct key_condition {
 /* Parses the value of --if-revision. Records a usage error in `run` if it is invalid. */
 struct key_condition key_condition_parse(struct call_run *run, const char *text);
 
-/* Like call_request, for ETCD_PUT or ETCD_DELETE of one key. If the condition fails, prints that, sets run->exit_code to
-   CLI_CONFLICT, and returns NULL. */
+/* Like call_request, for ETCD_PUT or ETCD_DELETE of one key. If the condition fails, prints that, sets
+   run->exit_code to CLI_CONFLICT, and returns NULL. */
 void *key_condition_request(struct call_run *run, struct key_condition *condition, enum client_method method,
                             ProtobufCMessage *request);
 /* Like call_request_text. If `condition` isn't NULL, the request is sent as by key_condition_request. */

@@ -13,7 +13,8 @@ struct key_hint {
 };
 
 /* Counts the keys below the command's first argument, and prints the hint on stderr if there are any. It takes one
-   request, which isn't sent for JSON output. If that fails, as for a user who may read only the key, nothing is printed. */
+   request, which isn't sent for JSON output. If that fails, as for a user who may read only the key, nothing
+   is printed. */
 void key_hint_suggest_prefix(struct call_run *run, const struct key_hint *hint);
 
 #endif

@@ -1,6 +1,6 @@
 #include "base/duration.h"
 
-#include "base/options.h"
+#include "base/bytes.h"
 #include "base/types.h"
 
 /* Consumes the unit at *at, and returns its length in milliseconds. Returns 0 if there is none. */
@@ -41,7 +41,10 @@ bool duration_parse(const char *text, enum duration_unit unit, uint64_t *out)
 
 bool duration_parse_or_number(const char *text, enum duration_unit unit, uint64_t *out)
 {
-    return options_parse_number(text, out) || duration_parse(text, unit, out);
+    int64_t number;
+    if (!bytes_parse_decimal(bytes_of_string(text), INT64_MAX, &number)) return duration_parse(text, unit, out);
+    *out = (uint64_t)number;
+    return true;
 }
 
 const char *duration_unit_name(enum duration_unit unit)

@@ -7,10 +7,11 @@
 #include "cli/cli.h"
 
 static const struct call *const tables[] = {
-    get_calls,    put_calls,    del_calls,    compact_calls,   txn_calls,    watch_calls,   lease_calls,
-    lock_calls,   user_calls,   role_calls,   auth_calls,      alarm_calls,  hashkv_calls,  move_leader_calls,
-    member_calls, status_calls, doctor_calls, compare_calls,   backup_calls, history_calls, undo_calls,
-    usage_calls,  mirror_calls, quota_calls,  provision_calls, top_calls,    import_calls, export_calls, env_calls, edit_calls};
+    get_calls,       put_calls,         del_calls,    compact_calls, txn_calls,    watch_calls,
+    lease_calls,     lock_calls,        user_calls,   role_calls,    auth_calls,   alarm_calls,
+    hashkv_calls,    move_leader_calls, member_calls, status_calls,  doctor_calls, compare_calls,
+    backup_calls,    history_calls,     undo_calls,   usage_calls,   mirror_calls, quota_calls,
+    provision_calls, top_calls,         import_calls, export_calls,  env_calls,    edit_calls};
 
 #define GROUP_CALLS_MAX 16u
 #define FLAGS_MAX 32u

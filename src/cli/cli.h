@@ -18,13 +18,13 @@ enum cli_exit {
     CLI_USAGE = 2,       /* the arguments or the configuration are wrong */
     CLI_NOT_FOUND = 3,   /* there is no such key, lease, member, user or role */
     CLI_UNAVAILABLE = 4, /* no node was reachable or responded in time; a retry may succeed */
-    CLI_CONFLICT = 5,    /* the key wasn't at the expected revision, so nothing was changed */
+    CLI_CONFLICT = 5,    /* a key wasn't at the expected revision, so nothing was changed */
 };
 /* The text in `coracle help` and in the help of the commands. */
 #define CLI_EXIT_TEXT                                                                                                  \
     "Exit codes: 0 success; 1 failure; 2 usage error; 3 no such key, lease, member, user or role;\n"                   \
     "4 no node responded in time (stderr says whether the request may have taken effect);\n"                           \
-    "5 the key wasn't at the expected revision.\n"
+    "5 a key wasn't at the expected revision.\n"
 
 /* Returns the exit code for a failure, never CLI_OK. */
 enum cli_exit cli_exit_of(enum error error);

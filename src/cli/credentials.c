@@ -175,11 +175,8 @@ struct credentials_options credentials_options_default(void)
     return options;
 }
 
-#define VARIABLES_OF(name)                                                                                             \
-    (char[]){"CORACLE_" name}, (char[])                                                                                \
-    {                                                                                                                  \
-        "ETCDCTL_" name                                                                                                \
-    }
+#define VARIABLE(name) ((char[]){name})
+#define VARIABLES_OF(end) VARIABLE("CORACLE_" end), VARIABLE("ETCDCTL_" end)
 char *const credentials_variables[] = {
     VARIABLES_OF("USER"),
     VARIABLES_OF("PASSWORD"),
@@ -187,6 +184,12 @@ char *const credentials_variables[] = {
     VARIABLES_OF("AUTH_JWT_TOKEN"),
     VARIABLES_OF("CERT"),
     VARIABLES_OF("KEY"),
+    /* These are named after flags of etcdctl's `user add` and `make-mirror`. */
+    VARIABLES_OF("NEW_USER_PASSWORD"),
+    VARIABLES_OF("DEST_USER"),
+    VARIABLES_OF("DEST_PASSWORD"),
+    VARIABLES_OF("DEST_CERT"),
+    VARIABLES_OF("DEST_KEY"),
     NULL,
 };
 
@@ -195,17 +198,8 @@ static const char *const prefixes[] = {"--", "CORACLE_", "ETCDCTL_"};
 
 bool credentials_is_variable(struct bytes name)
 {
-    /* The last five are named after flags of etcdctl's `user add` and `make-mirror`. */
-    static const char *const ends[] = {"USER",          "PASSWORD",  "PASSWORD_FILE",     "AUTH_JWT_TOKEN",
-                                       "CERT",          "KEY",       "NEW_USER_PASSWORD", "DEST_USER",
-                                       "DEST_PASSWORD", "DEST_CERT", "DEST_KEY"};
-    for (int source = CREDENTIALS_CORACLE; source < CREDENTIALS_SOURCE_COUNT; source++) {
-        struct bytes prefix = bytes_of_string(prefixes[source]);
-        if (!bytes_has_prefix(name, prefix)) continue;
-        struct bytes end = bytes_of(name.data + prefix.size, name.size - prefix.size);
-        for (size_t i = 0; i < ARRAY_COUNT(ends); i++) {
-            if (bytes_equal(end, bytes_of_string(ends[i]))) return true;
-        }
+    for (char *const *variable = credentials_variables; *variable != NULL; variable++) {
+        if (bytes_equal(name, bytes_of_string(*variable))) return true;
     }
     return false;
 }

@@ -39,8 +39,6 @@ struct credentials_options credentials_options_default(void);
 /* The names of the environment variables that identify a client, followed by NULL. As the `variables` of
    os_process_start, they keep a child from inheriting the credentials. */
 extern char *const credentials_variables[];
-/* Returns true if `coracle` or etcdctl takes a user, password, auth token, client certificate or key from the environment
-   variable with this name. */
 bool credentials_is_variable(struct bytes name);
 
 /* The credentials that are chosen after applying the precedence rules. */

@@ -10,7 +10,6 @@
 #include "dump/file_tree.h"
 #include "os/file.h"
 
-#define STATE_NAME ".coracle-export"
 #define PREFIX_NAME "prefix"
 #define VERSION_NAME_BEGIN "version-"
 #define VERSION_NUMBER_MAX (INT64_MAX / 2)
@@ -129,7 +128,8 @@ static bool prune_state_entry(void *user, const char *name)
 static void prune_versions(struct pruning pruning)
 {
     if (!file_tree_list(pruning.link->state_fd, prune_state_entry, &pruning))
-        observer_warn(pruning.link->observer, "can't read %s/" STATE_NAME ": %s", pruning.link->path, strerror(errno));
+        observer_warn(pruning.link->observer, "can't read %s/" CURRENT_LINK_STATE_NAME ": %s", pruning.link->path,
+                      strerror(errno));
 }
 
 /* ---- opening ---- */
@@ -172,14 +172,14 @@ static bool current_link_open_directories(struct current_link *link, struct buff
     if (fd < 0) return buffer_fail(problem, "can't open %s: %s", link->path, strerror(errno));
     if (!file_tree_lock(fd, link->path, problem)) return false;
 
-    if (!entry_exists(fd, STATE_NAME)) {
+    if (!entry_exists(fd, CURRENT_LINK_STATE_NAME)) {
         if (!file_tree_check_empty(fd, link->path, problem)) return false;
-        if (!file_tree_create_directory(fd, STATE_NAME, FILE_TREE_PRIVATE))
+        if (!file_tree_create_directory(fd, CURRENT_LINK_STATE_NAME, FILE_TREE_PRIVATE))
             return buffer_fail(problem, "can't write %s: %s", link->path, strerror(errno));
     }
-    link->state_fd = file_tree_open_directory(fd, STATE_NAME);
+    link->state_fd = file_tree_open_directory(fd, CURRENT_LINK_STATE_NAME);
     return (link->state_fd >= 0 && file_tree_list(link->state_fd, note_last_number, link)) ||
-           buffer_fail(problem, "can't read %s/" STATE_NAME ": %s", link->path, strerror(errno));
+           buffer_fail(problem, "can't read %s/" CURRENT_LINK_STATE_NAME ": %s", link->path, strerror(errno));
 }
 
 struct current_link *current_link_open(const char *path, struct bytes prefix, mode_t file_mode,

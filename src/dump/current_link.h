@@ -24,6 +24,7 @@
 #include "dump/export_reader.h"
 
 #define CURRENT_LINK_NAME "current"
+#define CURRENT_LINK_STATE_NAME ".coracle-export"
 
 struct current_link;
 

@@ -6,12 +6,14 @@
  */
 #include "dump/dump.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "dump/current_link.h"
+#include "dump/file_tree.h"
+#include "dump/new_directory.h"
 #include "os/file.h"
 
 /* What an entry counts for beside its name and content, so that links to directories can't multiply a tree forever. */
@@ -20,7 +22,8 @@
 struct tree_reader {
     struct dump *dump;
     struct buffer *problem;
-    char root[PATH_MAX]; /* without links; ends with a slash */
+    char root[PATH_MAX + 1]; /* without links; ends with a slash */
+    int root_fd;
     size_t prefix_bytes;
     struct buffer key; /* the prefix, and the relative path of the current entry */
     struct buffer value;
@@ -28,14 +31,14 @@ struct tree_reader {
 };
 
 /* A directory that is being read, and those above it. */
-struct open_directory {
-    const struct open_directory *parent;
+struct tree_level {
+    const struct tree_level *parent;
     struct stat status;
 };
 
 static const char *relative_path(struct tree_reader *reader)
 {
-    return buffer_string(&reader->key) + reader->prefix_bytes;
+    return reader->key.size > reader->prefix_bytes ? buffer_string(&reader->key) + reader->prefix_bytes : ".";
 }
 
 static bool fail_at_entry(struct tree_reader *reader, const char *why)
@@ -45,9 +48,10 @@ static bool fail_at_entry(struct tree_reader *reader, const char *why)
     return buffer_fail(reader->problem, ": %s", why);
 }
 
-/* Sets `target` to where the current entry, a link, leads. */
-static bool resolve_link(struct tree_reader *reader, char target[static PATH_MAX])
+/* Checks where the current entry, a link, leads. */
+static bool check_link(struct tree_reader *reader)
 {
+    char target[PATH_MAX];
     struct buffer path = {0};
     buffer_append_format(&path, "%s%s", reader->root, relative_path(reader));
     int error = realpath(buffer_string(&path), target) != NULL ? 0 : errno;
@@ -76,66 +80,67 @@ static bool read_file(struct tree_reader *reader, int fd, const struct stat *sta
     return true;
 }
 
-static bool read_entry(struct tree_reader *reader, int directory_fd, const char *name,
-                       const struct open_directory *parent);
-
-/* Closes `fd`. */
-static bool read_directory(struct tree_reader *reader, int fd, const struct open_directory *self)
+static bool append_name(void *names, const char *name)
 {
-    DIR *directory = fdopendir(fd);
-    if (directory == NULL) {
-        fail_at_entry(reader, strerror(errno));
-        close(fd);
-        return false;
-    }
+    if (strcmp(name, ".git") != 0) buffer_append(names, name, strlen(name) + 1);
+    return true;
+}
 
+static bool check_name(struct tree_reader *reader, const char *name)
+{
+    if (bytes_has_prefix(bytes_of_string(name), bytes_of_string(NEW_DIRECTORY_INCOMPLETE)))
+        return fail_at_entry(reader, "this is left from an export that was interrupted, so files may be missing");
+    return strcmp(name, CURRENT_LINK_STATE_NAME) != 0 ||
+           fail_at_entry(reader, "this belongs to `coracle export --watch`; import its link " CURRENT_LINK_NAME);
+}
+
+static bool read_entry(struct tree_reader *reader, const struct tree_level *parent);
+
+/* `names` has a zero byte after each name. */
+static bool read_names(struct tree_reader *reader, struct bytes names, const struct tree_level *self)
+{
     bool good = true;
     size_t key_bytes = reader->key.size;
-    while (good) {
-        errno = 0;
-        const struct dirent *entry = readdir(directory);
-        if (entry == NULL) {
-            good = errno == 0 || fail_at_entry(reader, strerror(errno));
-            break;
-        }
-
-        const char *name = entry->d_name;
-        if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, ".git") == 0) continue;
+    for (size_t at = 0; good && at < names.size; at += strlen((const char *)names.data + at) + 1) {
+        const char *name = (const char *)names.data + at;
         if (self->parent != NULL) buffer_append_byte(&reader->key, '/');
         buffer_append_string(&reader->key, name);
-        good = read_entry(reader, fd, name, self);
+        good = check_name(reader, name) && read_entry(reader, self);
         buffer_truncate(&reader->key, key_bytes);
     }
-    closedir(directory);
     return good;
 }
 
-static bool read_entry(struct tree_reader *reader, int directory_fd, const char *name,
-                       const struct open_directory *parent)
+static bool read_entry(struct tree_reader *reader, const struct tree_level *parent)
 {
     reader->total_bytes += reader->key.size + ENTRY_COST_BYTES;
     if (reader->total_bytes > DUMP_BYTES_MAX) return buffer_fail(reader->problem, "it holds more than 2 GiB");
 
-    struct open_directory self = {.parent = parent};
-    if (fstatat(directory_fd, name, &self.status, AT_SYMLINK_NOFOLLOW) != 0)
-        return fail_at_entry(reader, strerror(errno));
-    if (S_ISLNK(self.status.st_mode)) {
-        char target[PATH_MAX];
-        return resolve_link(reader, target) && read_entry(reader, AT_FDCWD, target, parent);
+    struct tree_level self = {.parent = parent};
+    bool is_found = fstatat(reader->root_fd, relative_path(reader), &self.status, AT_SYMLINK_NOFOLLOW) == 0;
+    if (is_found && S_ISLNK(self.status.st_mode)) {
+        if (!check_link(reader)) return false;
+        is_found = fstatat(reader->root_fd, relative_path(reader), &self.status, 0) == 0;
     }
-    if (!S_ISREG(self.status.st_mode) && !S_ISDIR(self.status.st_mode))
-        return fail_at_entry(reader, "it is neither a file nor a directory");
-    for (const struct open_directory *above = parent; above != NULL; above = above->parent) {
+    if (!is_found) return fail_at_entry(reader, strerror(errno));
+
+    bool is_file = S_ISREG(self.status.st_mode);
+    if (!is_file && !S_ISDIR(self.status.st_mode)) return fail_at_entry(reader, "it is neither a file nor a directory");
+    for (const struct tree_level *above = parent; above != NULL; above = above->parent) {
         if (above->status.st_dev == self.status.st_dev && above->status.st_ino == self.status.st_ino)
             return fail_at_entry(reader, "the link leads to a directory that contains it");
     }
 
-    int fd = openat(directory_fd, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    int fd = openat(reader->root_fd, relative_path(reader), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0) return fail_at_entry(reader, strerror(errno));
-    if (S_ISDIR(self.status.st_mode)) return read_directory(reader, fd, &self);
 
-    bool good = read_file(reader, fd, &self.status);
+    /* A directory is closed before its entries are read, since a tree may be deeper than the limit of open files. */
+    struct buffer names = {0};
+    bool good = is_file ? read_file(reader, fd, &self.status)
+                        : file_tree_list(fd, append_name, &names) || fail_at_entry(reader, strerror(errno));
     close(fd);
+    good = good && read_names(reader, buffer_bytes(&names), &self);
+    buffer_free(&names);
     return good;
 }
 
@@ -143,12 +148,13 @@ bool dump_read_directory(const char *path, struct bytes prefix, struct dump *dum
 {
     struct tree_reader reader = {.dump = dump, .problem = problem, .prefix_bytes = prefix.size};
     if (realpath(path, reader.root) == NULL) return buffer_fail(problem, "%s", strerror(errno));
-    size_t root_bytes = strlen(reader.root);
-    if (root_bytes + 1 >= sizeof reader.root) return buffer_fail(problem, "%s", strerror(ENAMETOOLONG));
-    if (root_bytes > 1) memcpy(reader.root + root_bytes, "/", 2);
+    reader.root_fd = open(reader.root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (reader.root_fd < 0) return buffer_fail(problem, "%s", strerror(errno));
+    if (strcmp(reader.root, "/") != 0) memcpy(strchr(reader.root, '\0'), "/", 2);
 
     buffer_set(&reader.key, prefix);
-    bool good = read_entry(&reader, AT_FDCWD, reader.root, NULL);
+    bool good = read_entry(&reader, NULL);
+    close(reader.root_fd);
     buffer_free(&reader.key);
     buffer_free(&reader.value);
     return good && dump_sort(dump, problem);

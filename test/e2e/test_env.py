@@ -42,7 +42,6 @@ class EnvTest(EnvCases, CommandLine):
     def test_a_key_that_cant_be_a_variable_is_named_without_its_value(self):
         cases = {
             "is PREFIX itself": {"": SECRET},
-            "begins with a digit": {"2fa": SECRET},
             "zero byte": {"a": f"{SECRET}\0"},
             "a variable holds at most 131072": {"a": SECRET.ljust(131072 - len("A="))},
             "both give the name DB_HOST": {"db-host": SECRET, "db.port": "1", "db/host": SECRET},
@@ -51,7 +50,7 @@ class EnvTest(EnvCases, CommandLine):
             self.put_together({f"{number}/{key}": value for key, value in {"fine": "x", **values}.items()})
             self.assertIn(f'the key "{number}/', self.assert_not_started(f"{number}/", reason))
 
-        self.put_together({f"many/{number}": SECRET for number in range(30)})
+        self.put_together({f"many/{number}": SECRET + "\0" for number in range(30)})
         self.assertEqual(self.assert_not_started("many/", "only 10 of 30 problems are shown").count("\n"), 11)
 
     def test_the_limits_are_those_of_exec(self):

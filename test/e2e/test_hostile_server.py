@@ -171,7 +171,7 @@ REST_LIES = {
 GRPC_COMMANDS = [
     *("get app/ --prefix", "get app/ --separator=/", "put b 1 --json", "del c --json", "hashkv", "lease grant 600", "alarm disarm"),
     *("lock {unique} true", "elect {unique} v true", "undo app/ --rev=2 --dry-run", "compare {twin}", "move-leader node-1", "backup {unique}"),
-    *("put {unique} 1 --if-revision=0", "del b --if-revision=1 --prev-kv", "env app/ -- true"),
+    *("put {unique} 1 --if-revision=0", "del b --if-revision=1 --prev-kv", "env app/ -- true", "export app/", "import {source} app/ --yes"),
     *("etcdctl endpoint status", "etcdctl endpoint status -w fields", "etcdctl endpoint health --cluster", "etcdctl member list -w table"),
 ]
 FOLLOWING_COMMANDS = [
@@ -185,6 +185,8 @@ class HostileServerTest(e2e.TestCase):
     def setUp(self):
         self.work_dir = self.directory()
         self.names = itertools.count()
+        self.source = self.directory()
+        (self.source / "imported").write_text("value")
         self.node, self.twin = self.start_node(), self.start_node()
         for node in (self.node, self.twin):
             for key in ("app/a", "app/b/c", "app/d"):
@@ -198,7 +200,7 @@ class HostileServerTest(e2e.TestCase):
 
     def run_through(self, command, follows=False, other=None, **lies):
         """Returns the exit code, and stdout and stderr together. Fails if the command crashes or hangs."""
-        words = command.format(twin=self.twin.endpoint(), other=other, unique=f"name-{next(self.names)}").split()
+        words = command.format(twin=self.twin.endpoint(), source=self.source, other=other, unique=f"name-{next(self.names)}").split()
         with contextlib.closing(Proxy(self.node, **lies)) as proxy:
             environment = {**e2e.clean_environment(), "CORACLE_ENDPOINTS": proxy.endpoint, "ETCDCTL_ENDPOINTS": proxy.endpoint}
             output = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}

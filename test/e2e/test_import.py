@@ -109,6 +109,10 @@ class Sources(OneNode):
             self.assertIn('/link": ', self.assert_rejected(2, message, source, "new/"))
             link.unlink()
 
+    def test_what_an_export_has_left_is_not_taken_for_keys(self):
+        self.assert_rejected(2, "interrupted", self.tree({"a": "1", ".coracle-incomplete-1/b": "2"}), "app/")
+        self.assert_rejected(2, "its link current", self.tree({"version-1/a": "1", ".coracle-export/prefix": "app/"}), "app/")
+
     def test_files_that_cant_be_values(self):
         root = self.tree({"a": "1"})
         os.mkfifo(root / "pipe")

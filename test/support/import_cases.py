@@ -138,6 +138,19 @@ class ImportCases(ImportTestCase):
             self.run_import("-", "a/", "--yes", "--delete", stdin=export_of(keys, "a/"))
             self.assertEqual((self.keys(), self.revision()), (keys, before + 1), count)
 
+    def test_both_forms_of_an_export_make_a_copy(self):
+        keys = {b"a": b"", b"b/\xff\n": b"\0\xff", b"c.txt": b"\xef\xbb\xbftext\0\r\n", b"d/" * 60 + b"deep": "ü".encode()}
+        for name, value in keys.items():
+            self.put(b"old/" + name, value)
+        self.put("old/instance", "up", self.grant())
+
+        directory, few_files = self.directory(), ["prlimit", "--nofile=40", "--"]
+        e2e.coracle("export", self.endpoint_flag(), "old/", directory).check_returncode()
+        self.run_import(directory, "files/", "--yes", "--json", prefix=few_files)
+        self.run_import("-", "json/", "--from=old/", "--delete", "--yes", "--json", stdin=e2e.coracle("export", self.endpoint_flag(), "old/").stdout)
+        for prefix in ("files/", "json/"):
+            self.assertEqual(self.keys(prefix), {prefix.encode() + name: value for name, value in keys.items()})
+
     def test_a_dump_of_etcdctl_is_copied_without_its_leased_keys(self):
         for key, value in {"staging/a": "1", "staging/empty": "", b"staging/\xff": b"\0\xff"}.items():
             self.put(key, value)
@@ -165,7 +178,7 @@ class ImportCases(ImportTestCase):
                 prompt = self.prompt(root, "app/")
                 self.put(key, "theirs", its_lease)
                 before = self.revision()
-                self.assertEqual((prompt.respond("y"), self.revision()), (1, before), prompt.shown[-300:])
+                self.assertEqual((prompt.respond("y"), self.revision()), (5, before), prompt.shown[-300:])
                 self.assertIn("nothing was changed: another client has written", prompt.shown)
                 self.call("kv/deleterange", {"key": encode(key)})
 

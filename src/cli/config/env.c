@@ -82,9 +82,6 @@ static size_t add_variable(struct variables *variables, const Mvccpb__KeyValue *
 
     if (name_bytes == 0) {
         reject_key(variables, key, "is PREFIX itself, which leaves no name for its variable; delete or rename it");
-    } else if (entry.data[0] >= '0' && entry.data[0] <= '9') {
-        /* A shell between here and the application would drop the variable. */
-        reject_key(variables, key, "gives a name that begins with a digit; rename it, or use a shorter PREFIX");
     } else if (value.size > 0 && memchr(value.data, '\0', value.size) != NULL) {
         reject_key(variables, key, "has a zero byte in its value, which a variable can't hold; move it out of PREFIX");
     } else if (entry_bytes > VARIABLE_BYTES_MAX) {
@@ -257,7 +254,7 @@ const struct call env_calls[] = {
          "code. PROGRAM doesn't inherit the CORACLE_ and ETCDCTL_ variables that name a user, password, token,\n"
          "client certificate or key.\n\n"
          "PROGRAM isn't started if there are no keys, if two keys give the same name, or if a key would change\n"
-         "an inherited variable. Nor is it if a name is empty or begins with a digit, or if a value has a zero\n"
+         "an inherited variable. Nor is it if a name is empty, or if a value has a zero\n"
          "byte or doesn't fit into 128 KiB. The exit code is 127 if PROGRAM isn't found in the caller's PATH,\n"
          "and 126 if it can't be run.\n",
      .examples = "  coracle env app/ -- printenv DB_HOST\n"

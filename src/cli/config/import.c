@@ -170,9 +170,9 @@ static int import_write(struct import_command *import)
     case IMPORT_TOO_LARGE:
         return flags.in_batches ? import_write_batches(import) : import_reject_size(import);
     case IMPORT_CONFLICT:
-        return import_reject_key(import, ERR_PRECONDITION, "another client has written ",
-                                 buffer_bytes(&plan->newest_key),
-                                 " since the plan was made. Run the command again to get a new plan");
+        import_reject_key(import, ERR_PRECONDITION, "another client has written ", buffer_bytes(&plan->newest_key),
+                          " since the plan was made. Run the command again to get a new plan");
+        return CLI_CONFLICT;
     case IMPORT_BUSY:
         return cli_fail_with(run->remote.json, ERR_PRECONDITION,
                              UNCHANGED ": other clients keep writing keys with a lease below PREFIX. Run the command "
@@ -290,8 +290,8 @@ const struct call import_calls[] = {
      .summary = "write a directory or a dump below a prefix, as one revision",
      .description =
          "Prints how the keys below PREFIX differ from SOURCE, and writes the difference after confirmation.\n"
-         "The whole change is one revision. It fails if another client has written below PREFIX since the\n"
-         "plan was made. The command also works with an etcd.\n\n"
+         "The whole change is one revision. If another client has written below PREFIX since the plan was\n"
+         "made, nothing is written, and the exit code is 5. The command also works with an etcd.\n\n"
          "SOURCE is a directory, a JSON file, or - for JSON on stdin. Each file of a directory becomes a\n"
          "value, and its path is appended to PREFIX; .git is left out. The JSON comes from `coracle export`,\n"
          "`etcdctl get -w json` or `consul kv export`, and its keys must begin with PREFIX.\n\n"

@@ -107,7 +107,8 @@ nav:
           - guides/troubleshooting.md
           - guides/replace-machine.md
           - guides/lost-quorum.md
-      - Write clients:
+      - Use it:
+          - guides/configuration.md
           - guides/scripts.md
           - guides/recipes.md
       - Run applications:

@@ -7,21 +7,11 @@ import re
 import shutil
 
 from support import cluster as e2e
+from support import nginx
 from support.guide import Page
 from support.loopback_hosts import Hosts
 from support.members import members
 from support.writer import Writer
-
-NGINX = shutil.which("nginx") or str(e2e.REPOSITORY / "build/nginx/usr/sbin/nginx")
-NGINX_CONFIGURATION = """
-daemon off; user root; pid nginx.pid; error_log stderr notice;
-events {}
-http {
-    access_log off;
-    client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
-    server { listen localhost:80; %s }
-}
-"""
 
 
 class Clients(e2e.TestCase):
@@ -171,13 +161,9 @@ class Machines(e2e.TestCase):
             machine.add_setting('"audit_log": "/var/log/coracle/audit.log",')
             machine.paste(page.block("systemctl restart"))
 
-        configuration, nginx = proxy.home / "nginx.conf", proxy.root / "usr/local/bin/nginx"
-        nginx.write_text(f'#!/bin/sh\nexec {NGINX} -p "$PWD" -c nginx.conf -e stderr "$@"\n')
-        nginx.chmod(0o755)
-        configuration.write_text(self.hosts.localize(NGINX_CONFIGURATION % "return 404;"))
-        log, _ = proxy.start("nginx")
-        e2e.wait_until(lambda: "start worker process " in log(), "nginx runs")
-        configuration.write_text(self.hosts.localize(NGINX_CONFIGURATION % page.block("location", "nginx")))
+        server = "server { listen localhost:80; %s }"
+        log = nginx.start(proxy, server % "return 404;")
+        nginx.configure(proxy, server % page.block("location", "nginx"))
         proxy.paste(page.block("nginx -s reload"))
         e2e.wait_until(lambda: "exited with code 0" in log(), "the old worker has exited")
 

@@ -18,6 +18,7 @@
 
 /* What an entry counts for beside its name and content, so that links to directories can't multiply a tree forever. */
 #define ENTRY_COST_BYTES 256u
+#define SPECIAL_FILE_TEXT "it is neither a file nor a directory"
 
 struct tree_reader {
     struct dump *dump;
@@ -86,6 +87,16 @@ static bool append_name(void *names, const char *name)
     return true;
 }
 
+static bool list_names(struct tree_reader *reader, int fd, const struct tree_level *self, struct buffer *names)
+{
+    if (!S_ISDIR(self->status.st_mode)) return fail_at_entry(reader, SPECIAL_FILE_TEXT);
+    for (const struct tree_level *above = self->parent; above != NULL; above = above->parent) {
+        if (above->status.st_dev == self->status.st_dev && above->status.st_ino == self->status.st_ino)
+            return fail_at_entry(reader, "the link leads to a directory that contains it");
+    }
+    return file_tree_list(fd, append_name, names) || fail_at_entry(reader, strerror(errno));
+}
+
 static bool check_name(struct tree_reader *reader, const char *name)
 {
     if (bytes_has_prefix(bytes_of_string(name), bytes_of_string(NEW_DIRECTORY_INCOMPLETE)))
@@ -116,28 +127,20 @@ static bool read_entry(struct tree_reader *reader, const struct tree_level *pare
     reader->total_bytes += reader->key.size + ENTRY_COST_BYTES;
     if (reader->total_bytes > DUMP_BYTES_MAX) return buffer_fail(reader->problem, "it holds more than 2 GiB");
 
-    struct tree_level self = {.parent = parent};
-    bool is_found = fstatat(reader->root_fd, relative_path(reader), &self.status, AT_SYMLINK_NOFOLLOW) == 0;
-    if (is_found && S_ISLNK(self.status.st_mode)) {
+    const int open_flags = O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY;
+    int fd = openat(reader->root_fd, relative_path(reader), open_flags | O_NOFOLLOW);
+    if (fd < 0 && errno == ELOOP) {
         if (!check_link(reader)) return false;
-        is_found = fstatat(reader->root_fd, relative_path(reader), &self.status, 0) == 0;
+        fd = openat(reader->root_fd, relative_path(reader), open_flags);
     }
-    if (!is_found) return fail_at_entry(reader, strerror(errno));
-
-    bool is_file = S_ISREG(self.status.st_mode);
-    if (!is_file && !S_ISDIR(self.status.st_mode)) return fail_at_entry(reader, "it is neither a file nor a directory");
-    for (const struct tree_level *above = parent; above != NULL; above = above->parent) {
-        if (above->status.st_dev == self.status.st_dev && above->status.st_ino == self.status.st_ino)
-            return fail_at_entry(reader, "the link leads to a directory that contains it");
-    }
-
-    int fd = openat(reader->root_fd, relative_path(reader), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0) return fail_at_entry(reader, strerror(errno));
+    if (fd < 0) return fail_at_entry(reader, errno == ENXIO ? SPECIAL_FILE_TEXT : strerror(errno));
 
     /* A directory is closed before its entries are read, since a tree may be deeper than the limit of open files. */
     struct buffer names = {0};
-    bool good = is_file ? read_file(reader, fd, &self.status)
-                        : file_tree_list(fd, append_name, &names) || fail_at_entry(reader, strerror(errno));
+    struct tree_level self = {.parent = parent};
+    bool good =
+        (fstat(fd, &self.status) == 0 || fail_at_entry(reader, strerror(errno))) &&
+        (S_ISREG(self.status.st_mode) ? read_file(reader, fd, &self.status) : list_names(reader, fd, &self, &names));
     close(fd);
     good = good && read_names(reader, buffer_bytes(&names), &self);
     buffer_free(&names);

@@ -114,6 +114,12 @@ static bool read_consul_entry(struct dump_reader *reader, const json_t *entry)
     buffer_clear(&reader->value);
     bool is_empty = json_is_null(json_object_get(entry, "value"));
     if (!is_empty && !read_string(entry, "value", true, &reader->value, reader->problem)) return false;
+
+    /* Consul's UI makes such a key for each folder. It could become neither a file nor a variable. */
+    if (reader->value.size == 0 && reader->key.size > 0 && reader->key.data[reader->key.size - 1] == '/') {
+        reader->dump->folder_count++;
+        return true;
+    }
     reader->dump->flagged_count += is_set_number(json_object_get(entry, "flags"));
     return add_entry(reader);
 }

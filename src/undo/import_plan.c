@@ -12,7 +12,7 @@
    for four levels below it, and so for 393,216 steps. */
 #define ROOT_ITEMS_MAX 96u
 #define NESTED_ITEMS_MAX 8u
-/* Each run costs up to two conditions, and the keys after the last run need one. */
+/* Each run costs two conditions, and the keys after the last run need one. */
 #define GUARDED_RUNS_MAX ((ROOT_ITEMS_MAX - 1) / 2)
 /* How often the transaction is sent, after lost responses and new plans. */
 #define WRITE_TRIES 8
@@ -183,7 +183,7 @@ static void add_conditions(struct import_txn *txn, const struct import_plan *pla
         const struct leased_run *run = &plan->runs[i];
         require_older_keys(txn, from, run->first, too_new);
         from = bytes_of(arena_copy(&txn->arena, run->last.data, run->last.size), run->last.size + 1);
-        if (!bytes_equal(run->first, run->last)) require_leased_keys(txn, run->first, from);
+        require_leased_keys(txn, run->first, from);
     }
 
     struct buffer end = {0};
@@ -234,12 +234,12 @@ static void add_operations(struct import_txn *txn, const struct undo_plan *chang
 }
 
 static const Etcdserverpb__TxnResponse *send_txn(const struct import_plan *plan, struct session *session,
-                                                 const uint8_t *filler)
+                                                 bool has_steps, const uint8_t *filler)
 {
     struct import_txn txn = {.request = ETCDSERVERPB__TXN_REQUEST__INIT, .filler = filler};
     txn.request.compare = txn.compares;
     add_conditions(&txn, plan);
-    add_operations(&txn, &plan->changes);
+    if (has_steps) add_operations(&txn, &plan->changes);
 
     const Etcdserverpb__TxnResponse *response = session_call(session, ETCD_TXN, &txn.request.base, 0);
     arena_free(&txn.arena);
@@ -261,9 +261,19 @@ bool import_plan_fits(const struct import_plan *plan, struct session *session)
     if (bytes + 32 * plan->changes.count <= UNDO_TXN_BYTES_MAX && plan->present_count < TXN_VISITS_MAX / 2) return true;
 
     uint8_t *filler = mem_alloc_zero(bytes);
-    bool fits = send_txn(plan, session, filler) != NULL || !was_too_large(session);
+    bool fits = send_txn(plan, session, true, filler) != NULL || !was_too_large(session);
     mem_free(filler);
     return fits;
+}
+
+struct undo_step *import_plan_find_unfit_step(const struct import_plan *plan, struct session *session)
+{
+    struct undo_step *largest = plan->changes.steps;
+    for (struct undo_step *step = largest; step < plan->changes.steps + plan->changes.count; step++) {
+        if (step->key.size + step->value.size > largest->key.size + largest->value.size) largest = step;
+    }
+    struct import_plan alone = {.changes = {.prefix = largest->key, .steps = largest, .count = 1}};
+    return import_plan_fits(&alone, session) ? NULL : largest;
 }
 
 /* ---- writing ---- */
@@ -300,6 +310,12 @@ static bool plan_again(struct import_plan *plan, struct session *session, bool m
     return replaces;
 }
 
+bool import_plan_is_current(struct import_plan *plan, struct session *session, enum import_outcome *out)
+{
+    const Etcdserverpb__TxnResponse *response = send_txn(plan, session, false, NULL);
+    return (response != NULL && response->succeeded) || plan_again(plan, session, false, out);
+}
+
 enum import_outcome import_plan_write(struct import_plan *plan, struct session *session)
 {
     if (import_plan_bytes(plan) > DUMP_FILE_BYTES_MAX) return IMPORT_TOO_LARGE;
@@ -307,7 +323,7 @@ enum import_outcome import_plan_write(struct import_plan *plan, struct session *
     /* Sending the transaction again is safe: if it has been applied, its own puts break its conditions. */
     bool may_be_written = false;
     for (int tries = 0; tries < WRITE_TRIES; tries++) {
-        const Etcdserverpb__TxnResponse *response = send_txn(plan, session, NULL);
+        const Etcdserverpb__TxnResponse *response = send_txn(plan, session, true, NULL);
         if (response == NULL) {
             bool is_lost = session_error(session) == ERR_TIMEOUT || session_error(session) == ERR_LEADER_CHANGED;
             may_be_written |= is_lost;

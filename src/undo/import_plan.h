@@ -9,7 +9,7 @@
  * below the prefix is newer than the plan. A deleted key leaves no revision to compare, so a deletion goes unnoticed.
  *
  * Keys with a lease belong to running programs, which may rewrite them all the time. They are never written or deleted,
- * and the conditions leave them out. If such a key still breaks a condition, as a new one does, the plan is made again.
+ * and only have to keep a lease. If such a key still breaks a condition, as a new one does, the plan is made again.
  */
 #ifndef CORACLE_UNDO_IMPORT_PLAN_H
 #define CORACLE_UNDO_IMPORT_PLAN_H
@@ -63,8 +63,14 @@ enum import_outcome {
 /* Writes all steps, of which there is at least one, in one transaction. May replace the steps; see above. */
 enum import_outcome import_plan_write(struct import_plan *plan, struct session *session);
 
+/* Checks the same conditions, but writes nothing. This is for a plan that is applied in batches. May replace the steps.
+   If it returns false, it sets *out. */
+bool import_plan_is_current(struct import_plan *plan, struct session *session, enum import_outcome *out);
+
 /* Returns false if import_plan_write would return IMPORT_TOO_LARGE. To learn the limits of the cluster for a large
    change, it sends a transaction of the same size that has none of the values, and whose conditions can't hold. */
 bool import_plan_fits(const struct import_plan *plan, struct session *session);
+/* Returns a step that is too large even for a request of its own, or NULL. The plan has at least one step. */
+struct undo_step *import_plan_find_unfit_step(const struct import_plan *plan, struct session *session);
 
 #endif

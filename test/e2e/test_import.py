@@ -27,7 +27,8 @@ class Sources(OneNode):
         entries = [{"key": "app/", "flags": 0, "value": ""}, {"key": "app/a", "flags": 2**64 - 1, "value": encode(b"\0\xff")}]
         output = self.run_import(self.file(json.dumps(entries, indent="\t")), "app", "--yes")
         self.assertIn("Keys with Consul's flags: 1. Only their values are copied.", output)
-        self.assertEqual(self.keys(), {b"app/": b"", b"app/a": b"\0\xff"})
+        self.assertIn("Consul's folders: 1.", output)
+        self.assertEqual(self.keys(), {b"app/a": b"\0\xff"})
 
     def test_a_dump_that_was_saved_on_windows(self):
         text = '{"prefix":"app/","keys":[\n{"k":"app/ü","v":"a\\r\\n\\u0000"}\n],"count":1}\n'.replace("\n", "\r\n")
@@ -215,12 +216,24 @@ class Interruptions(OneNode):
         self.assertIn("29000 to create, 0 to overwrite, 0 to delete, 1000 unchanged", self.run_import(dump, "app/", "--yes", "--in-batches"))
         self.assertEqual(self.keys(), keys)
 
-    def test_batches_skip_a_key_that_another_client_has_written(self):
+    def test_batches_begin_only_if_the_plan_is_current(self):
         prompt = self.prompt(self.tree({name: b"\0" * 900_000 for name in "abc"}), "app/", "--in-batches")
-        self.put("app/b", "theirs")
-        self.assertEqual(prompt.respond("y"), 1)
-        self.assertIn("app/b  (modified by another client after planning)\nDone: 2 created, 0 overwritten, 0 deleted, 1 skipped.", prompt.shown)
-        self.assertEqual(self.keys()[b"app/b"], b"theirs")
+        self.put("app/other", "theirs")
+        self.assertEqual((prompt.respond("y"), self.keys()), (5, {b"app/other": b"theirs"}))
+
+    def test_batches_skip_a_key_that_another_client_writes_meanwhile(self):
+        root = self.tree({name: b"\0" * 900_000 for name in "abc"})
+
+        def write_after_the_first_batch(client, server, data):
+            if self.keys().keys() == {b"app/a"}:
+                self.put("app/c", "theirs")
+            return True
+
+        interceptor = e2e.Interceptor(self.store, "KV/Txn", write_after_the_first_batch)
+        interceptor.method = b""  # all data, since later calls abbreviate their path
+        output = self.run_import(root, "app/", "--in-batches", "--yes", f"--endpoints={interceptor.endpoint}", code=5)
+        self.assertIn("app/c  (modified by another client after planning)\nDone: 2 created, 0 overwritten, 0 deleted, 1 skipped.", output)
+        self.assertEqual(self.keys()[b"app/c"], b"theirs")
 
 
 if __name__ == "__main__":

@@ -169,10 +169,10 @@ class ImportCases(ImportTestCase):
 
     def test_a_write_since_the_plan_fails_the_whole_import(self):
         lease = self.grant()
-        for key in ("app/m/1", "app/m/3", "app/x"):
+        for key in ("app/m/1", "app/m/3", "app/x", "app/y"):
             self.put(key, "up", lease)
         root = self.tree({f"key{i}": "new" for i in range(500)})
-        writes = [("app/key499", 0), ("app/key7", lease), ("app/", 0), ("app/m/2", 0), ("app/m/3", 0), ("app/x\0", 0), (b"app/\xff", 0)]
+        writes = [("app/key499", 0), ("app/key7", lease), ("app/", 0), ("app/m/2", 0), ("app/m/3", 0), ("app/y", 0), ("app/x\0", 0), (b"app/\xff", 0)]
         for key, its_lease in writes:
             with self.subTest(key=key):
                 prompt = self.prompt(root, "app/")
@@ -217,6 +217,11 @@ class ImportCases(ImportTestCase):
             self.assertIn("--max-request-bytes", self.assert_rejected(1, "--in-batches", root, "app/", *flags))
         self.run_import(root, "app/", "--in-batches", "--delete", "--yes")
         self.assertEqual(self.keys(), {f"app/{name}".encode(): value for name, value in files.items()})
+
+    def test_a_value_that_fits_no_request_stops_everything(self):
+        self.put("app/old", "value")
+        for flags in ([], ["--in-batches"], ["--in-batches", "--dry-run"]):
+            self.assert_rejected(1, '"app/new" doesn\'t fit into a request', self.tree({"a": "1", "new": "x" * 1_600_000}), "app/", "--delete", *flags)
 
     def test_a_change_that_fits_is_previewed_without_a_write_and_needs_no_batches(self):
         root, before = self.tree({f"file{i}": e2e.incompressible(100_000) for i in range(14)}), self.revision()

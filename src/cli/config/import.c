@@ -108,19 +108,31 @@ static int import_read_source(struct import_command *import)
 
 /* ---- writing. Each of these functions returns an exit code, and prints its error. ---- */
 
+static int import_check_values(const struct import_command *import)
+{
+    const struct undo_step *unfit = import_plan_find_unfit_step(&import->plan, import->run->session);
+    if (unfit == NULL) return CLI_OK;
+    return import_reject_key(import, ERR_TOO_LARGE, "the value of ", unfit->key,
+                             " doesn't fit into a request, even with --in-batches. Remove it from the source, or "
+                             "raise the server's --max-request-bytes, which is 1.5 MiB by default");
+}
+
 static int import_reject_size(const struct import_command *import)
 {
     const struct import_plan *plan = &import->plan;
     const struct session *session = import->run->session;
-    bool was_sent = session_error(session) != ERR_OK;
-    char size[CLI_SIZE_TEXT_BYTES];
+    char size[CLI_SIZE_TEXT_BYTES], reason[ERROR_TEXT_BYTES];
+    text_format(reason, sizeof reason, "%s",
+                session_error(session) != ERR_OK ? session_error_text(session) : "no cluster accepts more than 64 MiB");
+    int exit_code = import_check_values(import);
+    if (exit_code != CLI_OK) return exit_code;
+
     return cli_fail_with(import->run->remote.json, ERR_TOO_LARGE,
                          UNCHANGED ": this change of %zu key%s and %s doesn't fit into one request (%s). Add "
                                    "--in-batches to write it as several revisions. The server's --max-request-bytes "
                                    "allows 1.5 MiB by default; docs/reference/limits.md has the limits on keys",
                          plan->changes.count, cli_plural(plan->changes.count),
-                         cli_size((int64_t)import_plan_bytes(plan), size),
-                         was_sent ? session_error_text(session) : "no cluster accepts more than 64 MiB");
+                         cli_size((int64_t)import_plan_bytes(plan), size), reason);
 }
 
 static int import_fail_other_cluster(const struct import_command *import)
@@ -153,22 +165,26 @@ static int import_write_batches(struct import_command *import)
     if (!good && changes->stop == UNDO_STOP_OTHER_CLUSTER) return import_fail_other_cluster(import);
     if (!good) return remote_fail(run->session, is_permitted ? "the import isn't finished; run it again" : UNCHANGED);
     if (undo_plan_change_count(changes) == changes->count) return CLI_OK;
-    return cli_fail(CLI_FAILED, "some keys were skipped, so they differ from the source");
+    return cli_fail(changes->has_conflict ? CLI_CONFLICT : CLI_FAILED,
+                    "some keys were skipped, so they differ from the source");
 }
 
 static int import_write(struct import_command *import)
 {
     struct call_run *run = import->run;
     struct import_plan *plan = &import->plan;
-    if (flags.in_batches && import_plan_bytes(plan) > REQUEST_BYTES_DEFAULT) return import_write_batches(import);
+    bool skips_attempt = flags.in_batches && import_plan_bytes(plan) > REQUEST_BYTES_DEFAULT;
+    enum import_outcome outcome = skips_attempt ? IMPORT_TOO_LARGE : import_plan_write(plan, run->session);
+    if (outcome == IMPORT_TOO_LARGE && flags.in_batches && import_plan_is_current(plan, run->session, &outcome))
+        return import_write_batches(import);
 
-    switch (import_plan_write(plan, run->session)) {
+    switch (outcome) {
     case IMPORT_WRITTEN:
         plan->changes.done = plan->changes.count;
         import_print_result(import);
         return CLI_OK;
     case IMPORT_TOO_LARGE:
-        return flags.in_batches ? import_write_batches(import) : import_reject_size(import);
+        return import_reject_size(import);
     case IMPORT_CONFLICT:
         import_reject_key(import, ERR_PRECONDITION, "another client has written ", buffer_bytes(&plan->newest_key),
                           " since the plan was made. Run the command again to get a new plan");
@@ -215,8 +231,9 @@ static int import_check_limits(const struct import_command *import)
     if (!flags.dry_run && !flags.in_batches) return CLI_OK;
 
     int exit_code = undo_check_quotas(run, &import->plan.changes, UNCHANGED);
-    if (exit_code != CLI_OK || flags.in_batches || import_plan_fits(&import->plan, run->session)) return exit_code;
-    return import_reject_size(import);
+    if (exit_code != CLI_OK) return exit_code;
+    if (flags.in_batches) return import_check_values(import);
+    return import_plan_fits(&import->plan, run->session) ? CLI_OK : import_reject_size(import);
 }
 
 static int import_confirm(const struct import_command *import)
@@ -278,9 +295,10 @@ static const struct option_row import_flag_rows[] = {
     OPT_SWITCH("delete", &flags.deletes, "Also delete the keys below PREFIX that SOURCE lacks."),
     OPT_TEXT("from", &flags.from, "OLD", "The keys of the dump begin with OLD. Replace that with PREFIX."),
     OPT_SWITCH("diff", &flags.diff, "Show how the values change, even if the output isn't a terminal."),
-    OPT_SWITCH("in-batches", &flags.in_batches,
-               "If the change doesn't fit into one request, write it as several revisions. Readers then see parts of "
-               "it. After an interruption, run the command again."),
+    OPT_SWITCH(
+        "in-batches", &flags.in_batches,
+        "If the change doesn't fit into one request, write it as several revisions. Readers then see parts of "
+        "it, and a key that another client writes meanwhile is skipped. After an interruption, run the command again."),
     OPT_SWITCH("dry-run", &flags.dry_run, "Only print what would change, and check that it fits."),
     OPT_SWITCH("yes", &flags.yes, "Don't prompt for confirmation."),
 };
@@ -290,8 +308,9 @@ const struct call import_calls[] = {
      .summary = "write a directory or a dump below a prefix, as one revision",
      .description =
          "Prints how the keys below PREFIX differ from SOURCE, and writes the difference after confirmation.\n"
-         "The whole change is one revision. If another client has written below PREFIX since the plan was\n"
-         "made, nothing is written, and the exit code is 5. The command also works with an etcd.\n\n"
+         "The whole change is one revision. If another client has put a key below PREFIX since the plan was\n"
+         "made, nothing is written, and the exit code is 5. A deletion doesn't count. The command also works\n"
+         "with an etcd.\n\n"
          "SOURCE is a directory, a JSON file, or - for JSON on stdin. Each file of a directory becomes a\n"
          "value, and its path is appended to PREFIX; .git is left out. The JSON comes from `coracle export`,\n"
          "`etcdctl get -w json` or `consul kv export`, and its keys must begin with PREFIX.\n\n"

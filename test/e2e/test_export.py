@@ -29,6 +29,7 @@ class Arguments(ExportTest):
         self.run_failing(2, "--watch needs a DIRECTORY", "export", "app/", "--watch", "--", "true")
         self.run_failing(2, 'must end in "/"', "export", "app", self.out)
         self.run_failing(2, "needs a DIRECTORY", "export", "app/", "--mode=644")
+        self.run_failing(2, "redirect the output", "export", "app/", self.home / "app.json")
         self.run_failing(2, "empty", "export", "")
         self.run_failing(2, "empty", "export", "app/", "")
         self.run_failing(1, "No such file or directory", "export", "app/", self.out / "below")

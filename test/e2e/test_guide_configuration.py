@@ -53,7 +53,8 @@ class ConfigurationGuide(e2e.TestCase):
     def test_the_guide_and_a_killed_leader(self):
         page = Page(self, "guides/configuration")
         self.host.paste(page.block("git init"))
-        nginx.start(self.host, page.block("include", "nginx"))
+        (self.host.root / "etc/nginx/conf.d").mkdir()
+        nginx.start(self.host, "include /etc/nginx/conf.d/*.conf;")
         export_log, _ = self.host.start(page.block("--watch"))
         self.wait_for_greeting("hello")
         self.host.paste(page.block("curl"))

@@ -44,6 +44,12 @@ static void check_export_flags(struct call_run *run, const char *prefix, const c
         call_reject(run, CTL_BAD_ARGUMENTS, "--watch follows the cluster, so omit --rev, --at and --archive");
     if (directory == NULL && watches) call_reject(run, CTL_BAD_ARGUMENTS, "--watch needs a DIRECTORY");
     if (directory == NULL && mode_text != NULL) call_reject(run, CTL_BAD_ARGUMENTS, "--mode needs a DIRECTORY");
+    const char *extension = directory != NULL ? strrchr(directory, '.') : NULL;
+    if (extension != NULL && strcmp(extension, ".json") == 0) {
+        call_reject(run, CTL_BAD_ARGUMENTS,
+                    "the second argument is a DIRECTORY. To save JSON, redirect the output with >. If you do want a "
+                    "directory with this name, end it with a slash");
+    }
     if (directory != NULL && prefix[strlen(prefix) - 1] != '/') {
         call_reject(run, CTL_BAD_ARGUMENTS,
                     "with a DIRECTORY, PREFIX must end in \"/\", since the rest of each key becomes a path");

@@ -10,8 +10,8 @@
 #include "cli/keys/watch.h"
 #include "dump/export_json.h"
 
-/* The pause after each read of the keys. It limits the load from a busy prefix. It is also the time that a reader has
-   for a version after the link has left it. */
+/* The pause after each read of the keys, and after each run of the command, which may only have sent a signal. It limits
+   the load from a busy prefix. It is also the time that a reader has for a version after the link has left it. */
 #define READ_PAUSE TIME_NS_PER_S
 /* A silent watch doesn't show that nothing has changed, since its node may be cut off. A linearizable read does. */
 #define PROBE_INTERVAL (5 * TIME_NS_PER_S)
@@ -312,6 +312,8 @@ static void export_watch_poll_command(struct export_watch *watch)
 
     os_process_free(watch->child.process);
     watch->command_state = COMMAND_DONE;
+    watch->pause_ends_at = session_now(watch->session) + READ_PAUSE;
+    watch->read_at = MAX(watch->read_at, watch->pause_ends_at);
     if (watch->child.exit_code == 0 || watch->is_stopping || session_signal(watch->session) != 0) return;
     export_watch_retry_command(watch);
     cli_error("%s exited with code %d; retrying in %d s", name, watch->child.exit_code,

@@ -299,7 +299,8 @@ static void append_option_default(const struct option_row *row, struct buffer *o
     if (row->kind == OPTION_TEXT && *(const char **)row->value != NULL) {
         const char *text = *(const char **)row->value;
         if (text[0] != '\0') buffer_append_format(out, "   [%s]", text);
-    } else if (row->kind != OPTION_TEXT && row->kind != OPTION_SWITCH && *(uint64_t *)row->value >= row->low) {
+    } else if (row->kind != OPTION_TEXT && row->kind != OPTION_SWITCH && *(uint64_t *)row->value >= row->low &&
+               (row->high == 0 || *(uint64_t *)row->value <= row->high)) {
         buffer_append_format(out, "   [%llu]", (unsigned long long)*(uint64_t *)row->value);
     }
 }

@@ -252,6 +252,13 @@ class HistoryTest(HistoryCase):
         for flags in ["--since=soon"], ["--since=1h", "--at=-2h"], ["--since=1h", f"--archive={snapshot}"]:
             self.run_command("history", "b", *flags, code=2)
 
+    def test_since_lifts_the_default_limit(self):
+        self.begin()
+        for value in range(60):
+            self.out("put", "a", value)
+        counts = [len(self.out("history", "a", "--json", *flags).splitlines()) for flags in ([], ["--since=1h"], ["--since=1h", "--limit=7"])]
+        self.assertEqual(counts, [50, 60, 7])
+
     def test_since_fails_if_changes_may_be_missing(self):
         self.begin()
         for value in range(3):

@@ -14,7 +14,9 @@
 
 static struct history_archive archive;
 static bool is_prefix;
-static uint64_t limit = 50;
+#define LIMIT_DEFAULT 50u
+
+static uint64_t limit = UINT64_MAX; /* unless --limit is given */
 static const char *at, *since;
 static const char *audit_files;
 
@@ -119,6 +121,7 @@ static const char *parse_since(struct call_run *run, int64_t *out_s)
 
 static int run_history(struct call_run *run)
 {
+    if (limit == UINT64_MAX) limit = since != NULL ? 0 : LIMIT_DEFAULT;
     struct bytes key = bytes_of_string(run->arguments[0]);
     /* With --archive, don't ask the members who made the changes: the cluster might be gone, or might have reused those
        revision numbers. */
@@ -197,7 +200,8 @@ static int run_history(struct call_run *run)
 static const struct option_row history_flags[] = {
     OPT_SWITCH("prefix", &is_prefix, "Show the changes of all keys that begin with KEY."),
     HISTORY_ARCHIVE_ROWS(&archive),
-    OPT_NUMBER("limit", &limit, "N", "Print at most N changes. 0 means no limit.", .high = INT64_MAX),
+    OPT_NUMBER("limit", &limit, "N", "Print at most N changes. 0 means no limit. The default is 50, or 0 with --since.",
+               .high = INT64_MAX),
     OPT_TEXT("at", &at, "TIME", "Start with the last change before this time: " TIMESTAMP_EXAMPLES "."),
     OPT_TEXT("since", &since, "TIME",
              "Show only the changes from this time on. TIME is as for --at, or a duration such as 1h. If the history "

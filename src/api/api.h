@@ -288,6 +288,7 @@ enum api_wait {
     API_CHECK_PASSWORD, /* the check of a password against a hash; ERR_BAD_PASSWORD if it doesn't match */
     API_ASK_PEERS,      /* the other data members' responses to a question; see api_peer_response */
     API_YIELD,          /* its next time slice: the call yields, so that other clients run first */
+    API_SLEEP,          /* some time to pass */
     API_STREAM,         /* nothing: the response is streamed through call->transport */
     API_RECEIVE_BODY,   /* the request's large body, which its caller may send; see api_begin */
 };
@@ -312,6 +313,8 @@ struct awaited_request {
         struct {
             struct entry *command; /* moved with the request */
             uint64_t work;         /* its estimated cost in key visits; set by the server (kv_prepare_proposal) */
+            /* From a closing stream: submit it only once the stream's previous proposal is known to have succeeded. */
+            bool follows_previous;
         } propose;
         struct {
             struct bytes prefetch_key; /* a key that the caller may read, or empty; borrowed until the result */
@@ -333,6 +336,9 @@ struct awaited_request {
         struct {
             struct bytes question; /* borrowed until the server has accepted the request */
         } ask_peers;
+        struct {
+            time_ns time;
+        } sleep;
     };
 };
 /* Encodes the command as a log entry, and stores it in `awaited_request`. Returns API_PROPOSE. */

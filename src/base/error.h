@@ -126,7 +126,9 @@
     /* closed nodes */ \
     X(ERR_CLOSED,                 "closed",                  "this node rejects remote clients until authentication is enabled on its host", 503, 14, true, SCOPE_REQUEST) \
     /* deleted files */ \
-    X(ERR_FILES_DELETED,          "files_deleted",           "a member's files were deleted; writes are rejected",                  503, 14, true,  SCOPE_REQUEST)
+    X(ERR_FILES_DELETED,          "files_deleted",           "a member's files were deleted; writes are rejected",                  503, 14, true,  SCOPE_REQUEST) \
+    /* locks */ \
+    X(ERR_LOCK_HELD,              "lock_held",               "another lease holds the lock",                                        409, 10, false, SCOPE_REQUEST)
 /* clang-format on */
 
 enum error_scope { SCOPE_REQUEST, SCOPE_CONNECTION, SCOPE_NODE };

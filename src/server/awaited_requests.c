@@ -30,6 +30,13 @@ struct recheck {
     struct awaited_request request;
 };
 
+/* A proposal with `follows_previous`. It outlives its call, as does the proposal that it waits for. */
+struct follower {
+    TAILQ_ENTRY(follower) in_requests;
+    uint64_t number, previous_number;
+    struct awaited_request request;
+};
+
 /* A password that is being hashed for a client that has left. Without this record, a client that gives up and retries
    would cause load without showing in `coracle top`. */
 struct abandoned_hash {
@@ -43,7 +50,46 @@ void awaited_requests_init(struct awaited_requests *requests, struct api *api, a
 {
     *requests = (struct awaited_requests){.api = api, .submit = submit, .user = user, .first_free = NONE};
     TAILQ_INIT(&requests->rechecks);
+    TAILQ_INIT(&requests->followers);
+    TAILQ_INIT(&requests->sleepers);
     scheduler_init(&requests->scheduler);
+}
+
+/* ---- sleeping ---- */
+
+/* Clients tend to wait equally long, so the search from the end is usually over at once. */
+static void begin_sleep(struct awaited_requests *requests, struct pending *pending, time_ns time)
+{
+    timer_set(&pending->wakeup, loop_now(requests->loop) + time);
+    struct pending *earlier = TAILQ_LAST(&requests->sleepers, sleepers);
+    for (; earlier != NULL && earlier->wakeup.at > pending->wakeup.at; work_add(WORK_KEY_VISIT))
+        earlier = TAILQ_PREV(earlier, sleepers, in_sleepers);
+
+    if (earlier != NULL) {
+        TAILQ_INSERT_AFTER(&requests->sleepers, earlier, pending, in_sleepers);
+    } else {
+        TAILQ_INSERT_HEAD(&requests->sleepers, pending, in_sleepers);
+    }
+}
+
+static void end_sleep(struct awaited_requests *requests, struct pending *pending)
+{
+    TAILQ_REMOVE(&requests->sleepers, pending, in_sleepers);
+    timer_stop(&pending->wakeup);
+}
+
+time_ns awaited_requests_deadline(const struct awaited_requests *requests)
+{
+    return TAILQ_EMPTY(&requests->sleepers) ? TIME_NS_NEVER : TAILQ_FIRST(&requests->sleepers)->wakeup.at;
+}
+
+void awaited_requests_wake(struct awaited_requests *requests, time_ns now)
+{
+    while (awaited_requests_deadline(requests) <= now) {
+        struct pending *pending = TAILQ_FIRST(&requests->sleepers);
+        end_sleep(requests, pending);
+        scheduler_postpone(&requests->scheduler, pending->flow, &(struct kv_result){.request = pending->number});
+    }
 }
 
 /* ---- numbers ---- */
@@ -100,6 +146,7 @@ void awaited_requests_cancel(struct awaited_requests *requests, struct pending *
     struct request_slot *slot = &requests->slots[number];
     CHECK(slot->pending == pending);
     if (pending->is_password) cancel_hash(requests, pending);
+    if (pending->wakeup.is_set) end_sleep(requests, pending);
     slot->pending = NULL;
     slot->next_free = requests->first_free;
     requests->first_free = number;
@@ -219,6 +266,40 @@ static enum error check_and_submit(struct awaited_requests *requests, uint64_t n
     return reject_awaited_request(request, error);
 }
 
+/* Like check_and_submit, for a proposal. Keeps `last` up to date, unless that is NULL. */
+static enum error submit_proposal(struct awaited_requests *requests, uint64_t number, struct awaited_request *request,
+                                  struct last_proposal *last)
+{
+    if (last == NULL) return check_and_submit(requests, number, request);
+    if (request->propose.follows_previous && last->number != 0) {
+        struct follower *follower = mem_alloc(sizeof *follower);
+        *follower = (struct follower){.number = number, .previous_number = last->number, .request = *request};
+        TAILQ_INSERT_TAIL(&requests->followers, follower, in_requests);
+        return ERR_OK;
+    }
+    if (request->propose.follows_previous && !last->has_succeeded)
+        return reject_awaited_request(request, ERR_PRECONDITION);
+
+    enum error error = check_and_submit(requests, number, request);
+    *last = (struct last_proposal){.number = error == ERR_OK ? number : 0};
+    return error;
+}
+
+/* Submits or drops the proposal that waits for this result, if there is one. */
+static void release_follower(struct awaited_requests *requests, const struct kv_result *result)
+{
+    struct follower *follower = TAILQ_FIRST(&requests->followers);
+    while (follower != NULL && follower->previous_number != result->request)
+        follower = TAILQ_NEXT(follower, in_requests);
+    if (follower == NULL) return;
+
+    TAILQ_REMOVE(&requests->followers, follower, in_requests);
+    enum error error = result->error == ERR_OK ? check_and_submit(requests, follower->number, &follower->request)
+                                               : reject_awaited_request(&follower->request, ERR_PRECONDITION);
+    if (error != ERR_OK) audit_not_proposed(requests->api->audit, follower->number, error);
+    mem_free(follower);
+}
+
 /* Counts what an accepted request costs outside its call. */
 static void count_submitted(const struct awaited_requests *requests, struct pending *pending,
                             const struct awaited_request *request)
@@ -245,12 +326,21 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
     pending->is_password = request->wait == API_HASH_PASSWORD || request->wait == API_CHECK_PASSWORD;
     if (request->wait == API_HASH_PASSWORD) pending->hash_out = request->hash_password.hash_out;
     pending->needs_store = !pending->is_password && request->wait != API_LEASE_RENEW;
+    if (request->wait == API_SLEEP) {
+        begin_sleep(requests, pending, request->sleep.time);
+        return;
+    }
+
     struct kv_result now = {.request = number};
     struct awaited_request own = *request;
     own.caller.audit = NULL; /* the request might outlive the client call, which owns both records */
     own.caller.load = NULL;
-    if (request->wait == API_PROPOSE) audit_proposed(request->caller.audit, number, request->propose.command);
-    if (request->wait != API_YIELD) now.error = check_and_submit(requests, number, &own);
+    if (request->wait == API_PROPOSE) {
+        audit_proposed(request->caller.audit, number, request->propose.command);
+        now.error = submit_proposal(requests, number, &own, pending->last_proposal);
+    } else if (request->wait != API_YIELD) {
+        now.error = check_and_submit(requests, number, &own);
+    }
     if (now.error == ERR_OK) count_submitted(requests, pending, &own);
     if (now.error != ERR_OK) audit_not_proposed(requests->api->audit, number, now.error);
     if (request->wait == API_YIELD || now.error != ERR_OK) {
@@ -320,7 +410,12 @@ void awaited_requests_complete(struct awaited_requests *requests, struct kv_resu
 {
     if (result->request & RECHECK_BIT && !finish_recheck(requests, result)) return;
     struct pending *pending = find_pending_request(requests, result->request);
-    if (pending == NULL) return;
+    if (pending == NULL) {
+        release_follower(requests, result);
+        return;
+    }
+    if (pending->last_proposal != NULL && pending->last_proposal->number == result->request)
+        *pending->last_proposal = (struct last_proposal){.has_succeeded = result->error == ERR_OK};
     if (pending->load != NULL) load_enter_phase(pending->load, LOAD_IN_QUEUE, loop_now(requests->loop));
     load_count(pending->load, LOAD_KEYS_VISITED, result->count); /* those that a write replaced or deleted */
     if (scheduler_budget(&requests->scheduler, pending->flow) == 0) {
@@ -359,6 +454,10 @@ void awaited_requests_free(struct awaited_requests *requests)
         struct awaited_request request = end_recheck(requests, TAILQ_FIRST(&requests->rechecks));
         api_drop_awaited_request(&request);
     }
+    for (struct follower *follower; (follower = TAILQ_FIRST(&requests->followers)) != NULL; mem_free(follower)) {
+        TAILQ_REMOVE(&requests->followers, follower, in_requests);
+        api_drop_awaited_request(&follower->request);
+    }
     while (!LIST_EMPTY(&requests->abandoned_hashes)) free_abandoned_hash(LIST_FIRST(&requests->abandoned_hashes));
     shares_free(&requests->recheck_shares);
     mem_free(requests->slots);
@@ -394,6 +493,7 @@ void request_group_submit(struct request_group *group, const struct awaited_requ
     struct grouped_request *grouped = mem_alloc_zero(sizeof *grouped);
     grouped->pending.on_result = request_group_on_result;
     grouped->pending.flow = group->flow;
+    grouped->pending.last_proposal = &group->last_proposal;
     grouped->group = group;
     grouped->tag = request->tag;
     LIST_INSERT_HEAD(&group->in_flight, grouped, in_group);

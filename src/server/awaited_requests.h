@@ -16,6 +16,7 @@
 
 #include "api/api.h"
 #include "base/shares.h"
+#include "base/timer.h"
 #include "port/crypto.h"
 #include "port/loop.h"
 #include "server/scheduler.h"
@@ -24,9 +25,15 @@
    ignores results with this number. */
 #define AWAITED_REQUESTS_UNUSED_NUMBER 1u
 
-/* Submits a request to the replog or to the password hasher. Never called for API_YIELD. Takes ownership of
-   a proposal's command. A returned error becomes the request's result. */
+/* Submits a request to the replog or to the password hasher. Never called for API_YIELD or API_SLEEP. Takes
+   ownership of a proposal's command. A returned error becomes the request's result. */
 typedef enum error (*awaited_requests_handler)(void *user, uint64_t number, const struct awaited_request *request);
+
+/* What is known about a call's newest proposal, even if the result hasn't been delivered. */
+struct last_proposal {
+    uint64_t number; /* while it is in flight; otherwise 0 */
+    bool has_succeeded;
+};
 
 /* The handle of one awaited request, embedded in the struct that waits for the result. The request is in flight while
    `number` isn't 0. To initialize it, set `flow` (borrowed) and `on_result`, and zero the other fields. */
@@ -37,8 +44,11 @@ struct pending {
     struct load_call *load; /* of the call; may be NULL */
     bool needs_store;       /* the call may read the store once it has the result */
     bool is_password;
-    struct load_client *hashed_for; /* a reference, from submitting a password until its CPU time is counted */
-    struct buffer *hash_out;        /* that of an API_HASH_PASSWORD in flight; otherwise NULL */
+    struct load_client *hashed_for;      /* a reference, from submitting a password until its CPU time is counted */
+    struct buffer *hash_out;             /* that of an API_HASH_PASSWORD in flight; otherwise NULL */
+    struct last_proposal *last_proposal; /* of its group, or NULL; borrowed */
+    struct timer wakeup;                 /* set while an API_SLEEP is in `sleepers` */
+    TAILQ_ENTRY(pending) in_sleepers;
     /* Called once, unless the request was canceled. May submit another request. */
     void (*on_result)(struct pending *pending, const struct kv_result *result);
 };
@@ -56,14 +66,16 @@ struct request_slot;
 struct awaited_requests {
     struct api *api;             /* borrowed */
     struct passwords *passwords; /* borrowed; if the owner sets it, canceled requests leave its queue */
-    struct loop *loop;           /* borrowed; the owner must set it if callers have a load_call */
+    struct loop *loop;           /* borrowed; the owner must set it if callers have a load_call, or sleep */
     awaited_requests_handler submit;
     void *user;
     struct request_slot *slots;
     uint32_t capacity, first_free, count;
     TAILQ_HEAD(, recheck) rechecks; /* requests that wait to be authorized again, in the order of their read barriers */
-    struct shares recheck_shares;   /* the memory of `rechecks`, accounted per client */
+    TAILQ_HEAD(, follower) followers; /* proposals that wait for the result of another one */
+    struct shares recheck_shares;     /* the memory of `rechecks`, accounted per client */
     struct scheduler scheduler;
+    TAILQ_HEAD(sleepers, pending) sleepers;       /* the earliest wakeup is first */
     LIST_HEAD(, abandoned_hash) abandoned_hashes; /* canceled too late to leave the queue of `passwords` */
 };
 
@@ -92,9 +104,13 @@ void awaited_requests_prefetch(const struct awaited_requests *requests, const st
    rejected on submission. Returns false if no result is due, or if the work budget is exhausted. */
 bool awaited_requests_complete_postponed(struct awaited_requests *requests);
 
+/* Postpones the results of the API_SLEEP requests whose time has passed. Call it by awaited_requests_deadline. */
+void awaited_requests_wake(struct awaited_requests *requests, time_ns now);
+time_ns awaited_requests_deadline(const struct awaited_requests *requests);
+
 /* ---- request groups: any number of concurrent requests of one call ---- */
 
-/* To initialize a group, set the first four fields and zero `in_flight`. The group must not move in memory while it has
+/* To initialize a group, set the first four fields and zero the others. The group must not move in memory while it has
    requests. */
 struct request_group {
     struct awaited_requests *requests;
@@ -102,6 +118,7 @@ struct request_group {
     void (*on_result)(void *user, uint64_t tag, const struct kv_result *result);
     void *user;
     LIST_HEAD(, grouped_request) in_flight;
+    struct last_proposal last_proposal;
 };
 
 void request_group_submit(struct request_group *group, const struct awaited_request *request);

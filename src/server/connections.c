@@ -678,6 +678,7 @@ static void sweep_client(struct client_connection *client, time_ns now)
 void connections_tick(struct connections *clients, time_ns now)
 {
     connections_advance_load(clients, now);
+    awaited_requests_wake(&clients->awaited_requests, now);
     bool was_impaired = clients->is_impaired;
     clients->is_impaired = connections_shed(clients) || api_is_unavailable(clients->api);
     if (!timer_has_expired(clients->sweep, now) && clients->is_impaired == was_impaired) return;
@@ -708,7 +709,7 @@ void connections_tick(struct connections *clients, time_ns now)
 
 time_ns connections_deadline(const struct connections *clients)
 {
-    return timer_deadline(clients->sweep);
+    return time_earlier(timer_deadline(clients->sweep), awaited_requests_deadline(&clients->awaited_requests));
 }
 
 void connections_report(const struct connections *clients, struct api_host *host)

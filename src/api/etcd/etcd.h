@@ -208,14 +208,6 @@ void etcd_finish_with_header(struct etcd_call *call, const struct kv_result *res
 /* Copies call->received to call->message, for `finish`. */
 void etcd_keep_message(struct etcd_call *call);
 
-/* ---- the wait queue of a lock or election (lock_election_service.c) ---- */
-
-/* Returns the key of the newest waiter that was created before revision `created`, or NULL. The record is borrowed
-   until the store changes. */
-const struct store_record *wait_queue_before(const struct store *store, struct bytes prefix, store_revision created);
-/* Returns the first waiter's record, or NULL. Borrowed until the store changes. */
-const struct store_record *wait_queue_first(const struct store *store, struct bytes prefix);
-
 /* ---- the services; each one's method table is at the end of its file ---- */
 
 struct etcd_service {

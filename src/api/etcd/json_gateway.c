@@ -328,8 +328,8 @@ static const struct api_transport to_text = {.begin = text_stream_on_begin,
                                              .await_drain = text_stream_on_await_drain,
                                              .hold = text_stream_on_hold};
 
-void etcd_text_stream_open(struct api_call *call, const struct etcd_method *method,
-                           const struct etcd_text_format *format)
+struct etcd_stream *etcd_text_stream_open(struct api_call *call, const struct etcd_method *method,
+                                          const struct etcd_text_format *format)
 {
     CHECK(call->stream == NULL);
     struct etcd_text_stream *text = mem_alloc_zero(sizeof *text);
@@ -339,6 +339,21 @@ void etcd_text_stream_open(struct api_call *call, const struct etcd_method *meth
     text->format = format;
     etcd_stream_open(call->api, method, &call->awaited_request.caller, &to_text, text, &text->stream);
     text->stream->fragments_only_revisions = format->fragments_only_revisions;
+    return text->stream;
+}
+
+const struct api_call *etcd_text_stream_call(const struct etcd_stream *stream)
+{
+    CHECK(stream->transport == &to_text);
+    return ((const struct etcd_text_stream *)stream->transport_user)->call;
+}
+
+void etcd_text_stream_reply(struct etcd_stream *stream, int status, struct bytes body)
+{
+    const struct api_call *call = etcd_text_stream_call(stream);
+    buffer_append(begin_piece(call->stream, status), body.data, body.size);
+    call->transport->sent(call->transport_user);
+    etcd_stream_finish(stream, GRPC_OK, "");
 }
 
 void etcd_text_stream_request(struct api_call *call, struct bytes message)

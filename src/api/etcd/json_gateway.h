@@ -54,9 +54,14 @@ extern const struct etcd_text_format etcd_json_object;
    are sent through call->transport. */
 enum api_wait etcd_text_stream_begin(struct api_call *call, const struct etcd_method *method,
                                      const struct etcd_text_format *format, struct bytes body);
-/* Starts the method without a JSON body. The caller sends the requests as protobuf, with etcd_text_stream_request. */
-void etcd_text_stream_open(struct api_call *call, const struct etcd_method *method,
-                           const struct etcd_text_format *format);
+/* Starts the method without a JSON body. The caller sends the requests as protobuf, with etcd_text_stream_request.
+   Returns the method's stream, which the call owns. */
+struct etcd_stream *etcd_text_stream_open(struct api_call *call, const struct etcd_method *method,
+                                          const struct etcd_text_format *format);
 void etcd_text_stream_request(struct api_call *call, struct bytes message);
+/* For a method that runs only on a text stream: sends this as the entire response, and finishes the stream. */
+void etcd_text_stream_reply(struct etcd_stream *stream, int status, struct bytes body);
+/* Returns the call of such a stream. */
+const struct api_call *etcd_text_stream_call(const struct etcd_stream *stream);
 
 #endif

@@ -1,290 +1,18 @@
 /*
- * lock_election_service.c - the Lock and Election services. Both use a wait queue of keys, compatible with etcd's Go
- * package `concurrency`.
- *
- *      name/7f01   created at 5    the first waiter: holds the lock, or is the leader
- *      name/7f09   created at 8    waits until its predecessor is deleted
- *      name/6b22   created at 9    waits, too
- *
- * A waiter's key is the name, a slash, and the ID of its lease in hexadecimal. The Go package uses the same keys, so
- * its clients and the clients of these services share one queue.
- *
- * These services ignore other keys below the name, such as those of a lock "name/other", while the Go package waits for
- * those keys, too. Mutual exclusion still holds, because a waiter that is the oldest of all keys is also the oldest
- * waiter.
- *
- * Finding a call's place in the queue scans all keys below the name. That never happens while a watch event is delivered:
- * one event may wake thousands of calls, and the events of all other watchers would wait for their scans. A call that is
- * woken yields instead, so that the scan counts against its own client's share of the time (server/scheduler.h).
+ * lock_election_service.c - the Lock and Election services. Both use a queue of keys (wait_queue.h), in which Lock and
+ * Campaign wait (lock_waiter.h).
  */
-#include "api/api.h"
-
-#include <inttypes.h>
-
 #include "api/etcd/etcd.h"
-#include "api/etcd/stream.h"
-#include "api/etcd/watch_service.h"
-#include "base/hex.h"
+#include "api/etcd/lock_waiter.h"
+#include "api/etcd/wait_queue.h"
 #include "codec/protobuf_message.h"
 #include "proto/binary.h"
 #include "proto/etcd/v3election.pb-c.h"
 #include "proto/etcd/v3lock.pb-c.h"
 
-/* Appends "name/", the prefix of all keys in the queue. */
-static void wait_queue_prefix(struct bytes name, struct buffer *out)
-{
-    if (name.size > 0) buffer_append(out, name.data, name.size);
-    buffer_append_byte(out, '/');
-}
-
-/* Appends the key of the waiter with this lease. Like etcd, formats the lease as a signed number. */
-static void wait_queue_key(struct bytes prefix, uint64_t lease, struct buffer *out)
-{
-    buffer_append(out, prefix.data, prefix.size);
-    bool is_negative = (int64_t)lease < 0;
-    buffer_append_format(out, "%s%" PRIx64, is_negative ? "-" : "", is_negative ? 0 - lease : lease);
-}
-
-/* Appends the end of the range of keys that begin with the prefix. */
-static void wait_queue_end(struct bytes prefix, struct buffer *out)
-{
-    buffer_append(out, prefix.data, prefix.size);
-    out->data[out->size - 1]++; /* '/' becomes '0' */
-}
-
-/* Returns ERR_OK if the caller may read the entire queue, which waiting requires. Otherwise returns an error from
-   kv/users.h. */
-static enum error wait_queue_check(const struct api *api, const struct caller *caller, struct bytes prefix)
-{
-    struct buffer end = {0};
-    wait_queue_end(prefix, &end);
-    enum error error = permissions_check_read(kv_users(api->kv), caller, prefix, buffer_bytes(&end));
-    buffer_free(&end);
-    return error;
-}
-
-/* Call it once a call is authorized. From then on, only its user's permissions count, and not whether other users or
-   roles have changed since its JSON Web Token was issued. */
-static void accept_auth_token(struct etcd_stream *stream)
-{
-    stream->caller.token_revision = 0;
-}
-
-/* Returns true if the prefix, with which the key must begin, is followed by a lease ID as wait_queue_key formats it. */
-static bool is_waiter_key(struct bytes prefix, struct bytes key)
-{
-    struct bytes text = bytes_of(key.data + prefix.size, key.size - prefix.size);
-    if (text.size > 0 && text.data[0] == '-') text = bytes_of(text.data + 1, text.size - 1);
-    uint64_t lease;
-    return hex_decode_number(text, &lease);
-}
-
-/* Returns the oldest waiter if `before` is 0. Otherwise returns the newest waiter that was created before revision
-   `before`. Scans the entire queue. */
-static const struct store_record *find_waiter_key(const struct store *store, struct bytes prefix, store_revision before)
-{
-    struct buffer end = {0};
-    wait_queue_end(prefix, &end);
-    struct store_cursor cursor;
-    store_cursor_open(&cursor, prefix, buffer_bytes(&end), 0);
-    const struct store_record *best = NULL;
-    while (!cursor.done) {
-        const struct store_record *batch[64];
-        size_t count = store_cursor_next(store, &cursor, batch, ARRAY_COUNT(batch));
-        for (size_t i = 0; i < count; i++) {
-            if (!is_waiter_key(prefix, store_record_key(batch[i]))) continue;
-            store_revision created = store_record_create_revision(batch[i]);
-            store_revision chosen = best != NULL ? store_record_create_revision(best) : 0;
-            bool is_better = before == 0 ? created < chosen : created < before && created > chosen;
-            if (is_better || (before == 0 && best == NULL)) best = batch[i];
-        }
-    }
-    store_cursor_close(&cursor);
-    buffer_free(&end);
-    return best;
-}
-
-const struct store_record *wait_queue_first(const struct store *store, struct bytes prefix)
-{
-    return find_waiter_key(store, prefix, 0);
-}
-
-const struct store_record *wait_queue_before(const struct store *store, struct bytes prefix, store_revision created)
-{
-    return find_waiter_key(store, prefix, created);
-}
-
-/* Returns a command that executes `op` only if the key's create revision is still `created`. */
-static struct entry *wait_queue_change(struct bytes key, store_revision created, struct txn_op *op)
-{
-    struct txn_compare same = {.result = COMPARE_EQUAL, .target = COMPARE_CREATE, .key = key, .number = created};
-    struct txn txn = {.compares = &same, .compare_count = 1, .success = op, .success_count = 1};
-    return command_encode(&(struct command){COMMAND_TXN, .txn = txn});
-}
-
-/*
- * Lock and Campaign. A call adds its key to the queue, and responds once that key is the first.
- *
- *      (no lease given) GRANT ──▶ ENTER ──▶ WAIT ──▶ CONFIRM ──▶ DONE
- *                                   └── no predecessor ───────────▶
- *
- * A waiting call watches two keys. It watches its predecessor's key, so that releasing the lock wakes only one call. It
- * also watches its own key, so that it fails when its lease expires. After the wait, a read barrier confirms that the
- * call's key still exists, because this member may have applied the release late. A caller that has lost its
- * permissions by then gets an error.
- *
- * A canceled call deletes its key, unless another call has taken the key over. A takeover happens when a client retries
- * on another node with the same lease, before the first node notices the disconnect. To make it detectable, a call that
- * finds its key already present writes the key again, and a call deletes the key only if it is unchanged since that
- * call's own write.
- */
-
-/* The TTL of the lease that is granted if the client supplies none, as in etcd. It is never renewed. */
-#define LEASE_TTL_S 60
-
-enum waiter_step { GRANT, ENTER, WAIT, CONFIRM, DONE /* the response was sent */ };
-
-struct waiter {
-    struct etcd_stream stream;
-    struct etcd_watch_owner owner;
-    /* The watchers of this call's key and of its predecessor's key; NULL except in WAIT, and NULL once woken. */
-    struct watcher *own, *before;
-    enum waiter_step step;
-    bool campaigns;  /* true for a Campaign call, false for a Lock call */
-    bool owns_lease; /* the client gave no lease, so this call has proposed to grant one */
-    bool is_unsure;  /* the put of this call's key is in flight, or its outcome is unknown */
-    uint64_t lease;
-    store_revision requested; /* the store's revision just before this call proposed the put of its key */
-    store_revision entered;   /* the revision at which this call wrote the key */
-    store_revision created;   /* the revision at which the key was created; 0 if not known yet */
-    struct buffer prefix, key, value;
-};
-
 static void fail_as_unknown(struct etcd_stream *stream, enum error error)
 {
     etcd_stream_finish(stream, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(error)));
-}
-
-/* ---- responses ---- */
-
-static void append_leader(const struct waiter *waiter, struct buffer *out)
-{
-    V3electionpb__LeaderKey leader = V3ELECTIONPB__LEADER_KEY__INIT;
-    leader.name = proto_binary(bytes_of(waiter->prefix.data, waiter->prefix.size - 1));
-    leader.key = proto_binary(buffer_bytes(&waiter->key));
-    leader.rev = waiter->created;
-    leader.lease = (int64_t)waiter->lease;
-
-    V3electionpb__CampaignResponse response = V3ELECTIONPB__CAMPAIGN_RESPONSE__INIT;
-    response.leader = &leader;
-    protobuf_pack(&response.base, out);
-}
-
-/* Tells the client that it holds the lock, or is the leader. The response has a fencing token, a number that increases
-   from holder to holder: the header's revision for a lock, and leader.rev for an election. */
-static void waiter_respond(struct waiter *waiter, store_revision revision)
-{
-    waiter->step = DONE;
-    struct buffer *out = etcd_stream_begin(&waiter->stream);
-    struct etcd_header header = etcd_header_at(waiter->stream.api, waiter->campaigns ? waiter->entered : revision);
-    etcd_append_header(out, &header);
-    if (waiter->campaigns) {
-        append_leader(waiter, out);
-    } else {
-        V3lockpb__LockResponse response = V3LOCKPB__LOCK_RESPONSE__INIT;
-        response.key = proto_binary(buffer_bytes(&waiter->key));
-        protobuf_pack(&response.base, out);
-    }
-    etcd_stream_sent(&waiter->stream);
-    etcd_stream_finish(&waiter->stream, GRPC_OK, "");
-}
-
-/* ---- waiting ---- */
-
-static const struct store *waiter_store_of(const struct waiter *waiter)
-{
-    return kv_store(waiter->stream.api->kv);
-}
-
-/* Returns true if the caller is still authorized, and the call's key still exists. Otherwise fails the call. */
-static bool waiter_validate(struct waiter *waiter)
-{
-    const struct api *api = waiter->stream.api;
-    const struct caller *caller = &waiter->stream.caller;
-    struct bytes key = buffer_bytes(&waiter->key);
-    enum error rejected = wait_queue_check(api, caller, buffer_bytes(&waiter->prefix));
-    if (rejected == ERR_OK) rejected = permissions_check_write(kv_users(api->kv), caller, key, bytes_of(NULL, 0));
-    if (rejected != ERR_OK) {
-        fail_as_unknown(&waiter->stream, rejected);
-        return false;
-    }
-
-    const struct store_record *record;
-    if (store_get(waiter_store_of(waiter), key, 0, &record) != ERR_OK ||
-        store_record_create_revision(record) != waiter->created) {
-        /* The key is gone: the lease has expired, or a client has deleted the key. */
-        waiter->created = 0;
-        etcd_stream_finish(&waiter->stream, GRPC_UNKNOWN,
-                           waiter->campaigns ? "election: not leader" : "mutex: session is expired");
-        return false;
-    }
-    return true;
-}
-
-static void stop_watching(struct waiter *waiter, struct watcher **watcher)
-{
-    if (*watcher != NULL) watch_remove(kv_watch_registry(waiter->stream.api->kv), *watcher);
-    *watcher = NULL;
-}
-
-/* Watches for the key's deletion after the current revision. */
-static bool watch_for_delete(struct waiter *waiter, struct bytes key, struct watcher **watcher)
-{
-    struct watch_options options = {.key = key, .classes = WATCH_NO_PUT, .owner = &waiter->owner.registry};
-    enum error error = watch_add(kv_watch_registry(waiter->stream.api->kv), &options, watcher);
-    if (error != ERR_OK) fail_as_unknown(&waiter->stream, error);
-    return error == ERR_OK;
-}
-
-/* Finds this call's position in the queue. If there is a predecessor, waits for it. If there is none, responds, but
-   first confirms with a read barrier if the call had been waiting. */
-static void waiter_advance(struct waiter *waiter)
-{
-    if (!waiter_validate(waiter)) return;
-    const struct store *store = waiter_store_of(waiter);
-    const struct store_record *before = wait_queue_before(store, buffer_bytes(&waiter->prefix), waiter->created);
-    if (before != NULL) {
-        waiter->step = WAIT;
-        if (!watch_for_delete(waiter, store_record_key(before), &waiter->before)) return;
-        watch_for_delete(waiter, buffer_bytes(&waiter->key), &waiter->own);
-    } else if (waiter->step == WAIT) {
-        waiter->step = CONFIRM;
-        etcd_stream_submit(&waiter->stream, &(struct awaited_request){.wait = API_READ});
-    } else {
-        waiter_respond(waiter, store_current_revision(store));
-    }
-}
-
-/* Called when the call's key or its predecessor's key was deleted, or when a watcher missed events because of a
-   compaction. */
-static size_t queue_on_event(struct etcd_watch_owner *owner, const struct watch_registry *registry,
-                             const struct watch_delivery *delivery)
-{
-    (void)registry;
-    (void)delivery;
-    struct waiter *waiter = CONTAINER_OF(owner, struct waiter, owner);
-    stop_watching(waiter, &waiter->before);
-    stop_watching(waiter, &waiter->own);
-    if (!waiter->stream.finished) etcd_stream_submit(&waiter->stream, &(struct awaited_request){.wait = API_YIELD});
-    return 0;
-}
-
-/* ---- enqueueing ---- */
-
-static void waiter_propose(struct waiter *waiter, const struct command *command)
-{
-    struct awaited_request awaited_request = {.wait = API_PROPOSE, .propose.command = command_encode(command)};
-    etcd_stream_submit(&waiter->stream, &awaited_request);
 }
 
 /* Returns the text for a request with this key that exceeds a size limit. */
@@ -293,164 +21,82 @@ static const char *size_error_text(struct bytes key)
     return etcd_error_text(key.size > STORE_KEY_BYTES_MAX ? ETCD_ERROR_KEY_TOO_LARGE : ETCD_ERROR_REQUEST_TOO_LARGE);
 }
 
-static void waiter_enqueue(struct waiter *waiter)
+/* ---- Lock and Campaign ---- */
+
+/* Tells the client that it holds the lock, or is the leader. The response has a fencing token, a number that increases
+   from holder to holder: the header's revision for a lock, and leader.rev for an election. */
+static void send_acquisition(struct lock_waiter *waiter, store_revision revision, const ProtobufCMessage *response)
 {
-    waiter->step = ENTER;
-    wait_queue_key(buffer_bytes(&waiter->prefix), waiter->lease, &waiter->key);
-    struct bytes key = buffer_bytes(&waiter->key);
-    struct txn_compare is_new = {.result = COMPARE_EQUAL, .target = COMPARE_CREATE, .key = key};
-    struct txn_op put = {.kind = TXN_PUT,
-                         .put = {.key = key, .value = buffer_bytes(&waiter->value), .lease = waiter->lease}};
-    struct txn_op put_again = put;
-    put_again.put.want_previous = true;
-    struct command command = {COMMAND_TXN, .txn = {.compares = &is_new,
-                                                   .compare_count = 1,
-                                                   .success = &put,
-                                                   .success_count = 1,
-                                                   .failure = &put_again,
-                                                   .failure_count = 1}};
-    if (key.size > STORE_KEY_BYTES_MAX || command_bytes(&command) > api_command_bytes_max(waiter->stream.api->host)) {
-        api_count_rejection(waiter->stream.api, waiter->stream.caller.load, LIMIT_REQUEST_SIZE);
-        etcd_stream_finish(&waiter->stream, GRPC_UNKNOWN, size_error_text(key));
-        return;
-    }
-    waiter->requested = store_current_revision(waiter_store_of(waiter));
-    waiter->is_unsure = true;
-    waiter_propose(waiter, &command);
+    struct buffer *out = etcd_stream_begin(&waiter->stream);
+    struct etcd_header header = etcd_header_at(waiter->stream.api, revision);
+    etcd_append_header(out, &header);
+    protobuf_pack(response, out);
+    etcd_stream_sent(&waiter->stream);
+    etcd_stream_finish(&waiter->stream, GRPC_OK, "");
 }
 
-static void waiter_on_enqueued(struct waiter *waiter, const struct kv_result *result)
+static void lock_on_acquired(struct lock_waiter *waiter, store_revision revision)
 {
-    const struct txn_response *txn = &result->outcome->response;
-    accept_auth_token(&waiter->stream);
-    waiter->is_unsure = false;
-    waiter->entered = waiter->created = result->revision;
-    /* If a key for this lease already existed, it keeps its position in the queue. */
-    if (!txn->succeeded) waiter->created = store_record_create_revision(txn->responses[0].records[0]);
-    buffer_free(&waiter->value); /* the value is no longer needed, and the call may now wait for days */
-    waiter_advance(waiter);
+    V3lockpb__LockResponse response = V3LOCKPB__LOCK_RESPONSE__INIT;
+    response.key = proto_binary(buffer_bytes(&waiter->key));
+    send_acquisition(waiter, revision, &response.base);
 }
 
-static void queue_on_result(struct etcd_stream *stream, uint64_t tag, const struct kv_result *result)
+static void campaign_on_acquired(struct lock_waiter *waiter, store_revision revision)
 {
-    (void)tag;
-    struct waiter *waiter = CONTAINER_OF(stream, struct waiter, stream);
-    if (result->error != ERR_OK) {
-        bool may_have_happened = result->error == ERR_TIMEOUT || result->error == ERR_LEADER_CHANGED;
-        if (!may_have_happened && waiter->step == GRANT) waiter->owns_lease = false;
-        if (!may_have_happened) waiter->is_unsure = false;
-        struct buffer text = {0};
-        etcd_stream_finish(&waiter->stream, GRPC_UNKNOWN, etcd_explain_result(result, &text));
-        buffer_free(&text);
-        return;
-    }
-    switch (waiter->step) {
-    case GRANT:
-        waiter_enqueue(waiter);
-        break;
-    case ENTER:
-        waiter_on_enqueued(waiter, result);
-        break;
-    case WAIT:
-        waiter_advance(waiter);
-        break;
-    case CONFIRM:
-        if (waiter_validate(waiter)) waiter_respond(waiter, result->revision);
-        break;
-    case DONE:
-        break;
-    }
+    (void)revision;
+    V3electionpb__LeaderKey leader = V3ELECTIONPB__LEADER_KEY__INIT;
+    leader.name = proto_binary(bytes_of(waiter->prefix.data, waiter->prefix.size - 1));
+    leader.key = proto_binary(buffer_bytes(&waiter->key));
+    leader.rev = waiter->created;
+    leader.lease = (int64_t)waiter->lease;
+
+    V3electionpb__CampaignResponse response = V3ELECTIONPB__CAMPAIGN_RESPONSE__INIT;
+    response.leader = &leader;
+    send_acquisition(waiter, waiter->entered, &response.base);
 }
 
-/* ---- opening and closing ---- */
-
-static void waiter_begin(struct waiter *waiter, struct bytes name, int64_t lease, struct bytes value)
+static void fail_waiter(struct lock_waiter *waiter, const struct kv_result *result, const char *missing_key_text)
 {
-    struct api *api = waiter->stream.api;
-    wait_queue_prefix(name, &waiter->prefix);
-    load_describe(waiter->stream.caller.load, LOAD_OTHER, buffer_bytes(&waiter->prefix), bytes_of(NULL, 0));
-    if (value.size > 0) buffer_append(&waiter->value, value.data, value.size);
-    waiter->lease = (uint64_t)lease;
-    if (lease != 0) {
-        waiter_enqueue(waiter);
-        return;
-    }
-    waiter->owns_lease = true;
-    waiter->lease = kv_new_lease_id(api->kv, ++api->host->lease_ids);
-    waiter_propose(waiter,
-                   &(struct command){COMMAND_LEASE_GRANT, .grant = {waiter->lease, LEASE_TTL_S, .key_bound = false}});
+    struct buffer text = {0};
+    etcd_stream_finish(&waiter->stream, GRPC_UNKNOWN,
+                       result->error == ERR_NOT_FOUND ? missing_key_text : etcd_explain_result(result, &text));
+    buffer_free(&text);
 }
 
-static void queue_on_lock(struct etcd_stream *stream, const void *unpacked)
+static void lock_on_failed(struct lock_waiter *waiter, const struct kv_result *result)
 {
+    fail_waiter(waiter, result, "mutex: session is expired");
+}
+
+static void campaign_on_failed(struct lock_waiter *waiter, const struct kv_result *result)
+{
+    fail_waiter(waiter, result, "election: not leader");
+}
+
+static void lock_on_request(struct etcd_stream *stream, const void *unpacked)
+{
+    static const struct lock_waiter_handler handler = {lock_on_acquired, lock_on_failed};
     const V3lockpb__LockRequest *request = unpacked;
-    waiter_begin(CONTAINER_OF(stream, struct waiter, stream), proto_bytes(request->name), request->lease,
-                 bytes_of(NULL, 0));
+    lock_waiter_begin(stream, &handler,
+                      &(struct lock_request){.name = proto_bytes(request->name),
+                                             .lease = (uint64_t)request->lease,
+                                             .wait = TIME_NS_NEVER});
 }
 
-static void queue_on_campaign(struct etcd_stream *stream, const void *unpacked)
+static void campaign_on_request(struct etcd_stream *stream, const void *unpacked)
 {
+    static const struct lock_waiter_handler handler = {campaign_on_acquired, campaign_on_failed};
     const V3electionpb__CampaignRequest *request = unpacked;
-    struct waiter *waiter = CONTAINER_OF(stream, struct waiter, stream);
-    waiter->campaigns = true;
-    waiter_begin(waiter, proto_bytes(request->name), request->lease, proto_bytes(request->value));
+    lock_waiter_begin(stream, &handler,
+                      &(struct lock_request){.name = proto_bytes(request->name),
+                                             .value = proto_bytes(request->value),
+                                             .lease = (uint64_t)request->lease,
+                                             .wait = TIME_NS_NEVER});
 }
 
-static void queue_on_open(struct etcd_stream *stream)
-{
-    struct waiter *waiter = CONTAINER_OF(stream, struct waiter, stream);
-    watch_owner_init(&waiter->owner.registry);
-    waiter->owner.deliver = queue_on_event;
-}
-
-/* Returns the command that removes this call's key from the queue, or NULL if none is needed. If the outcome of this
-   call's put is unknown, the key might belong to another call with the same lease. The command then deletes the key
-   only if the key was created after the put was proposed, and was written exactly once. */
-static struct entry *command_to_leave(const struct waiter *waiter)
-{
-    if (waiter->step == DONE) return NULL;
-    if (waiter->owns_lease) return command_encode(&(struct command){COMMAND_LEASE_REVOKE, .revoke = waiter->lease});
-    if (waiter->created == 0 && !waiter->is_unsure) return NULL;
-    struct bytes key = buffer_bytes(&waiter->key);
-    struct txn_op delete = {.kind = TXN_DELETE, .delete = {.key = key}};
-    struct txn_compare is_own[] = {
-        {.result = COMPARE_EQUAL, .target = COMPARE_MOD, .key = key, .number = waiter->entered},
-    };
-    struct txn_compare may_be_own[] = {
-        {.result = COMPARE_GREATER, .target = COMPARE_CREATE, .key = key, .number = waiter->requested},
-        {.result = COMPARE_EQUAL, .target = COMPARE_VERSION, .key = key, .number = 1},
-    };
-    struct txn txn = {.compares = waiter->is_unsure ? may_be_own : is_own,
-                      .compare_count = waiter->is_unsure ? ARRAY_COUNT(may_be_own) : ARRAY_COUNT(is_own),
-                      .success = &delete,
-                      .success_count = 1};
-    return command_encode(&(struct command){COMMAND_TXN, .txn = txn});
-}
-
-static void queue_on_close(struct etcd_stream *stream)
-{
-    struct waiter *waiter = CONTAINER_OF(stream, struct waiter, stream);
-    stop_watching(waiter, &waiter->before);
-    stop_watching(waiter, &waiter->own);
-    struct entry *command = command_to_leave(waiter);
-    /* It isn't repeated if it fails. By then, the client may hold the lock with the same key. */
-    if (command != NULL) etcd_stream_propose_on_close(stream, command);
-    buffer_free(&waiter->prefix);
-    buffer_free(&waiter->key);
-    buffer_free(&waiter->value);
-}
-
-static const struct etcd_stream_kind etcd_lock = {.bytes = sizeof(struct waiter),
-                                                  .open = queue_on_open,
-                                                  .request = queue_on_lock,
-                                                  .result = queue_on_result,
-                                                  .close = queue_on_close};
-
-static const struct etcd_stream_kind etcd_campaign = {.bytes = sizeof(struct waiter),
-                                                      .open = queue_on_open,
-                                                      .request = queue_on_campaign,
-                                                      .result = queue_on_result,
-                                                      .close = queue_on_close};
+static const struct etcd_stream_kind etcd_lock = {LOCK_WAITER_EVENTS, .request = lock_on_request};
+static const struct etcd_stream_kind etcd_campaign = {LOCK_WAITER_EVENTS, .request = campaign_on_request};
 
 /*
  * Observe: sends an election's current leader, and then each proclamation and each new leader.
@@ -559,7 +205,7 @@ static size_t observe_on_event(struct etcd_watch_owner *owner, const struct watc
         const struct store_record *record = watch_event(registry, delivery->events[i])->record;
         if (observation->has_leader && !store_record_is_tombstone(record)) {
             sent_bytes += send_leader(observation, record, record->mod_revision);
-        } else if (is_waiter_key(buffer_bytes(&observation->prefix), store_record_key(record))) {
+        } else if (wait_queue_is_waiter(buffer_bytes(&observation->prefix), store_record_key(record))) {
             observation->last_sent = 0;
             observe_await_new_leader(observation);
             break;
@@ -583,7 +229,7 @@ static void observe_on_result(struct etcd_stream *stream, uint64_t tag, const st
     enum error error = result->error;
     if (error == ERR_OK) error = wait_queue_check(stream->api, &stream->caller, buffer_bytes(&observation->prefix));
     if (error == ERR_OK) {
-        accept_auth_token(stream);
+        etcd_stream_accept_auth_token(stream);
         read_current_leader(observation);
     } else {
         fail_as_unknown(stream, error);

@@ -202,11 +202,12 @@ void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request
     stream->transport->submit(stream->transport_user, &sent);
 }
 
-void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command)
+void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command, bool follows_previous)
 {
     CHECK(stream->finished);
-    struct awaited_request awaited_request = {
-        .wait = API_PROPOSE, .propose.command = command, .caller = stream->caller};
+    struct awaited_request awaited_request = {.wait = API_PROPOSE,
+                                              .propose = {.command = command, .follows_previous = follows_previous},
+                                              .caller = stream->caller};
     stream->transport->submit(stream->transport_user, &awaited_request);
 }
 

@@ -110,8 +110,14 @@ void etcd_stream_fail(struct etcd_stream *stream, enum etcd_error error);
    number may be in flight. */
 void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request *awaited_request);
 /* Proposes a cleanup command, and takes ownership of it. Call it only from the `close` handler. No result is
-   delivered. */
-void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command);
+   delivered. `follows_previous` is as in struct awaited_request. */
+void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command, bool follows_previous);
+/* Call it once a call is authorized. From then on, only its user's permissions count, and not whether other users or
+   roles have changed since its JSON Web Token was issued. */
+static inline void etcd_stream_accept_auth_token(struct etcd_stream *stream)
+{
+    stream->caller.token_revision = 0;
+}
 /* Returns the number of bytes queued for the client. */
 size_t etcd_stream_waiting_bytes(const struct etcd_stream *stream);
 /* Returns true if more than the stream's window is queued (client_memory_window_bytes). */

@@ -4,6 +4,7 @@
 #include "../commands.h"
 #include "../unit.h"
 #include "api/etcd/etcd.h"
+#include "api/etcd/wait_queue.h"
 #include "api/etcd/watch_service.h"
 #include "base/mem.h"
 #include "base/protobuf_wire.h"
@@ -505,7 +506,49 @@ TEST_WITH(test_another_call_owns_the_key, open_fixture, close_fixture)
     assert_waits(second);
 }
 
-/* etcd's lease IDs are signed, also in the names of its keys. */
+/* Two calls have the same lease. The one that wrote the key last gives up, on a node that hasn't seen the release. */
+TEST_WITH(test_a_late_withdrawal_leaves_the_lock_to_its_holder, open_fixture, close_fixture)
+{
+    grant(1);
+    grant(2);
+    lock(first, 1);
+    lock(second, 2);
+    lock(third, 2);
+    etcd_stream_free(third->stream);
+    third->stream = NULL;
+    struct entry *withdrawal = third->requests[third->first_request++].propose.command;
+
+    unlock("door/1");
+    assert_locked(second, "door/2");
+    apply(withdrawal);
+    assert_int_equal(keys(), 1);
+}
+
+/* A call's put times out, and is lost. Its cleanup arrives after the client has retried on another node. */
+TEST_WITH(test_the_cleanup_after_a_timeout, open_fixture, close_fixture)
+{
+    grant(1);
+    grant(2);
+    lock(first, 1);
+    for (int is_lost = 0; is_lost <= 1; is_lost++) {
+        call_with(second, "/v3lockpb.Lock/Lock", "door", 2, "");
+        if (!is_lost) execute(&second->requests[0]);
+        fake_transport_complete(second, &(struct kv_result){.error = ERR_TIMEOUT});
+        etcd_stream_free(second->stream);
+        second->stream = NULL;
+        struct entry *cleanup = second->requests[second->first_request++].propose.command;
+
+        if (is_lost) {
+            unlock("door/1");
+            lock(third, 2);
+            assert_locked(third, "door/2");
+        }
+        apply(cleanup);
+        assert_int_equal(keys(), 1);
+        fake_transport_close(second);
+    }
+}
+
 /* The role is deleted while its user waits for a lock. */
 TEST_WITH(test_a_lost_role, open_fixture, close_fixture)
 {
@@ -522,6 +565,7 @@ TEST_WITH(test_a_lost_role, open_fixture, close_fixture)
     assert_failed(second, "etcdserver: permission denied");
 }
 
+/* etcd's lease IDs are signed, also in the names of its keys. */
 TEST_WITH(test_a_negative_lease, open_fixture, close_fixture)
 {
     grant((uint64_t)-255);

@@ -75,6 +75,7 @@ paths:
       summary: Puts a key. The body has both key and value
       parameters:
         - $ref: '#/components/parameters/ttl'
+        - $ref: '#/components/parameters/lease'
         - $ref: '#/components/parameters/ifMatch'
         - $ref: '#/components/parameters/ifNoneMatch'
       requestBody:
@@ -88,6 +89,7 @@ paths:
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
         '412': {$ref: '#/components/responses/Error'}
         '413': {$ref: '#/components/responses/Error'}
         5XX: {$ref: '#/components/responses/Error'}
@@ -134,13 +136,13 @@ paths:
         - {name: If-None-Match, in: header, description: Only if the key's ETag isn't in this list, schema: {type: string}}
       responses:
         '200':
-          description: The pair
+          description: The key
           headers:
             ETag: {$ref: '#/components/headers/ETag'}
             Cache-Control: {required: true, schema: {const: no-store}}
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/Pair'}
+              schema: {$ref: '#/components/schemas/Entry'}
             application/octet-stream: {}
         '304': {description: The key hasn't changed. Its ETag is one of those in If-None-Match}
         '400': {$ref: '#/components/responses/Error'}
@@ -155,6 +157,7 @@ paths:
       summary: Puts a key. The body is the value, in any format
       parameters:
         - $ref: '#/components/parameters/ttl'
+        - $ref: '#/components/parameters/lease'
         - $ref: '#/components/parameters/ifMatch'
         - $ref: '#/components/parameters/ifNoneMatch'
       requestBody:
@@ -165,6 +168,7 @@ paths:
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
         '412': {$ref: '#/components/responses/Error'}
         '413': {$ref: '#/components/responses/Error'}
         5XX: {$ref: '#/components/responses/Error'}
@@ -230,7 +234,7 @@ paths:
                         time: {type: string, format: date-time, description: 'Missing if it isn''t known, or if the leader''s clock was wrong'}
                         op: {enum: [create, change, delete]}
                         size: {type: integer, description: Size of the value in bytes}
-                        lease: {type: string, description: Id of the key's lease in decimal}
+                        lease: {$ref: '#/components/schemas/LeaseId'}
                   next: {type: string, description: Path of the next page. The last page has none}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -317,6 +321,83 @@ paths:
         '403': {$ref: '#/components/responses/Error'}
         '410': {$ref: '#/components/responses/Error'}
         '429': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+
+  /v1/leases:
+    post:
+      operationId: grantLease
+      summary: Grants a lease, which keys can share
+      description: Attach keys with the parameter `lease` of a put. If the lease isn't renewed within its TTL, it expires, and its keys are deleted.
+      parameters:
+        - {name: ttl, in: query, required: true, description: Time to live in seconds, schema: {type: integer, minimum: 1, maximum: 9000000000}}
+      responses:
+        '200': {$ref: '#/components/responses/Lease'}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+
+  /v1/leases/{id}:
+    parameters:
+      - $ref: '#/components/parameters/leaseId'
+    get:
+      operationId: showLease
+      summary: Shows how long a lease lasts
+      responses:
+        '200':
+          description: The lease, as the leader sees it
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [lease, ttl, remaining]
+                additionalProperties: false
+                properties:
+                  lease: {$ref: '#/components/schemas/LeaseId'}
+                  ttl: {type: integer, description: The granted TTL in seconds}
+                  remaining: {type: integer, minimum: 0, description: 'The seconds until the lease expires, unless it is renewed'}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: revokeLease
+      summary: Revokes a lease, and deletes its keys
+      description: Needs permission to write all keys of the lease.
+      responses:
+        '200':
+          description: The lease is revoked
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [revision]
+                additionalProperties: false
+                properties:
+                  revision: {$ref: '#/components/schemas/Revision'}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+
+  /v1/leases/{id}/keepalive:
+    parameters:
+      - $ref: '#/components/parameters/leaseId'
+    post:
+      operationId: renewLease
+      summary: Renews a lease for its full TTL
+      description: |
+        Send this request about every third of the TTL, to any member. It changes no key, so watchers see nothing. It needs permission to write all keys of the lease. It writes nothing to the log, unless the leader has recorded the remaining time of a lease that wasn't renewed for a while.
+
+        The response 404 means that the lease and its keys are gone. Grant a new lease, and put the keys again. After a 5XX or a lost response, repeat the request at another member.
+      responses:
+        '200': {$ref: '#/components/responses/Lease'}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
         5XX: {$ref: '#/components/responses/Error'}
 
   /v1/cluster:
@@ -945,8 +1026,19 @@ components:
     ttl:
       name: ttl
       in: query
-      description: Time to live in seconds. Then the key is deleted, unless it is put again. Each put has a lease of its own. `/v3/lease/keepalive` renews the lease, and the lease is revoked when the key is deleted or put again.
+      description: Time to live in seconds. Then the key is deleted, unless it is put again. The key gets a lease of its own, which `POST /v1/leases/{id}/keepalive` renews. That lease can't be shared, and is revoked when the key is deleted or put again.
       schema: {type: integer, minimum: 1, maximum: 9000000000}
+    lease:
+      name: lease
+      in: query
+      description: Attaches the key to this lease from `POST /v1/leases`, so that the key is deleted with it. A later put without `lease` detaches the key. The response is 404 if the lease is gone, and 400 if the put also has `ttl`, or if `ttl` has made the lease
+      schema: {$ref: '#/components/schemas/LeaseId'}
+    leaseId:
+      name: id
+      in: path
+      required: true
+      description: The lease's ID in decimal. `coracle lease` prints IDs in hexadecimal, unless you pass `--json`
+      schema: {$ref: '#/components/schemas/LeaseId'}
     quotaPrefix:
       name: prefix
       in: query
@@ -969,6 +1061,7 @@ components:
       schema: {type: string, pattern: '^"[1-9][0-9]*"$'}
   schemas:
     Id: {description: 16 hexadecimal digits, type: string, pattern: '^[0-9a-f]{16}$'}
+    LeaseId: {description: 'The ID of a lease, in decimal. It is negative only if an etcd client has chosen it', type: string, pattern: '^-?[1-9][0-9]{0,18}$'}
     Revision: {description: A revision of the store, type: integer, minimum: 1}
     Load:
       type: object
@@ -1025,6 +1118,16 @@ components:
         k_base64: {$ref: '#/components/schemas/Base64Key'}
         v: {type: string, description: The value}
         v_base64: {$ref: '#/components/schemas/Base64'}
+    Entry:
+      description: A key with its value and its lease
+      type: object
+      additionalProperties: false
+      properties:
+        k: {$ref: '#/components/schemas/Key'}
+        k_base64: {$ref: '#/components/schemas/Base64Key'}
+        v: {type: string, description: The value}
+        v_base64: {$ref: '#/components/schemas/Base64'}
+        lease: {$ref: '#/components/schemas/LeaseId', description: 'The ID of the key''s lease, in decimal. Missing if it has none'}
     Record:
       description: A key with the revision of its last change, and with its value if you requested values. In the result of a put, the record has only the revision
       type: object
@@ -1036,6 +1139,7 @@ components:
         v: {type: string, description: The value}
         v_base64: {$ref: '#/components/schemas/Base64'}
         v_bytes: {type: integer, minimum: 0, description: 'Size of the value, with `keys_only`'}
+        lease: {$ref: '#/components/schemas/LeaseId', description: 'The ID of the key''s lease, in decimal. Missing if it has none'}
         revision: {$ref: '#/components/schemas/Revision'}
     Usage:
       type: object
@@ -1183,6 +1287,17 @@ components:
             code: {type: string, pattern: '^[a-z_]+$'}
             message: {type: string, minLength: 1}
   responses:
+    Lease:
+      description: The lease lasts at least for `ttl` seconds from when you sent the request
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [lease, ttl]
+            additionalProperties: false
+            properties:
+              lease: {$ref: '#/components/schemas/LeaseId'}
+              ttl: {type: integer, description: The granted TTL in seconds. Very short TTLs are raised to the minimum}
     QuotaChanged:
       description: The current revision. Changing a quota doesn't create a new revision, because no key changes
       content:
@@ -1244,7 +1359,7 @@ components:
             properties:
               revision: {$ref: '#/components/schemas/Revision'}
               ttl: {type: integer, description: 'The granted TTL in seconds. Very short TTLs are raised to the minimum'}
-              lease: {type: string, pattern: '^[0-9]+$', description: 'Id of the lease in decimal, as `/v3/lease/keepalive` and `coracle lease` take it'}
+              lease: {$ref: '#/components/schemas/LeaseId', description: The lease that `ttl` has made for this key}
     Members:
       description: The members
       content:

@@ -136,6 +136,7 @@ if unit_tests
             'request_cost',
             'resource_limits',
             'rest',
+            'rest_leases',
             'restore',
             'retention',
             'salvage',

@@ -25,7 +25,7 @@ def source(path):
 
 # All settings, metrics and error codes are promised. Of the commands and routes, only these are, with what is below them.
 PROMISED_COMMANDS = ("put", "get", "del", "txn", "watch", "lease", "lock", "elect", "serve", "etcd", "backup", "archive", "restore", "connection")
-PROMISED_ROUTES = ("/v1/data", "/v1/txn", "/v1/watch", "/v1/backups", "/metrics", "/health", "/livez", "/readyz", "/version")
+PROMISED_ROUTES = ("/v1/data", "/v1/txn", "/v1/watch", "/v1/leases", "/v1/backups", "/metrics", "/health", "/livez", "/readyz", "/version")
 
 
 def is_promised_command(command):

@@ -400,7 +400,7 @@ def errors_page():
 
 # ---- REST ----
 
-OBJECTS = ["Pair", "Record", "Folder", "Condition", "Operations", "Members", "Admission", "Quota", "Load"]  # have a table of their own
+OBJECTS = ["Pair", "Entry", "Record", "Folder", "Condition", "Operations", "Members", "Admission", "Quota", "Load"]  # have a table of their own
 REPEATED_CHARACTERS_MAX = 200  # a shorter text is easier to read again than to look up
 LIMIT_SHOWN_MAX = 1 << 40  # a larger maximum is only the range of the type
 

@@ -116,6 +116,16 @@ enum api_wait api_propose(struct awaited_request *awaited_request, const struct 
     return API_PROPOSE;
 }
 
+enum api_wait api_propose_grant(struct api *api, struct awaited_request *awaited_request, struct api_lease *lease,
+                                bool key_bound)
+{
+    if (lease->id == 0) lease->id = kv_new_lease_id(api->kv, ++api->host->lease_ids);
+    lease->ttl_s = MAX(lease->ttl_s, api->host->lease_ttl_min_s);
+    load_count(awaited_request->caller.load, LOAD_LEASES, 1);
+    struct command grant = {COMMAND_LEASE_GRANT, .grant = {lease->id, lease->ttl_s, .key_bound = key_bound}};
+    return api_propose(awaited_request, &grant);
+}
+
 enum api_wait api_propose_change(struct awaited_request *awaited_request, const struct member_change *change)
 {
     awaited_request->propose.command = member_change_entry(change);

@@ -343,6 +343,16 @@ struct awaited_request {
 };
 /* Encodes the command as a log entry, and stores it in `awaited_request`. Returns API_PROPOSE. */
 enum api_wait api_propose(struct awaited_request *awaited_request, const struct command *command);
+
+struct api_lease {
+    uint64_t id;
+    int64_t ttl_s;
+};
+/* Like api_propose, for a lease grant, which it also counts as load. Sets *lease to what is granted: an ID of 0 is
+   replaced with a new one, and the TTL is raised to the minimum. store/store_leases.h explains `key_bound`. */
+enum api_wait api_propose_grant(struct api *api, struct awaited_request *awaited_request, struct api_lease *lease,
+                                bool key_bound);
+
 /* A parsed request can take a hundred times its size. Up to this size that is harmless, and it is enough to log in. */
 #define API_ANONYMOUS_BYTES_MAX (16u * 1024)
 /* Call it before parsing a request. Above API_ANONYMOUS_BYTES_MAX, returns the error of permissions_identify, or
@@ -465,6 +475,7 @@ struct api_call {
     const char *content_type;
     struct api_condition condition;
     struct api_read_point past;
+    struct api_lease lease;   /* the lease that a REST request grants or names */
     struct rest_write *write; /* the state of a REST write that waits for several operations in sequence */
     struct usage_scan *usage; /* the scan in progress for GET /v1/usage */
     member_id changed_member; /* whom the proposed membership change is about; 0 for an upgrade */

@@ -21,6 +21,8 @@ api_handler api_list, api_delete_prefix;              /* rest/rest_list.c: /v1/d
 api_handler api_get_key, api_put_key, api_delete_key; /* rest/rest_key.c: /v1/data/{key} */
 api_handler api_history;                              /* rest/rest_history.c */
 api_handler api_txn;                                  /* rest/rest_txn.c */
+api_handler api_lease_grant;                          /* rest/rest_lease.c: /v1/leases */
+api_handler api_lease_request;                        /* rest/rest_lease.c: /v1/leases/{id} */
 api_handler api_audit;                                /* rest/rest_history.c */
 api_handler api_watch;                                /* rest/rest_watch.c */
 api_handler api_cluster, api_version;                 /* cluster_status.c */

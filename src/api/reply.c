@@ -55,6 +55,7 @@ static const char *advice_of(enum error error)
         [ERR_TIMEOUT] = "; read the key to check whether the write was applied",
         [ERR_LEADER_CHANGED] = "; read the key to check whether the write was applied",
         [ERR_QUOTA] = ": delete keys, or raise the storage quota on all nodes; then run `coracle alarm disarm`",
+        [ERR_LEASE_NOT_FOUND] = ": it has expired or was revoked, or its ID isn't in decimal; grant a new one",
         [ERR_ANONYMOUS] = "; send a user name and password (HTTP Basic), or an auth token (Bearer)",
         [ERR_DENIED] =
             "; `coracle user get` and `coracle role get` show the user's permissions, and root can grant more",
@@ -66,9 +67,12 @@ static const char *advice_of(enum error error)
 static enum api_wait write_error_response(const struct api_call *call, enum error error, const char *allow,
                                           struct buffer *why)
 {
-    audit_rejected(call->awaited_request.caller.audit, error);
-    /* In etcd's interface, a missing key and a failed condition are successes. */
-    if (error != ERR_NOT_FOUND && error != ERR_PRECONDITION)
+    /* In etcd's interface, a missing key and a failed condition are successes. So is a missing lease that is only
+       renewed or shown. */
+    enum api_wait wait = call->awaited_request.wait;
+    bool misses_lease = error == ERR_LEASE_NOT_FOUND && (wait == API_LEASE_RENEW || wait == API_LEASE_TIME);
+    audit_rejected(call->awaited_request.caller.audit, misses_lease ? ERR_NOT_FOUND : error);
+    if (error != ERR_NOT_FOUND && error != ERR_PRECONDITION && !misses_lease)
         load_count_error(call->awaited_request.caller.load, error_code(error));
     int status = error_http_status(error);
     struct http_response response = {

@@ -81,9 +81,9 @@ static const struct route {
     const char *parameters[PARAMETERS_MAX];
 } routes[] = {
     {"/v1/data/", READS, api_get_key, MAY_WAIT, {"revision", "at", "serializable"}},
-    {"/v1/data/", METHOD(HTTP1_PUT), api_put_key, MAY_WAIT, {"ttl"}},
+    {"/v1/data/", METHOD(HTTP1_PUT), api_put_key, MAY_WAIT, {"ttl", "lease"}},
     {"/v1/data/", METHOD(HTTP1_DELETE), api_delete_key, MAY_WAIT, {NULL}},
-    {"/v1/data", METHOD(HTTP1_POST), api_put, MAY_WAIT, {"ttl"}},
+    {"/v1/data", METHOD(HTTP1_POST), api_put, MAY_WAIT, {"ttl", "lease"}},
     {"/v1/data",
      READS,
      api_list,
@@ -93,6 +93,8 @@ static const struct route {
     {"/v1/history", READS, api_history, MAY_WAIT, {"key", "prefix", "limit", "revision", "skip", "at"}},
     {"/v1/txn", METHOD(HTTP1_POST), api_txn, MAY_WAIT, {NULL}},
     {"/v1/watch", READS, api_watch, MAY_WAIT, {"prefix", "key", "from_revision"}},
+    {"/v1/leases", METHOD(HTTP1_POST), api_lease_grant, MAY_WAIT, {"ttl"}},
+    {"/v1/leases/", ANY_METHOD, api_lease_request, MAY_WAIT, {NULL}},
     {"/v1/usage", READS, api_usage, MAY_WAIT, {"prefix", "separator", "limit"}},
     {"/v1/quotas", READS, api_quotas, MAY_WAIT, {NULL}},
     {"/v1/quotas", METHOD(HTTP1_PUT), api_quota_change, MAY_WAIT, {"prefix", "keys", "bytes"}},

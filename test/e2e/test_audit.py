@@ -241,6 +241,20 @@ class RejectionsTest(Audited):
         self.line(action="read", prefix="p", outcome="ok")
         self.assertNotRegex(self.node.audit.read_text(), "hidden|metrics")
 
+    def test_leases_over_rest_get_the_lines_of_etcds_methods(self):
+        self.begin(1, **{"audit-reads": "true"})
+        lease = self.node.request("POST", "/v1/leases?ttl=600").json()["lease"]
+        logged, path = f"{int(lease):016x}", f"/v1/leases/{lease}"
+        self.node.request("PUT", f"/v1/data/a?lease={lease}", b"hidden value")
+        self.node.request("GET", path)
+        self.node.request("DELETE", path)
+        self.assertEqual(self.node.request("POST", f"{path}/keepalive").status, 404)
+        self.line(action="lease_grant", lease=logged, method="POST /v1/leases", outcome="ok")
+        self.line(action="put", key="a", lease=logged, outcome="ok")
+        self.line(action="read", lease=logged, method=f"GET {path}", outcome="ok")
+        self.assertEqual(self.line(action="lease_revoke", lease=logged)["changes"], [{"action": "delete", "key": "a"}])
+        self.line(action="read", lease=logged, method=f"POST {path}/keepalive", outcome="ok")
+
     def test_a_flood_of_rejections_is_counted_and_hides_nothing_else(self):
         self.begin(1)
         self.enable()

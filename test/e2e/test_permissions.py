@@ -251,7 +251,7 @@ class PermissionsTest(e2e.TestCase):
         }
 
     def http_requests(self):
-        """A name's second word is the target, in which KEY, PREFIX and MEMBER are replaced. The value is the body."""
+        """A name's second word is the target, in which KEY, PREFIX, LEASE and MEMBER are replaced. The value is the body."""
         reads = """/v1/data/KEY /v1/data?prefix=PREFIX /v1/history?key=KEY /v1/watch?prefix=PREFIX /v1/usage?prefix=PREFIX /v1/usage
             /v1/audit /v1/load /v1/cluster /v1/cluster/members /v1/findings /v1/backups /v1/quotas /metrics?prefixes=true /metrics /health /livez
             /livez/serializable_read /readyz /readyz/serializable_read /version /console/ /console /"""
@@ -262,6 +262,11 @@ class PermissionsTest(e2e.TestCase):
             "DELETE /v1/data?prefix=PREFIX": None,
             "POST /v1/txn that compares": {"if": [{"k": KEY, "v": "a"}]},
             "POST /v1/txn that writes": {"then": [{"op": "put", "k": KEY, "v": VALUE}]},
+            "POST /v1/leases?ttl=3600": None,
+            "GET /v1/leases/LEASE": None,
+            "POST /v1/leases/LEASE/keepalive": None,
+            "DELETE /v1/leases/LEASE": None,
+            "PUT /v1/data/KEY?lease=LEASE": VALUE,
             "POST /v1/snapshot": None,
             "DELETE /v1/backups?target=unused": None,
             "PUT /v1/quotas?prefix=limited&keys=1": None,
@@ -275,6 +280,8 @@ class PermissionsTest(e2e.TestCase):
 
     def http_target(self, name):
         target = name.split()[1].replace("KEY", self.key()).replace("PREFIX", APP["key"])
+        if "LEASE" in target:
+            target = target.replace("LEASE", str(self.lease_with_key()))
         if "target=unused" in target:
             self.assertTrue(backup_reports.report(self.node, backup_reports.DRILL_PASSED, "unused", token=self.tokens["root"]))
         if target == "/v1/quotas?prefix=limited":

@@ -45,8 +45,9 @@ class OpenApi(e2e.TestCase):
             if path in ("/", "/console", "/console/"):  # for browsers
                 continue
             path = path.removesuffix("/") if path in ("/livez/", "/readyz/") else path  # one check, with the same parameters
-            # The handler of a member's path takes PUT, and POST for /promote.
-            for method in {"READS": ["GET"], "ANY_METHOD": ["PUT", "POST"]}.get(methods) or re.findall(r"HTTP1_(\w+)", methods):
+            # These handlers check the method themselves. POST is for /promote and /keepalive.
+            checked = {"/v1/cluster/members/": ["PUT", "POST"], "/v1/leases/": ["GET", "DELETE", "POST"]}
+            for method in {"READS": ["GET"], "ANY_METHOD": checked.get(path)}.get(methods) or re.findall(r"HTTP1_(\w+)", methods):
                 routes.add((method, path, *sorted(re.findall(r'"(\w+)"', parameters))))
         described = {
             (one.method, one.path.partition("{")[0], *sorted(each["name"] for each in one.parameters if each["in"] == "query"))

@@ -373,6 +373,11 @@ void audit_note_txn(struct audit_call *call, const struct txn *txn)
     if (call != NULL && call->subject.size == 0) call->is_truncated = !audit_append_txn(&call->subject, txn, NULL);
 }
 
+void audit_note_lease(struct audit_call *call, uint64_t id)
+{
+    if (call != NULL && call->subject.size == 0) audit_append_id(&call->subject, "lease", id);
+}
+
 /* Writes the audit line of a call, including its subject (such as its key). `reason` is NULL unless the call was
    rejected. */
 static void log_call(const struct audit_call *call, const char *action, const char *reason)

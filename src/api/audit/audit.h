@@ -81,6 +81,8 @@ void audit_call_discard(struct audit_call *call);
    from a read-only transaction. */
 void audit_note_message(struct audit_call *call, const ProtobufCMessageDescriptor *type, struct bytes message);
 void audit_note_txn(struct audit_call *call, const struct txn *txn);
+/* Records the lease that a REST call is about. */
+void audit_note_lease(struct audit_call *call, uint64_t id);
 /* Like audit_responded, for a read-only transaction. Logs all of its keys. */
 void audit_responded_txn(struct audit_call *call, const struct txn *txn);
 /* Call this whenever the response, or a part of it, is sent. Only the first call writes an audit line. */

@@ -37,8 +37,7 @@ void audit_append_number(struct buffer *out, const char *name, uint64_t number)
     buffer_append_decimal(out, number);
 }
 
-/* Writes the ID as a hexadecimal string, because many JSON parsers round large numbers. */
-static void append_id(struct buffer *out, const char *name, uint64_t id)
+void audit_append_id(struct buffer *out, const char *name, uint64_t id)
 {
     if (id == 0) return;
     json_append_name(out, name, "");
@@ -126,7 +125,7 @@ static void append_unpacked(struct buffer *out, const ProtobufCMessageDescriptor
     if (protobuf_unpack(type, message, PROTOBUF_REQUEST_BYTES_MAX + message.size, &arena, &request, NULL) ==
         PROTOBUF_OK) {
         if (is_lease) {
-            append_id(out, "lease", (uint64_t)((const Etcdserverpb__LeaseTimeToLiveRequest *)request)->id);
+            audit_append_id(out, "lease", (uint64_t)((const Etcdserverpb__LeaseTimeToLiveRequest *)request)->id);
         } else {
             audit_append_text(out, has_key ? "key" : "name", audit_text_of(request, &type->fields[0]));
         }
@@ -219,7 +218,7 @@ void audit_append_command(struct buffer *out, const struct command *command)
     switch (command->kind) {
     case COMMAND_PUT:
         audit_append_text(out, "key", command->put.key);
-        append_id(out, "lease", command->put.lease);
+        audit_append_id(out, "lease", command->put.lease);
         break;
     case COMMAND_DELETE:
         audit_append_range(out, command->delete.key, command->delete.range_end);
@@ -229,17 +228,17 @@ void audit_append_command(struct buffer *out, const struct command *command)
         audit_append_number(out, "to_revision", (uint64_t)command->compact);
         break;
     case COMMAND_LEASE_GRANT:
-        append_id(out, "lease", command->grant.id);
+        audit_append_id(out, "lease", command->grant.id);
         audit_append_number(out, "ttl", (uint64_t)command->grant.ttl_s);
         break;
     case COMMAND_LEASE_REVOKE:
-        append_id(out, "lease", command->revoke);
+        audit_append_id(out, "lease", command->revoke);
         break;
     case COMMAND_ALARM: {
         struct alarm alarm = command->alarm_change.alarm;
         const char *type = alarm.type == ALARM_NO_SPACE ? "NOSPACE" : alarm.type == ALARM_CORRUPT ? "CORRUPT" : "NONE";
         audit_append_text(out, "alarm", bytes_of_string(type));
-        append_id(out, "member", alarm.member);
+        audit_append_id(out, "member", alarm.member);
         break;
     }
     case COMMAND_BACKUP_EVENT:
@@ -352,7 +351,7 @@ void audit_append_member_change(struct buffer *out, const struct entry *entry)
     struct member_change change;
     if (!member_change_read(entry, &change)) return;
     audit_append_text(out, "action", bytes_of_string(actions[change.kind]));
-    append_id(out, "member", change.member.id);
+    audit_append_id(out, "member", change.member.id);
     if (change.member.node_id[0] != '\0') audit_append_text(out, "name", bytes_of_string(change.member.node_id));
     if (change.member.peer_urls.count > 0) {
         char address[ADDRESS_TEXT_BYTES];

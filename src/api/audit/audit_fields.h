@@ -21,6 +21,8 @@ void audit_append_text(struct buffer *out, const char *name, struct bytes text);
 /* Appends "key", and "range_end" if there is one. */
 void audit_append_range(struct buffer *out, struct bytes key, struct bytes range_end);
 void audit_append_number(struct buffer *out, const char *name, uint64_t number);
+/* Writes the ID as a hexadecimal string, because many JSON parsers round large numbers. Omits an ID of 0. */
+void audit_append_id(struct buffer *out, const char *name, uint64_t id);
 
 /* Appends the field "method", with the HTTP method and path, to the buffer `method`. For a REST request, appends the
    key or prefix in the URL to `subject`. */

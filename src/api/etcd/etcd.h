@@ -115,10 +115,7 @@ struct etcd_call {
         struct {
             bool physical; /* respond only after this member has freed the compacted versions */
         } compact;
-        struct {
-            uint64_t id;
-            int64_t ttl_s; /* as granted, which may be more than the client asked for */
-        } lease_grant;
+        struct api_lease lease_grant; /* as granted; the TTL may be more than the client asked for */
         struct {
             uint64_t id;
             bool wants_keys;

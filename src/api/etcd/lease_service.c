@@ -14,18 +14,12 @@
 
 static enum api_wait lease_grant_begin(struct etcd_call *call)
 {
-    struct api *api = call->api;
     const Etcdserverpb__LeaseGrantRequest *request = call->request;
     if (request->ttl > LESSOR_TTL_MAX_S) {
         return etcd_fail_at_apply(call, COMMAND_LEASE_GRANT, ETCD_ERROR_LEASE_TTL_TOO_LARGE);
     }
-    load_count(call->awaited_request.caller.load, LOAD_LEASES, 1);
-    int64_t ttl_min = api->host->lease_ttl_min_s;
-    call->lease_grant.ttl_s = request->ttl < ttl_min ? ttl_min : request->ttl;
-    call->lease_grant.id = request->id != 0 ? (uint64_t)request->id : kv_new_lease_id(api->kv, ++api->host->lease_ids);
-    struct command command = {COMMAND_LEASE_GRANT,
-                              .grant = {call->lease_grant.id, call->lease_grant.ttl_s, .key_bound = false}};
-    return api_propose(&call->awaited_request, &command);
+    call->lease_grant = (struct api_lease){(uint64_t)request->id, request->ttl};
+    return api_propose_grant(call->api, &call->awaited_request, &call->lease_grant, false);
 }
 
 static void lease_grant_finish(struct etcd_call *call, const struct kv_result *result)

@@ -151,6 +151,12 @@ enum error rest_check_value(const struct api *api, size_t size, struct buffer *w
 
 /* ---- writing ---- */
 
+void rest_write_lease(const struct store_record *record, struct buffer *out)
+{
+    uint64_t lease = store_record_lease(record);
+    if (lease != 0) json_append_format(out, ",'lease':'%ld'", (int64_t)lease);
+}
+
 void rest_write_record(const struct store_record *record, bool without_value, struct buffer *out)
 {
     work_add_key_visits(2);
@@ -164,5 +170,6 @@ void rest_write_record(const struct store_record *record, bool without_value, st
     } else {
         json_append_format(out, ",'v_bytes':%lu", (uint64_t)record->value_bytes);
     }
+    rest_write_lease(record, out);
     json_append_format(out, ",'revision':%lu}", (uint64_t)record->mod_revision);
 }

@@ -199,12 +199,17 @@ bool rest_read_condition(const struct http1_request *request, struct api_conditi
     return true;
 }
 
-bool rest_read_put_options(const struct http1_request *request, struct api_condition *condition, int64_t *ttl_s,
-                           struct buffer *why)
+bool rest_read_put_options(const struct http1_request *request, struct api_condition *condition,
+                           struct api_lease *lease, struct buffer *why)
 {
-    *ttl_s = 0;
-    return rest_read_condition(request, condition, why) &&
-           rest_read_number(request->query, "ttl", LESSOR_TTL_MAX_S, ttl_s, why);
+    *lease = (struct api_lease){.id = 0};
+    if (!rest_read_condition(request, condition, why)) return false;
+    if (request->query.size == 0) return true;
+
+    if (!rest_read_number(request->query, "ttl", LESSOR_TTL_MAX_S, &lease->ttl_s, why)) return false;
+    if (!rest_read_lease(request->query, &lease->id, why)) return false;
+    return lease->id == 0 || lease->ttl_s == 0 ||
+           buffer_fail(why, "\"ttl\" and \"lease\" are mutually exclusive; a key with a lease expires with that lease");
 }
 
 /* ---- short responses ---- */

@@ -6,6 +6,7 @@
 #define CORACLE_API_REST_REST_H
 
 #include "api/handlers.h"
+#include "api/rest/lease_id.h"
 #include "base/work.h"
 #include "codec/json.h"
 
@@ -46,14 +47,28 @@ enum api_wait rest_begin_read(struct api_call *call, struct bytes query);
 /* Parses If-Match and If-None-Match. An ETag is the key's modification revision. In a put or delete, each header may
    have only one ETag. In a get, it may have any number. */
 bool rest_read_condition(const struct http1_request *request, struct api_condition *out, struct buffer *why);
-/* Reads the options of a put: the If-Match and If-None-Match headers, and the `ttl` parameter. *ttl_s is 0 if there is
-   no TTL. */
-bool rest_read_put_options(const struct http1_request *request, struct api_condition *condition, int64_t *ttl_s,
-                           struct buffer *why);
+/* Reads the options of a put: the If-Match and If-None-Match headers, and the parameters `lease` and `ttl`, which
+   exclude each other. A field of *lease is 0 if its parameter is missing. */
+bool rest_read_put_options(const struct http1_request *request, struct api_condition *condition,
+                           struct api_lease *lease, struct buffer *why);
 static inline bool rest_has_condition(const struct api_condition *condition)
 {
     return condition->match.given || condition->none_match.given;
 }
+
+/* ---- leases that a request attaches a key to (rest_lease.c); lease_id.h has the format of an ID ---- */
+
+/* Reads the query parameter "lease". If it is missing, *out is unchanged. Returns false like rest_parse_lease_id. */
+bool rest_read_lease(struct bytes query, uint64_t *out, struct buffer *why);
+/*
+ * Checks that the lease isn't one that `ttl` has made for a single key. Such a lease is revoked with its last key, which
+ * another user of the lease wouldn't expect. Errors:
+ *
+ *    ERR_BAD_REQUEST       it is such a lease; the message is appended to `why`
+ *    ERR_LEASE_NOT_FOUND   this member doesn't have the lease. It may just not have applied the grant yet, so wait for
+ *                          API_READ, and check again. Only after that barrier does the error mean that there is none.
+ */
+enum error rest_check_shareable_lease(const struct api *api, uint64_t id, struct buffer *why);
 
 /* ---- short responses ---- */
 
@@ -81,7 +96,10 @@ enum error rest_field_fill(const struct rest_fields *fields, enum rest_field pla
    maximum size. Error: ERR_TOO_LARGE. */
 enum error rest_check_value(const struct api *api, size_t size, struct buffer *why);
 
-/* Appends {"k":…,"v":…,"revision":…}. If `without_value` is set, "v" is replaced by "v_bytes", the value's size. */
+/* Appends the field ,"lease":"…" if the record has a lease. */
+void rest_write_lease(const struct store_record *record, struct buffer *out);
+/* Appends {"k":…,"v":…,"revision":…}, with the lease if there is one. If `without_value` is set, "v" is replaced by
+   "v_bytes", the value's size. */
 void rest_write_record(const struct store_record *record, bool without_value, struct buffer *out);
 
 /* Appends the field ,"quota":{"keys":…,"bytes":…} with the limits that aren't 0. */
@@ -113,7 +131,7 @@ struct rest_item {
    Error: ERR_BAD_REQUEST. */
 enum error rest_body_item(json_t *object, const char *const *names, struct rest_item *out, struct buffer *why);
 
-/* ---- writes with a condition or a TTL, which may need several proposals ---- */
+/* ---- writes with a condition, a TTL or a lease, which may need several proposals ---- */
 
 void rest_write_free(struct rest_write *write); /* `write` may be NULL */
 

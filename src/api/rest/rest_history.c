@@ -157,8 +157,7 @@ static void history_append_change(struct history_query *listing, const struct st
     int64_t version = store_record_version(record);
     json_append_format(body, ",'op':%s", version == 0 ? "delete" : version == 1 ? "create" : "change");
     if (version > 0) json_append_format(body, ",'size':%u", record->value_bytes);
-    if (store_record_lease(record) != 0)
-        json_append_format(body, ",'lease':'%ld'", (int64_t)store_record_lease(record));
+    rest_write_lease(record, body);
     json_append_format(body, "}");
     work_add(WORK_REQUEST / 4 + record->key_bytes * WORK_JSON_BYTE);
 }

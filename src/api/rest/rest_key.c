@@ -38,23 +38,25 @@ static bool key_read_key(struct api_call *call, const struct http1_request *requ
 }
 
 /*
- * Conditional writes, and puts with a TTL. A TTL is implemented by a lease that is revoked when the key is deleted or
- * overwritten.
+ * Conditional writes, and puts with a TTL or a lease. A TTL is implemented by a lease that is revoked when the key is
+ * deleted or overwritten.
  *
  *      [grant a lease] ──▶ transaction with the condition ──▶ response
  *                            └── rejected, or the condition is false ──▶ [revoke the lease] ──▶ error
+ *
+ * A lease that the client names is never revoked here. Instead of the grant, such a put has a read barrier if this
+ * member doesn't know the lease (rest_check_shareable_lease).
  */
 
-enum write_step { GRANT, CHANGE, REVOKE };
+enum write_step { FIND_LEASE, GRANT, CHANGE, REVOKE };
 
 struct rest_write {
     enum write_step step;
     bool deletes;
-    struct buffer value; /* the value to put; kept while the lease is being granted */
-    uint64_t lease;      /* 0 if there is none */
+    struct buffer value; /* the value to put; kept while the lease is being found or granted */
+    bool owns_lease;     /* api_call.lease is granted for this put's TTL */
     enum error rejected; /* the error to return after the lease is revoked */
     struct buffer why;   /* its message; may be empty */
-    int64_t ttl_s;
 };
 
 void rest_write_free(struct rest_write *write)
@@ -92,7 +94,7 @@ static enum api_wait rest_write_propose_change(struct api_call *call, struct byt
         compares[count++] = rest_write_compare_with(&call->condition.none_match, false, key);
     struct txn_op op = {.kind = TXN_DELETE, .delete = {.key = key}};
     if (!write->deletes) {
-        op = (struct txn_op){.kind = TXN_PUT, .put = {.key = key, .value = value, .lease = write->lease}};
+        op = (struct txn_op){.kind = TXN_PUT, .put = {.key = key, .value = value, .lease = call->lease.id}};
     }
     struct txn txn = {.compares = compares, .compare_count = count, .success = &op, .success_count = 1};
     struct command command = {COMMAND_TXN, .txn = txn};
@@ -106,8 +108,8 @@ static enum api_wait reply_changed(const struct api_call *call, const struct kv_
     if (change->kind == TXN_DELETE) return rest_reply_deleted(call, change->count > 0, result->revision);
     struct buffer body = {0};
     json_append_format(&body, "{'revision':%" PRId64, result->revision);
-    if (call->write->lease != 0) {
-        json_append_format(&body, ",'ttl':%" PRId64 ",'lease':'%" PRIu64 "'", call->write->ttl_s, call->write->lease);
+    if (call->write->owns_lease) {
+        json_append_format(&body, ",'ttl':%" PRId64 ",'lease':'%" PRIu64 "'", call->lease.ttl_s, call->lease.id);
     }
     json_append_format(&body, "}");
     return api_reply_json(call, &body);
@@ -120,22 +122,42 @@ static bool is_definite_failure(enum error error)
            error == ERR_TOO_LARGE || error == ERR_NO_MEMORY;
 }
 
+/* Proposes a put with the lease that the client has named, if any. Without a condition, it is the same command as
+   etcd's Put. */
+static enum api_wait rest_put_propose(struct api_call *call, struct bytes value)
+{
+    if (rest_has_condition(&call->condition)) return rest_write_propose_change(call, value);
+    call->finish = rest_finish_put;
+    struct put_request put = {.key = buffer_bytes(&call->key), .value = value, .lease = call->lease.id};
+    return api_propose(&call->awaited_request, &(struct command){COMMAND_PUT, .put = put});
+}
+
+/* A lease that is still missing is left to the proposal, which checks the permissions first. */
+static enum api_wait rest_put_after_barrier(struct api_call *call)
+{
+    struct rest_write *write = call->write;
+    if (rest_check_shareable_lease(call->api, call->lease.id, &write->why) == ERR_BAD_REQUEST)
+        return api_fail(call, ERR_BAD_REQUEST, &write->why);
+    return rest_put_propose(call, buffer_bytes(&write->value));
+}
+
 static enum api_wait continue_write(struct api_call *call, const struct kv_result *result)
 {
     struct rest_write *write = call->write;
     /* The write has failed, and its lease was to be revoked. Return the write's error even if the revoke failed, too:
        the lease will expire anyway. */
     if (write->step == REVOKE) return api_fail(call, write->rejected, &write->why);
+    if (write->step == FIND_LEASE && result->error == ERR_OK) return rest_put_after_barrier(call);
     if (write->step == GRANT && result->error == ERR_OK)
         return rest_write_propose_change(call, buffer_bytes(&write->value));
     enum error error = result->error;
     if (error == ERR_OK && !result->outcome->response.succeeded) error = ERR_PRECONDITION;
     if (error == ERR_OK) return reply_changed(call, result);
     if (error == ERR_PREFIX_QUOTA && result->outcome != NULL) buffer_set(&write->why, result->outcome->text);
-    if (write->step == GRANT || write->lease == 0 || !is_definite_failure(error))
+    if (write->step == GRANT || !write->owns_lease || !is_definite_failure(error))
         return api_fail(call, error, &write->why);
     write->rejected = error;
-    return propose_write_step(call, REVOKE, &(struct command){COMMAND_LEASE_REVOKE, .revoke = write->lease});
+    return propose_write_step(call, REVOKE, &(struct command){COMMAND_LEASE_REVOKE, .revoke = call->lease.id});
 }
 
 static struct rest_write *new_rest_write(struct api_call *call)
@@ -152,18 +174,29 @@ static enum api_wait rest_delete_begin(struct api_call *call)
     return rest_write_propose_change(call, bytes_of(NULL, 0));
 }
 
-/* Puts the call's key if its condition holds. `ttl_s` is 0 for a key without a TTL. `value` is borrowed. */
-static enum api_wait rest_put_begin(struct api_call *call, struct bytes value, int64_t ttl_s)
+static bool rest_put_has_options(const struct api_call *call)
 {
-    const struct api *api = call->api;
+    return call->lease.id != 0 || call->lease.ttl_s != 0 || rest_has_condition(&call->condition);
+}
+
+/* Puts the call's key with the options from rest_read_put_options. `value` is borrowed. */
+static enum api_wait rest_put_begin(struct api_call *call, struct bytes value)
+{
     struct rest_write *write = new_rest_write(call);
-    if (ttl_s == 0) return rest_write_propose_change(call, value);
-    if (value.size > 0) buffer_append(&write->value, value.data, value.size);
-    write->ttl_s = ttl_s < api->host->lease_ttl_min_s ? api->host->lease_ttl_min_s : ttl_s;
-    write->lease = kv_new_lease_id(api->kv, ++api->host->lease_ids);
-    load_count(call->awaited_request.caller.load, LOAD_LEASES, 1);
-    struct command grant = {COMMAND_LEASE_GRANT, .grant = {write->lease, write->ttl_s, .key_bound = true}};
-    return propose_write_step(call, GRANT, &grant);
+    if (call->lease.ttl_s != 0) {
+        buffer_set(&write->value, value);
+        write->owns_lease = true;
+        write->step = GRANT;
+        return api_propose_grant(call->api, &call->awaited_request, &call->lease, true);
+    }
+
+    struct buffer why = {0};
+    enum error error = call->lease.id != 0 ? rest_check_shareable_lease(call->api, call->lease.id, &why) : ERR_OK;
+    if (error == ERR_OK) return rest_put_propose(call, value);
+    if (error != ERR_LEASE_NOT_FOUND) return api_fail(call, error, &why);
+    buffer_set(&write->value, value);
+    write->step = FIND_LEASE;
+    return API_READ;
 }
 
 /* ---- changes ---- */
@@ -188,19 +221,13 @@ enum api_wait api_delete_key(struct api_call *call, const struct http1_request *
 enum api_wait api_put_key(struct api_call *call, const struct http1_request *request)
 {
     struct buffer why = {0};
-    int64_t ttl_s;
     if (!key_read_key(call, request, LOAD_PUT)) return API_DONE;
-    if (!rest_read_put_options(request, &call->condition, &ttl_s, &why)) {
+    if (!rest_read_put_options(request, &call->condition, &call->lease, &why)) {
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }
     enum error error = rest_check_value(call->api, request->body.size, &why);
     if (error != ERR_OK) return api_fail(call, error, &why);
-    if (ttl_s > 0 || rest_has_condition(&call->condition)) {
-        return rest_put_begin(call, request->body, ttl_s);
-    }
-    call->finish = rest_finish_put;
-    struct put_request put = {.key = buffer_bytes(&call->key), .value = request->body};
-    return api_propose(&call->awaited_request, &(struct command){COMMAND_PUT, .put = put});
+    return rest_put_has_options(call) ? rest_put_begin(call, request->body) : rest_put_propose(call, request->body);
 }
 
 /* ---- gets ---- */
@@ -208,6 +235,16 @@ enum api_wait api_put_key(struct api_call *call, const struct http1_request *req
 static bool etag_matches(const struct api_etag *tag, const struct store_record *record)
 {
     return tag->given && (tag->any || tag->revision == record->mod_revision);
+}
+
+static size_t lease_field_bytes(const struct store_record *record)
+{
+    struct buffer field = {0};
+    buffer_append_string(&field, "0"); /* stands for the fields before it, so that the comma is written */
+    rest_write_lease(record, &field);
+    size_t size = field.size - 1;
+    buffer_free(&field);
+    return size;
 }
 
 /*
@@ -231,6 +268,7 @@ static void reply_value(const struct api_call *call, const struct store_record *
     }
     struct bytes key = buffer_bytes(&call->key);
     size_t body_bytes = json_data_bytes("k", key) + json_data_bytes("v", value) + strlen("{,}\n");
+    if (record->has_lease) body_bytes += lease_field_bytes(record);
     response.content_type = API_JSON;
     response.body_bytes = body_bytes;
     api_reply_head(call, &response);
@@ -241,6 +279,7 @@ static void reply_value(const struct api_call *call, const struct store_record *
     json_append_format(out, "{");
     json_append_data(out, "k", key);
     json_append_data(out, "v", value);
+    rest_write_lease(record, out);
     json_append_format(out, "}\n");
     CHECK(out->size - begin == body_bytes);
 }
@@ -326,20 +365,19 @@ enum api_wait api_put(struct api_call *call, const struct http1_request *request
 {
     struct buffer why = {0};
     struct parsed_put put = {.command = NULL};
-    int64_t ttl_s = 0;
-    if (!rest_read_put_options(request, &call->condition, &ttl_s, &why)) {
+    if (!rest_read_put_options(request, &call->condition, &call->lease, &why)) {
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }
     enum error error = rest_read_put(call, request->body, &put, &why);
     if (error != ERR_OK) return api_fail(call, error, &why);
     load_describe(call->awaited_request.caller.load, LOAD_PUT, put.key, bytes_of(NULL, 0));
-    if (ttl_s == 0 && !rest_has_condition(&call->condition)) {
+    if (!rest_put_has_options(call)) {
         call->awaited_request.propose.command = put.command;
         call->finish = rest_finish_put;
         return API_PROPOSE;
     }
     buffer_set(&call->key, put.key);
-    enum api_wait wait = rest_put_begin(call, put.value, ttl_s);
+    enum api_wait wait = rest_put_begin(call, put.value);
     entry_unref(put.command);
     return wait;
 }

@@ -6,6 +6,10 @@ import re
 import schemathesis
 
 
+def exceeds_64_bits(lease):
+    return isinstance(lease, str) and bool(re.fullmatch(r"-?[0-9]{19}", lease)) and not -(2**63) <= int(lease) < 2**63
+
+
 def changes_a_key_twice(branch):
     if not isinstance(branch, list):
         return False
@@ -23,6 +27,12 @@ def has_no_rival_parameters(context, case):
     """schemathesis.toml gives each request a revision, which excludes `at`."""
     names = set(case.query or ())
     return "at" not in names and not {"key", "prefix"} <= names
+
+
+@schemathesis.hook("filter_case").apply_to(operation_id=["putKey", "putPair"])
+def has_no_ttl_beside_a_lease(context, case):
+    query = case.query or {}
+    return not ("lease" in query and "ttl" in query) and not exceeds_64_bits(query.get("lease"))
 
 
 @schemathesis.hook

@@ -32,7 +32,8 @@ def schemathesis():
 class OpenApi(e2e.TestCase):
     def test_a_node_conforms_to_the_specification(self):
         cluster = self.cluster(1, {}).start()
-        cluster.wait_for_leader()
+        cluster.wait_until_writable()
+        self.assertEqual(cluster.nodes[0].request("POST", "/v3/lease/grant", {"ID": 7, "TTL": 3600}).status, 200)
         done = subprocess.run(
             [
                 *[schemathesis(), "--no-color", "--config-file", pathlib.Path(__file__).with_name("schemathesis.toml")],

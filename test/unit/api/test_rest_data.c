@@ -426,6 +426,37 @@ TEST_WITH(test_transactions, setup, teardown)
     assert_response("POST /v1/txn", "{}", 200, "{\"succeeded\":true,\"revision\":3,\"results\":[]}");
 }
 
+/* The member's store lacks the lease when the put arrives, and has it after the read barrier. */
+static void assert_rejected_on_a_lagging_member(const char *request_text, uint64_t lease)
+{
+    struct http1_request request;
+    http1_parser_feed(fixture.parser, bytes_of_string(request_text));
+    assert_int_equal(http1_parser_next(fixture.parser, &request), ERR_OK);
+    buffer_clear(&fixture.out);
+    assert_int_equal(api_begin(&fixture.api, &fixture.call, &request, &fixture.out), API_READ);
+    assert_int_equal(http1_parser_next(fixture.parser, &request), ERR_NOT_READY);
+
+    struct entry *grant = command_encode(&(struct command){COMMAND_LEASE_GRANT, .grant = {lease, 60, true}});
+    fixture_apply(&fixture, grant);
+    entry_unref(grant);
+    assert_int_equal(api_finish(&fixture.call, &(struct kv_result){.error = ERR_OK}, &fixture.out), API_DONE);
+    assert_non_null(strstr(buffer_string(&fixture.out), "can't be shared"));
+    assert_int_equal(fixture_status(&fixture), 400);
+}
+
+TEST_WITH(test_a_member_that_lags_rejects_the_lease_of_a_ttl, setup, teardown)
+{
+    assert_rejected_on_a_lagging_member("PUT /v1/data/b?lease=7 HTTP/1.1\r\nHost: h\r\n\r\n", 7);
+}
+
+TEST_WITH(test_a_put_with_a_known_lease_needs_no_read_barrier, setup, teardown)
+{
+    fixture_request(&fixture, "POST /v3/lease/grant", "{\"ID\":7,\"TTL\":60}");
+    assert_response("PUT /v1/data/a?lease=7", "1", 200, "{\"revision\":2}");
+    assert_int_equal(fixture.wait, API_PROPOSE);
+    assert_int_equal(fixture.proposed, COMMAND_PUT);
+}
+
 TEST_WITH(test_bad_transactions, setup, teardown)
 {
     static const struct {

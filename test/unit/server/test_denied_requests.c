@@ -210,6 +210,7 @@ TEST_WITH(no_route_looks_at_keys_without_permission, hide_keys, restore_keys)
         {"GET", "?prefixes=true", "Accept: */*", ""},
         {"PUT", "", "Accept: */*", "value"},
         {"PUT", "?ttl=60", "If-Match: *", "value"},
+        {"PUT", "?lease=7", "Accept: */*", "value"},
         {"PUT", "?prefix=hidden/&keys=1", "Accept: */*", ""},
         {"DELETE", "", "Accept: */*", ""},
         {"DELETE", "", "If-Match: *", ""},

@@ -1,0 +1,111 @@
+"""Tests leases over REST: their routes, and the puts, reads and transactions that name them."""
+
+from support import cluster as e2e
+
+
+class LeaseCase(e2e.TestCase):
+    def begin(self, size, settings=None):
+        self.nodes = self.cluster(size, settings or {"election-timeout": 3000, "heartbeat": 200}).start()
+        self.nodes.wait_until_writable()
+        self.node = self.nodes.wait_for_leader()
+        self.ok("DELETE", "/v1/data/are-you-there")
+
+    def ok(self, method, path, body=None, node=None):
+        response = (node or self.node).request(method, path, body)
+        self.assertEqual(response.status, 200, response)
+        return response.json()
+
+    def rejected(self, method, path, body=None, status=400, node=None):
+        """Returns the error's message."""
+        response = (node or self.node).request(method, path, body)
+        self.assert_json_error(response, status, "lease_not_found" if status == 404 else None)
+        return response.json()["error"]["message"]
+
+    def grant(self, ttl=3600, node=None):
+        return self.ok("POST", f"/v1/leases?ttl={ttl}", node=node)["lease"]
+
+    def keys(self):
+        return {item["k"]: item.get("lease") for item in self.ok("GET", "/v1/data")["data"]}
+
+
+class LeaseTest(LeaseCase):
+    def test_keys_share_a_lease_through_any_member(self):
+        self.begin(3)
+        first, second, third = self.nodes.nodes
+        lease = self.grant(node=first)
+        self.ok("PUT", f"/v1/data/a?lease={lease}", b"1", second)
+        self.ok("POST", f"/v1/data?lease={lease}", {"k": "b", "v": "2"}, third)
+        revision = self.ok("PUT", "/v1/data/c", b"3")["revision"]
+
+        self.assertEqual(self.keys(), {"a": lease, "b": lease, "c": None})
+        self.assertEqual(self.ok("GET", "/v1/data?keys_only=true")["data"][0]["lease"], lease)
+        self.assertEqual(third.request("GET", "/v1/data/c").body, b'{"k":"c","v":"3"}\n')
+        results = self.ok("POST", "/v1/txn", {"then": [{"op": "get", "k": "a"}, {"op": "get", "k": "c"}]})["results"]
+        self.assertEqual([result.get("lease") for result in results], [lease, None])
+        last_index = self.node.cluster()["last_index"]
+        for node in self.nodes.nodes:
+            self.assertEqual(self.ok("GET", "/v1/data/a", node=node), {"k": "a", "v": "1", "lease": lease})
+            self.assertEqual(self.ok("POST", f"/v1/leases/{lease}/keepalive", node=node), {"lease": lease, "ttl": 3600})
+            shown = self.ok("GET", f"/v1/leases/{lease}", node=node)
+            self.assertIn(shown.pop("remaining"), range(1, 3601))
+            self.assertEqual(shown, {"lease": lease, "ttl": 3600})
+        self.assertEqual(self.node.cluster()["last_index"], last_index, "a renewal was written to the log")
+
+        self.assertEqual(self.ok("DELETE", f"/v1/leases/{lease}", node=second), {"revision": revision + 1})
+        self.assertEqual(self.keys(), {"c": None})
+        for node in self.nodes.nodes:
+            for method, path in ("GET", "leases/{}"), ("DELETE", "leases/{}"), ("POST", "leases/{}/keepalive"), ("PUT", "data/a?lease={}"):
+                self.rejected(method, f"/v1/{path.format(lease)}", status=404, node=node)
+
+    def test_a_renewed_lease_outlasts_its_leader_and_a_forgotten_one_expires(self):
+        self.begin(3, {"election-timeout": 1000})
+        kept, forgotten = self.grant(6), self.grant(7)
+        self.ok("PUT", f"/v1/data/kept?lease={kept}", b"")
+        self.ok("PUT", f"/v1/data/forgotten?lease={forgotten}", b"")
+        survivor = self.nodes.followers()[0]
+        self.nodes.wait_for_leader().kill()
+        self.node = survivor
+
+        def renew_until_the_other_is_gone():
+            self.assertNotEqual(survivor.request("POST", f"/v1/leases/{kept}/keepalive").status, 404)
+            return survivor.request("GET", "/v1/data/forgotten").status == 404
+
+        e2e.wait_until(renew_until_the_other_is_gone, "a lease expires", interval=0.2)
+        self.assertEqual(self.keys(), {"kept": kept})
+
+    def test_a_put_that_fails_leaves_the_lease_and_the_key_alone(self):
+        self.begin(1)
+        lease, own = self.grant(), self.ok("PUT", "/v1/data/own?ttl=3600", b"")["lease"]
+        for status in 200, 412:
+            self.assertEqual(self.node.request("PUT", f"/v1/data/a?lease={lease}", b"", {"If-None-Match": "*"}).status, status)
+        self.assertIn("can't be shared", self.rejected("PUT", f"/v1/data/b?lease={own}"))
+        self.assertIn("can't be shared", self.rejected("POST", f"/v1/data?lease={own}", {"k": "b", "v": ""}))
+        self.assertIn("mutually exclusive", self.rejected("PUT", f"/v1/data/b?lease={lease}&ttl=5"))
+        self.assertEqual(self.keys(), {"a": lease, "own": own})
+
+        self.ok("POST", f"/v1/leases/{own}/keepalive")
+        self.ok("DELETE", "/v1/data/a")
+        self.ok("POST", f"/v1/leases/{lease}/keepalive")  # unlike that of a TTL, it outlasts its last key
+
+    def test_ids(self):
+        self.begin(1)
+        for lease in map(str, (1, -1, 10**15, 2**63 - 1, -(2**63))):  # as etcd's clients may choose them
+            self.ok("POST", "/v3/lease/grant", {"ID": lease, "TTL": 3600})
+            self.ok("PUT", f"/v1/data/a?lease={lease}", b"")
+            self.assertEqual(self.ok("GET", "/v1/data/a")["lease"], lease)
+            self.assertEqual(self.ok("POST", f"/v1/leases/{lease}/keepalive")["lease"], lease)
+        for text in "", "0", "-0", "-", "01", "+1", "1.0", "null", 2**63, -(2**63) - 1, 2**64 + 1:
+            self.assertIn("must be a decimal number", self.rejected("GET", f"/v1/leases/{text}"))
+            self.assertIn("must be a decimal number", self.rejected("PUT", f"/v1/data/a?lease={text}"))
+        self.rejected("PUT", "/v1/data/a?lease")
+        for text in "694d8a1c0b2e3f47", "0000000000000010":  # as `coracle lease` prints them
+            self.assertIn(f"is {int(text, 16)}", self.rejected("DELETE", f"/v1/leases/{text}"))
+
+        for query in "", "?ttl=0", "?ttl=9000000001":
+            self.assertIn('"ttl"', self.rejected("POST", f"/v1/leases{query}"))
+        self.assertGreater(self.ok("POST", "/v1/leases?ttl=1")["ttl"], 1)
+        self.assert_json_error(self.node.request("POST", "/v1/leases/1/renew"), 404, "no_route")
+
+
+if __name__ == "__main__":
+    e2e.main()

@@ -245,7 +245,10 @@ paths:
     post:
       operationId: transact
       summary: Runs several operations at once, guarded by conditions
-      description: If all conditions hold, the operations in `then` are executed. If any condition fails, the operations in `else` are executed. All changes have the same revision. No key may be changed twice.
+      description: |
+        If all conditions hold, the operations in `then` are executed. If any condition fails, the operations in `else` are executed. All changes have the same revision. A branch may not put a key twice, or put a key that it also deletes, even with a prefix.
+
+        If a put that is executed names a lease that is gone, the response is 404, and nothing changes. A transaction that has only gets in both branches writes nothing to the log. Like any other read, it sees every write that was acknowledged before.
       requestBody:
         required: true
         content:
@@ -289,10 +292,11 @@ paths:
                       anyOf:
                         - {$ref: '#/components/schemas/Record'}
                         - {type: 'null', description: The result of a get if the key doesn't exist}
-                        - {type: object, required: [deleted], additionalProperties: false, properties: {deleted: {type: boolean}}}
+                        - {type: object, required: [deleted], additionalProperties: false, properties: {deleted: {type: boolean}, count: {type: integer, minimum: 0, description: 'The number of deleted keys, for a delete with a prefix'}}}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
         '413': {$ref: '#/components/responses/Error'}
         5XX: {$ref: '#/components/responses/Error'}
 
@@ -1202,6 +1206,7 @@ components:
               k_base64: {$ref: '#/components/schemas/Base64Key'}
               v: {type: string, description: The value}
               v_base64: {$ref: '#/components/schemas/Base64'}
+              lease: {$ref: '#/components/schemas/LeaseId', description: 'For a put: attaches the key to this lease from `POST /v1/leases`'}
           - type: object
             required: [op]
             oneOf:
@@ -1212,6 +1217,16 @@ components:
               op: {enum: [get, delete]}
               k: {$ref: '#/components/schemas/Key'}
               k_base64: {$ref: '#/components/schemas/Base64Key'}
+          - type: object
+            required: [op]
+            oneOf:
+              - {required: [prefix]}
+              - {required: [prefix_base64]}
+            additionalProperties: false
+            properties:
+              op: {enum: [delete]}
+              prefix: {type: string, minLength: 1, description: 'For a delete, instead of `k`: deletes all keys that begin with this. It can''t be empty'}
+              prefix_base64: {$ref: '#/components/schemas/Base64Key', description: 'Instead of `prefix`, if that isn''t UTF-8'}
     PeerUrls:
       description: Addresses at which the other members find this one, in the order in which they are tried
       type: array

@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "api/audit/audit.h"
 #include "base/random.h"
 #include "codec/base64.h"
 #include "codec/json.h"
@@ -173,6 +174,25 @@ static uint64_t response_bytes(const struct txn_response *response)
 bool api_response_fits(const struct api *api, const struct txn_response *response)
 {
     return response_bytes_fit(api, response_bytes(response));
+}
+
+enum error api_read_txn(const struct api *api, const struct caller *caller, const struct txn *txn, struct arena *arena,
+                        struct txn_response *out)
+{
+    const struct store *store = kv_store(api->kv);
+    const struct command command = {COMMAND_TXN, .txn = *txn};
+    enum error error = permissions_check_command(kv_users(api->kv), store, caller, &command);
+    if (error != ERR_OK) return error;
+    if (kv_txn_is_too_expensive(api->kv, txn)) return ERR_TOO_LARGE;
+
+    error = txn_read(store, txn, arena, out);
+    if (error != ERR_OK) return error;
+    if (out->too_large) return ERR_TOO_LARGE;
+    if (!api_response_fits(api, out)) return ERR_NO_MEMORY;
+
+    load_count_response(caller->load, out);
+    audit_responded_txn(caller->audit, txn);
+    return ERR_OK;
 }
 
 void api_append_peer_response(struct buffer *responses, member_id member, struct bytes response)

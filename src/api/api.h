@@ -377,6 +377,10 @@ const struct store *api_store_if_permitted(const struct api *api, const struct c
 /* Returns ERR_TOO_LARGE if the transaction would exceed the limits in txn_cost.h, and ERR_NO_MEMORY if its response
    would fail api_response_fits. Returns ERR_OK if the caller lacks a permission (api_store_if_permitted). */
 enum error api_check_txn_limits(const struct api *api, const struct caller *caller, const struct txn *txn);
+/* Authorizes a transaction without writes, runs it on the local store, and tells the audit log and the load about it.
+   *out belongs to `arena`. Errors: those of kv/users.h, of txn_read, and of api_check_txn_limits. */
+enum error api_read_txn(const struct api *api, const struct caller *caller, const struct txn *txn, struct arena *arena,
+                        struct txn_response *out);
 /* Returns false if this member has too little memory to encode the response, which takes up to four times its size. */
 bool api_response_fits(const struct api *api, const struct txn_response *response);
 #define API_RESPONSE_UNFIT_TEXT "response is too large for this member's memory limit; read fewer keys in one request"

@@ -262,6 +262,7 @@ class PermissionsTest(e2e.TestCase):
             "DELETE /v1/data?prefix=PREFIX": None,
             "POST /v1/txn that compares": {"if": [{"k": KEY, "v": "a"}]},
             "POST /v1/txn that writes": {"then": [{"op": "put", "k": KEY, "v": VALUE}]},
+            "POST /v1/txn that deletes a prefix": {"then": [{"op": "delete", "prefix": APP["key"]}]},
             "POST /v1/leases?ttl=3600": None,
             "GET /v1/leases/LEASE": None,
             "POST /v1/leases/LEASE/keepalive": None,

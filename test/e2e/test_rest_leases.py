@@ -1,5 +1,7 @@
 """Tests leases over REST: their routes, and the puts, reads and transactions that name them."""
 
+import json
+
 from support import cluster as e2e
 
 
@@ -105,6 +107,64 @@ class LeaseTest(LeaseCase):
             self.assertIn('"ttl"', self.rejected("POST", f"/v1/leases{query}"))
         self.assertGreater(self.ok("POST", "/v1/leases?ttl=1")["ttl"], 1)
         self.assert_json_error(self.node.request("POST", "/v1/leases/1/renew"), 404, "no_route")
+
+
+class TransactionTest(LeaseCase):
+    def command(self, body):
+        return e2e.coracle("txn", f"--endpoints={self.node.endpoint()}", stdin=json.dumps(body))
+
+    def test_a_lease_and_a_prefix_at_the_node_and_in_the_command(self):
+        self.begin(1)
+        lease = self.grant()
+        ops = [{"op": "put", "k": "new", "v": "", "lease": lease}, {"op": "delete", "prefix": "a/"}, {"op": "delete", "prefix_base64": "/w=="}]
+        body = {"if": [{"k": "a", "revision": 0}], "then": [{"op": "delete", "k": "a0"}], "else": [*ops, {"op": "delete", "k": "b"}]}
+        for runs_command in False, True:
+            for key in "a", "a/", "a/1", "a/%ff", "a0", "b", "new", "%ff%ff":
+                self.ok("PUT", f"/v1/data/{key}", b"")
+            if runs_command:
+                self.assertEqual(self.command(body).stdout.split()[0], "FAILURE")
+            else:
+                results = self.ok("POST", "/v1/txn", body)["results"]
+                self.assertEqual(results[1:], [{"deleted": True, "count": 3}, {"deleted": True, "count": 1}, {"deleted": True}])
+            self.assertEqual(self.keys(), {"a": None, "a0": None, "new": lease})
+
+    def test_bad_operations_change_nothing(self):
+        self.begin(1)
+        own = self.ok("PUT", "/v1/data/own?ttl=3600", b"")["lease"]
+        put, delete = {"op": "put", "k": "a", "v": ""}, {"op": "delete"}
+        for ops in (
+            [delete | {"prefix": ""}],
+            [delete | {"prefix_base64": ""}],
+            [delete | {"prefix_base64": "*"}],
+            [delete | {"prefix": True}],
+            [delete | {"prefix": "o", "k": "own"}],
+            [delete | {"prefix": "o", "prefix_base64": "bw=="}],
+            [delete | {"k": "own", "lease": "7"}],
+            [{"op": "get", "prefix": "o"}],
+            [put | {"prefix": "o"}],
+            [put | {"lease": 7}],
+            [put | {"lease": "0"}],
+            [put | {"lease": "694d8a1c0b2e3f47"}],
+            [put, delete | {"prefix": "a"}],
+        ):
+            with self.subTest(ops):
+                self.rejected("POST", "/v1/txn", {"then": ops})
+                self.assertNotEqual(self.command({"then": ops}).returncode, 0)
+        self.assertIn("can't be shared", self.rejected("POST", "/v1/txn", {"then": [put | {"lease": own}]}))
+        self.rejected("POST", "/v1/txn", {"then": [delete | {"prefix": "o"}, put | {"lease": "7"}]}, 404)
+        self.assertTrue(self.ok("POST", "/v1/txn", {"else": [put | {"lease": "7"}]})["succeeded"])
+        self.assertEqual(self.keys(), {"own": own})
+
+    def test_a_transaction_that_only_reads_sees_the_last_write_and_adds_no_entry(self):
+        self.begin(3)
+        follower, last_index = self.nodes.followers()[0], self.node.cluster()["last_index"]
+        for value in map(str, range(20)):
+            follower.pause()
+            revision = self.ok("PUT", "/v1/data/a", value.encode())["revision"]
+            follower.resume()
+            read = self.ok("POST", "/v1/txn", {"if": [{"k": "a", "v": value}], "then": [{"op": "get", "k": "a"}]}, follower)
+            self.assertEqual(read, {"succeeded": True, "revision": revision, "results": [{"k": "a", "v": value, "revision": revision}]})
+        self.assertEqual(self.node.cluster()["last_index"], last_index + 20)
 
 
 if __name__ == "__main__":

@@ -228,17 +228,11 @@ static enum api_wait run_read_only_txn(struct etcd_call *call, const struct txn 
         if (alarm != ERR_OK) return etcd_fail(call, etcd_error_of(alarm));
     }
     struct txn_response response;
-    const struct command command = {COMMAND_TXN, .txn = *txn};
-    const struct store *store = kv_store(api->kv);
-    enum error error = permissions_check_command(kv_users(api->kv), store, &call->awaited_request.caller, &command);
-    if (error == ERR_OK && kv_txn_is_too_expensive(api->kv, txn)) return reject_over_limits(call);
-    if (error == ERR_OK) error = txn_read(store, txn, &call->arena, &response);
+    enum error error = api_read_txn(api, &call->awaited_request.caller, txn, &call->arena, &response);
     if (error == ERR_FUTURE_REVISION && !confirmed) return API_READ;
+    if (error == ERR_TOO_LARGE) return reject_over_limits(call);
+    if (error == ERR_NO_MEMORY) return reject_unfit_response(call);
     if (error != ERR_OK) return etcd_fail(call, etcd_error_of(error));
-    if (response.too_large) return reject_over_limits(call);
-    if (!api_response_fits(api, &response)) return reject_unfit_response(call);
-    load_count_response(call->awaited_request.caller.load, &response);
-    audit_responded_txn(call->awaited_request.caller.audit, txn);
     struct etcd_header header = etcd_header_now(api);
     etcd_append_response(call->out, &header, &response);
     return API_DONE;

@@ -7,6 +7,9 @@
 #include "codec/base64.h"
 #include "codec/json.h"
 
+static const char *const rest_field_names[REST_FIELD_COUNT] = {"k",        "k_base64", "v",
+                                                               "v_base64", "prefix",   "prefix_base64"};
+
 enum error rest_reject(struct buffer *why, enum error error, const char *format, ...)
 {
     va_list arguments;
@@ -79,6 +82,9 @@ enum error rest_body_item(json_t *object, const char *const *names, struct rest_
         if (strcmp(name, "revision") == 0) {
             out->has_revision = true;
             error = rest_body_number(value, name, &out->revision, why);
+        } else if (strcmp(name, "lease") == 0) {
+            if (json_text(value) == NULL) return rest_body_reject(name, "a string, as a grant returns it", why);
+            if (!rest_parse_lease_id(json_bytes(value), &out->lease, why)) return ERR_BAD_REQUEST;
         } else {
             enum rest_field field = rest_field_of(bytes_of_string(name));
             *(field != REST_FIELD_COUNT ? &out->fields.texts[field] : &out->op) = json_bytes(value);
@@ -87,8 +93,6 @@ enum error rest_body_item(json_t *object, const char *const *names, struct rest_
     }
     return error;
 }
-
-const char *const rest_field_names[REST_FIELD_COUNT + 1] = {"k", "k_base64", "v", "v_base64", NULL};
 
 /* ---- reading ---- */
 
@@ -126,6 +130,21 @@ enum error rest_value_bytes(const struct api *api, const struct rest_fields *fie
         return rest_reject(why, ERR_BAD_REQUEST, "the value is missing: set \"v\" to a string (it may be empty)");
     }
     return error == ERR_OK ? rest_check_value(api, *size, why) : error;
+}
+
+enum error rest_check_deleted_prefix(size_t size, struct buffer *why)
+{
+    /* Reject an empty prefix. Otherwise, a script with an unset variable would delete all keys. */
+    if (size == 0)
+        return rest_reject(why, ERR_BAD_REQUEST,
+                           "\"prefix\" is missing or empty; `coracle del --all` deletes all keys");
+    return size > STORE_KEY_BYTES_MAX ? ERR_KEY_TOO_LARGE : ERR_OK;
+}
+
+enum error rest_prefix_bytes(const struct rest_fields *fields, size_t *size, struct buffer *why)
+{
+    enum error error = decoded_field_size(fields, REST_PREFIX, size, why);
+    return error == ERR_BAD_REQUEST ? error : rest_check_deleted_prefix(*size, why);
 }
 
 enum error rest_field_fill(const struct rest_fields *fields, enum rest_field plain, uint8_t *to, struct buffer *why)

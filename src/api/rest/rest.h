@@ -79,8 +79,7 @@ enum api_wait rest_reply_deleted(const struct api_call *call, bool deleted, stor
 
 /* ---- keys and values in JSON, in the format of json_append_data ---- */
 
-enum rest_field { REST_K, REST_K_BASE64, REST_V, REST_V_BASE64, REST_FIELD_COUNT };
-extern const char *const rest_field_names[REST_FIELD_COUNT + 1]; /* NULL-terminated */
+enum rest_field { REST_K, REST_K_BASE64, REST_V, REST_V_BASE64, REST_PREFIX, REST_PREFIX_BASE64, REST_FIELD_COUNT };
 
 /* The texts of the fields, borrowed. The data is NULL if a field is missing. */
 struct rest_fields {
@@ -90,7 +89,11 @@ struct rest_fields {
    ERR_BAD_REQUEST. */
 enum error rest_key_bytes(const struct rest_fields *fields, size_t *size, struct buffer *why);
 enum error rest_value_bytes(const struct api *api, const struct rest_fields *fields, size_t *size, struct buffer *why);
-/* Decodes the key (REST_K) or value (REST_V) into `to`, which must be large enough. Error: ERR_BAD_REQUEST. */
+/* The same for a prefix to delete. Errors: those of rest_check_deleted_prefix. */
+enum error rest_prefix_bytes(const struct rest_fields *fields, size_t *size, struct buffer *why);
+/* Checks the size of a prefix to delete. Errors: ERR_BAD_REQUEST if it is empty, ERR_KEY_TOO_LARGE. */
+enum error rest_check_deleted_prefix(size_t size, struct buffer *why);
+/* Decodes REST_K, REST_V or REST_PREFIX into `to`, which must be large enough. Error: ERR_BAD_REQUEST. */
 enum error rest_field_fill(const struct rest_fields *fields, enum rest_field plain, uint8_t *to, struct buffer *why);
 /* Checks that a value is within the configured size limit, and that it fits into a log entry together with a key of the
    maximum size. Error: ERR_TOO_LARGE. */
@@ -126,8 +129,9 @@ struct rest_item {
     struct bytes op; /* the field "op"; its data is NULL if the field is missing */
     bool has_revision;
     store_revision revision;
+    uint64_t lease; /* 0 if the field is missing */
 };
-/* Parses a JSON object into *out. `names` lists the allowed fields: rest_field_names, and possibly "op" and "revision".
+/* Parses a JSON object into *out. `names` lists the allowed fields, among those of struct rest_item.
    Error: ERR_BAD_REQUEST. */
 enum error rest_body_item(json_t *object, const char *const *names, struct rest_item *out, struct buffer *why);
 

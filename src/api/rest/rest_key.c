@@ -351,11 +351,12 @@ static enum error build_put_command(const struct api *api, const struct rest_fie
 static enum error rest_read_put(const struct api_call *call, struct bytes text, struct parsed_put *out,
                                 struct buffer *why)
 {
+    static const char *const names[] = {"k", "k_base64", "v", "v_base64", NULL};
     struct arena arena = {0};
     json_t *body;
     struct rest_item item;
     enum error error = rest_body_parse(call, text, &arena, &body, why);
-    if (error == ERR_OK) error = rest_body_item(body, rest_field_names, &item, why);
+    if (error == ERR_OK) error = rest_body_item(body, names, &item, why);
     if (error == ERR_OK) error = build_put_command(call->api, &item.fields, out, why);
     arena_free(&arena);
     return error;

@@ -243,13 +243,10 @@ enum api_wait api_delete_prefix(struct api_call *call, const struct http1_reques
         error = ERR_BAD_REQUEST;
     } else if (rest_has_condition(&call->condition)) {
         error = rest_reject(&why, ERR_BAD_REQUEST, "If-Match and If-None-Match apply to a single key, not to a prefix");
-    } else if (prefix.size == 0) {
-        /* Reject an empty prefix. Otherwise, a script with an unset variable would delete all keys. */
-        buffer_append_string(&why, "\"prefix\" is missing or empty; `coracle del --all` deletes all keys");
-        error = ERR_BAD_REQUEST;
-    } else if (prefix.size > STORE_KEY_BYTES_MAX) {
-        error = ERR_KEY_TOO_LARGE;
     } else {
+        error = rest_check_deleted_prefix(prefix.size, &why);
+    }
+    if (error == ERR_OK) {
         range_append_prefix_end(buffer_bytes(&prefix), &end);
         struct delete_request delete = {.key = buffer_bytes(&prefix), .range_end = buffer_bytes(&end)};
         load_describe(call->awaited_request.caller.load, LOAD_DELETE_RANGE, delete.key, delete.range_end);

@@ -7,21 +7,26 @@
  *
  *      {"succeeded":true,"revision":12,"results":[{"revision":12},{"deleted":true}]}
  *
- * A revision of 0 means that the key doesn't exist. The result of a get is {"k","v","revision"}, or null. POST
- * /v3/kv/txn has the other features of etcd's transactions.
+ * A revision of 0 means that the key doesn't exist. The result of a get is {"k","v","revision"}, or null. A put may
+ * have a "lease", and a delete may have a "prefix" instead of a key. POST /v3/kv/txn has the other features of etcd's
+ * transactions.
+ *
+ * A transaction without writes isn't proposed. It runs on this member's store after a read barrier, like a get.
  */
 #include "api/etcd/kv_codec.h"
 
 #include <inttypes.h>
 
+#include "api/audit/audit.h"
 #include "api/handlers.h"
 #include "api/rest/rest.h"
 #include "base/arena.h"
 #include "codec/json.h"
+#include "store/store_request.h"
 
 struct txn_parser {
     const struct api_call *call;
-    bool is_too_expensive;
+    bool lacks_lease; /* a put names a lease that this member doesn't have */
     struct arena arena;
     struct buffer *why;
 };
@@ -31,17 +36,18 @@ static enum error rest_txn_read_text(struct txn_parser *reading, const struct re
 {
     size_t size;
     struct buffer *why = reading->why;
-    enum error error = plain == REST_K ? rest_key_bytes(&item->fields, &size, why)
-                                       : rest_value_bytes(reading->call->api, &item->fields, &size, why);
+    enum error error = plain == REST_K        ? rest_key_bytes(&item->fields, &size, why)
+                       : plain == REST_PREFIX ? rest_prefix_bytes(&item->fields, &size, why)
+                                              : rest_value_bytes(reading->call->api, &item->fields, &size, why);
     if (error != ERR_OK) return error;
     uint8_t *storage = arena_alloc(&reading->arena, size);
     *out = bytes_of(storage, size);
     return rest_field_fill(&item->fields, plain, storage, why);
 }
 
-static bool has_value(const struct rest_item *item)
+static bool rest_item_has(const struct rest_item *item, enum rest_field plain)
 {
-    return item->fields.texts[REST_V].data != NULL || item->fields.texts[REST_V_BASE64].data != NULL;
+    return item->fields.texts[plain].data != NULL || item->fields.texts[plain + 1].data != NULL;
 }
 
 static enum error rest_txn_read_compare(struct txn_parser *reading, const struct rest_item *item, void *out)
@@ -50,7 +56,7 @@ static enum error rest_txn_read_compare(struct txn_parser *reading, const struct
     *compare = (struct txn_compare){.result = COMPARE_EQUAL, .target = COMPARE_MOD};
     enum error error = rest_txn_read_text(reading, item, REST_K, &compare->key);
     if (error != ERR_OK) return error;
-    if (item->op.data != NULL || has_value(item) == item->has_revision) {
+    if (rest_item_has(item, REST_V) == item->has_revision) {
         return rest_reject(reading->why, ERR_BAD_REQUEST,
                            "a condition needs a key, and either a \"revision\" or a value to compare with");
     }
@@ -62,20 +68,50 @@ static enum error rest_txn_read_compare(struct txn_parser *reading, const struct
     return rest_txn_read_text(reading, item, REST_V, &compare->value);
 }
 
+static enum error rest_txn_read_prefix_delete(struct txn_parser *reading, const struct rest_item *item,
+                                              struct txn_op *op)
+{
+    bool has_others = rest_item_has(item, REST_K) || rest_item_has(item, REST_V) || item->lease != 0;
+    if (has_others || !bytes_equal(item->op, bytes_of_string("delete")))
+        return rest_reject(reading->why, ERR_BAD_REQUEST, "only a delete can have a prefix, and then no other fields");
+
+    struct bytes prefix;
+    enum error error = rest_txn_read_text(reading, item, REST_PREFIX, &prefix);
+    if (error != ERR_OK) return error;
+
+    struct buffer end = {0};
+    range_append_prefix_end(prefix, &end);
+    uint8_t *kept = memcpy(arena_alloc(&reading->arena, end.size), end.data, end.size);
+    *op = (struct txn_op){.kind = TXN_DELETE, .delete = {.key = prefix, .range_end = bytes_of(kept, end.size)}};
+    buffer_free(&end);
+    return ERR_OK;
+}
+
+static enum error rest_txn_check_lease(struct txn_parser *reading, uint64_t lease)
+{
+    enum error error = lease != 0 ? rest_check_shareable_lease(reading->call->api, lease, reading->why) : ERR_OK;
+    if (error != ERR_LEASE_NOT_FOUND) return error;
+    reading->lacks_lease = true;
+    return ERR_OK;
+}
+
 static enum error rest_txn_read_op(struct txn_parser *reading, const struct rest_item *item, void *out)
 {
     struct txn_op *op = out;
+    if (rest_item_has(item, REST_PREFIX)) return rest_txn_read_prefix_delete(reading, item, op);
+
     struct bytes key, value = {0};
     enum error error = rest_txn_read_text(reading, item, REST_K, &key);
     bool puts = bytes_equal(item->op, bytes_of_string("put"));
     if (error == ERR_OK && puts) error = rest_txn_read_text(reading, item, REST_V, &value);
     if (error != ERR_OK) return error;
-    if (item->has_revision || has_value(item) != puts) {
-        return rest_reject(reading->why, ERR_BAD_REQUEST,
-                           "an operation needs a key; a put also needs a value, and no other fields are allowed");
+    if (rest_item_has(item, REST_V) != puts || (item->lease != 0 && !puts)) {
+        return rest_reject(
+            reading->why, ERR_BAD_REQUEST,
+            "an operation needs a key; a put also needs a value, and only a put can have a value or a lease");
     }
     if (puts) {
-        *op = (struct txn_op){.kind = TXN_PUT, .put = {.key = key, .value = value}};
+        *op = (struct txn_op){.kind = TXN_PUT, .put = {.key = key, .value = value, .lease = item->lease}};
     } else if (bytes_equal(item->op, bytes_of_string("delete"))) {
         *op = (struct txn_op){.kind = TXN_DELETE, .delete = {.key = key}};
     } else if (bytes_equal(item->op, bytes_of_string("get"))) {
@@ -83,12 +119,13 @@ static enum error rest_txn_read_op(struct txn_parser *reading, const struct rest
     } else {
         return rest_reject(reading->why, ERR_BAD_REQUEST, "\"op\" must be \"put\", \"delete\" or \"get\"");
     }
-    return ERR_OK;
+    return rest_txn_check_lease(reading, item->lease);
 }
 
 /* The "if", "then" or "else" array, with the parser for its items. */
 struct txn_list {
     enum error (*read)(struct txn_parser *reading, const struct rest_item *item, void *out);
+    const char *const *names; /* the fields that an item may have */
     size_t item_bytes;
     void *items;
     uint32_t count;
@@ -98,7 +135,6 @@ struct txn_list {
 static enum error rest_txn_read_list(struct txn_parser *reading, const json_t *body, const char *name,
                                      struct txn_list *list)
 {
-    static const char *const names[] = {"k", "k_base64", "v", "v_base64", "op", "revision", NULL};
     static const char what[] = "a list of objects";
     const json_t *array = json_object_get(body, name);
     if (array == NULL) return ERR_OK;
@@ -115,7 +151,7 @@ static enum error rest_txn_read_list(struct txn_parser *reading, const json_t *b
         json_t *object = json_array_get(array, i);
         if (!json_is_object(object)) return rest_body_reject(name, what, reading->why);
         struct rest_item item;
-        enum error error = rest_body_item(object, names, &item, reading->why);
+        enum error error = rest_body_item(object, list->names, &item, reading->why);
         if (error == ERR_OK) error = list->read(reading, &item, (uint8_t *)list->items + i * list->item_bytes);
         if (error != ERR_OK) return error;
     }
@@ -125,8 +161,13 @@ static enum error rest_txn_read_list(struct txn_parser *reading, const json_t *b
 static enum error rest_txn_read_txn(struct txn_parser *reading, struct bytes text, struct txn *txn)
 {
     static const char *const names[] = {"if", "then", "else", NULL};
-    struct txn_list compares = {.read = rest_txn_read_compare, .item_bytes = sizeof(struct txn_compare)};
-    struct txn_list success = {.read = rest_txn_read_op, .item_bytes = sizeof(struct txn_op)}, failure = success;
+    static const char *const of_compare[] = {"k", "k_base64", "v", "v_base64", "revision", NULL};
+    static const char *const of_op[] = {"op",    "k",      "k_base64",      "v", "v_base64",
+                                        "lease", "prefix", "prefix_base64", NULL};
+    struct txn_list compares = {
+        .read = rest_txn_read_compare, .names = of_compare, .item_bytes = sizeof(struct txn_compare)};
+    struct txn_list success = {.read = rest_txn_read_op, .names = of_op, .item_bytes = sizeof(struct txn_op)},
+                    failure = success;
     json_t *body;
     enum error error = rest_body_parse(reading->call, text, &reading->arena, &body, reading->why);
     if (error == ERR_OK) error = rest_body_check_names(body, names, reading->why);
@@ -140,29 +181,64 @@ static enum error rest_txn_read_txn(struct txn_parser *reading, struct bytes tex
                         .success_count = success.count,
                         .failure = failure.items,
                         .failure_count = failure.count};
-    if (etcd_txn_keys(txn, &reading->arena) != ETCD_TXN_KEYS_DISTINCT)
-        return rest_reject(reading->why, ERR_BAD_REQUEST, "the transaction changes the same key twice");
-    error = api_check_txn_limits(reading->call->api, &reading->call->awaited_request.caller, txn);
-    reading->is_too_expensive = error != ERR_OK;
-    if (error == ERR_NO_MEMORY) return rest_reject(reading->why, ERR_TOO_LARGE, "the " API_RESPONSE_UNFIT_TEXT);
-    if (error != ERR_OK) return rest_reject(reading->why, ERR_TOO_LARGE, "the response would exceed 16 MiB");
-    struct command command = {COMMAND_TXN, .txn = *txn};
-    return command_bytes(&command) > api_command_bytes_max(reading->call->api->host) ? ERR_TOO_LARGE : ERR_OK;
+    if (etcd_txn_keys(txn, &reading->arena) == ETCD_TXN_KEYS_DISTINCT) return ERR_OK;
+    return rest_reject(reading->why, ERR_BAD_REQUEST,
+                       "the transaction changes the same key twice, or puts a key below a prefix that it deletes");
 }
 
 /* ---- the response ---- */
 
-static void write_result(const struct txn_response *response, store_revision revision, struct buffer *body)
+/* The store's response doesn't say whether a delete had a prefix. So while a proposal is in flight, call->key has one
+   byte for each operation, which is 1 if it had. Those of "else" begin at the offset call->flags. */
+static void rest_txn_note_prefixes(struct api_call *call, const struct txn *txn)
 {
-    if (response->kind == TXN_PUT) {
-        json_append_format(body, "{'revision':%" PRId64 "}", revision);
-    } else if (response->kind == TXN_DELETE) {
-        json_append_format(body, response->count > 0 ? "{'deleted':true}" : "{'deleted':false}");
-    } else if (response->record_count == 0) {
-        buffer_append_string(body, "null");
-    } else {
-        rest_write_record(response->records[0], false, body);
+    buffer_clear(&call->key);
+    call->flags = txn->success_count;
+    for (uint32_t i = 0; i < txn->success_count + txn->failure_count; i++) {
+        const struct txn_op *op = i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
+        buffer_append_byte(&call->key, op->kind == TXN_DELETE && op->delete.range_end.size > 0);
     }
+}
+
+static enum api_wait rest_txn_reply(const struct api_call *call, const struct txn_response *response,
+                                    store_revision revision)
+{
+    struct buffer body = {0};
+    json_append_format(&body, "{'succeeded':%hhd,'revision':%" PRId64 ",'results':[", response->succeeded, revision);
+    for (uint32_t i = 0; i < response->response_count; i++) {
+        const struct txn_response *result = &response->responses[i];
+        json_append_format(&body, ",");
+        if (result->kind == TXN_PUT) {
+            json_append_format(&body, "{'revision':%" PRId64 "}", revision);
+        } else if (result->kind == TXN_DELETE) {
+            bool has_prefix = call->key.data[(response->succeeded ? 0 : call->flags) + i];
+            json_append_format(&body, "{'deleted':%hhd", (bool)result->count);
+            if (has_prefix) json_append_format(&body, ",'count':%" PRIu64, (uint64_t)result->count);
+            json_append_format(&body, "}");
+        } else if (result->record_count == 0) {
+            buffer_append_string(&body, "null");
+        } else {
+            rest_write_record(result->records[0], false, &body);
+        }
+    }
+    json_append_format(&body, "]}");
+    return api_reply_json(call, &body);
+}
+
+/* `error` is from api_check_txn_limits or api_read_txn. */
+static enum api_wait rest_txn_reject(const struct api_call *call, enum error error)
+{
+    const struct caller *caller = &call->awaited_request.caller;
+    if (error != ERR_TOO_LARGE && error != ERR_NO_MEMORY)
+        return api_fail(call, permissions_error_for(caller, error), NULL);
+
+    struct buffer why = {0};
+    buffer_append_string(
+        &why, error == ERR_NO_MEMORY
+                  ? "the " API_RESPONSE_UNFIT_TEXT
+                  : "the transaction would visit too many keys, or the response would exceed 16 MiB; split it");
+    api_count_rejection(call->api, caller->load, LIMIT_COST);
+    return api_fail_uncounted(call, ERR_TOO_LARGE, &why);
 }
 
 static enum api_wait rest_txn_finish(struct api_call *call, const struct kv_result *result)
@@ -181,14 +257,56 @@ static enum api_wait rest_txn_finish(struct api_call *call, const struct kv_resu
         return api_fail(call, ERR_INTERNAL, &body);
     }
     load_count_response(call->awaited_request.caller.load, response);
-    json_append_format(&body, "{'succeeded':%hhd,'revision':%" PRId64 ",'results':[", response->succeeded,
-                       result->revision);
-    for (uint32_t i = 0; i < response->response_count; i++) {
-        json_append_format(&body, ",");
-        write_result(&response->responses[i], result->revision, &body);
+    return rest_txn_reply(call, response, result->revision);
+}
+
+/* ---- running it ---- */
+
+static enum api_wait rest_txn_run(struct api_call *call, const struct txn *txn, struct arena *arena)
+{
+    const struct api *api = call->api;
+    const struct caller *caller = &call->awaited_request.caller;
+    if (txn_is_read_only(txn)) {
+        struct txn_response response;
+        enum error error = api_read_txn(api, caller, txn, arena, &response);
+        if (error != ERR_OK) return rest_txn_reject(call, error);
+        return rest_txn_reply(call, &response, store_current_revision(kv_store(api->kv)));
     }
-    json_append_format(&body, "]}");
-    return api_reply_json(call, &body);
+
+    enum error error = api_check_txn_limits(api, caller, txn);
+    if (error != ERR_OK) return rest_txn_reject(call, error);
+    struct command command = {COMMAND_TXN, .txn = *txn};
+    if (command_bytes(&command) > api_command_bytes_max(api->host)) return api_fail(call, ERR_TOO_LARGE, NULL);
+    rest_txn_note_prefixes(call, txn);
+    call->finish = rest_txn_finish;
+    return api_propose(&call->awaited_request, &command);
+}
+
+/* Parses the body again, since the parsed form is too large to keep while a call waits. A lease that is still missing is
+   left to the proposal, which fails only if the put's branch is taken. */
+static enum api_wait rest_txn_after_barrier(struct api_call *call, const struct kv_result *result)
+{
+    if (result->error != ERR_OK) return api_fail(call, result->error, NULL);
+
+    struct buffer why = {0};
+    struct txn_parser reading = {.call = call, .why = &why};
+    struct txn txn;
+    enum error error = rest_txn_read_txn(&reading, buffer_bytes(&call->key), &txn);
+    enum api_wait wait = error == ERR_OK ? rest_txn_run(call, &txn, &reading.arena) : api_fail(call, error, &why);
+    arena_free(&reading.arena);
+    return wait;
+}
+
+static enum api_wait rest_txn_begin(struct api_call *call, struct txn_parser *reading, const struct txn *txn,
+                                    struct bytes body)
+{
+    load_describe_txn(call->awaited_request.caller.load, txn);
+    if (!txn_is_read_only(txn) && !reading->lacks_lease) return rest_txn_run(call, txn, &reading->arena);
+
+    audit_note_txn(call->awaited_request.caller.audit, txn);
+    buffer_set(&call->key, body);
+    call->finish = rest_txn_after_barrier;
+    return API_READ;
 }
 
 enum api_wait api_txn(struct api_call *call, const struct http1_request *request)
@@ -197,14 +315,8 @@ enum api_wait api_txn(struct api_call *call, const struct http1_request *request
     struct txn_parser reading = {.call = call, .why = &why};
     struct txn txn;
     enum error error = rest_txn_read_txn(&reading, request->body, &txn);
-    if (error == ERR_OK) load_describe_txn(call->awaited_request.caller.load, &txn);
-    if (error == ERR_OK) api_propose(&call->awaited_request, &(struct command){COMMAND_TXN, .txn = txn});
+    enum api_wait wait =
+        error == ERR_OK ? rest_txn_begin(call, &reading, &txn, request->body) : api_fail(call, error, &why);
     arena_free(&reading.arena);
-    if (reading.is_too_expensive) {
-        api_count_rejection(call->api, call->awaited_request.caller.load, LIMIT_COST);
-        return api_fail_uncounted(call, error, &why);
-    }
-    if (error != ERR_OK) return api_fail(call, error, &why);
-    call->finish = rest_txn_finish;
-    return API_PROPOSE;
+    return wait;
 }

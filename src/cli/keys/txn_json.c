@@ -2,9 +2,12 @@
 
 #include <inttypes.h>
 
+#include "api/rest/lease_id.h"
 #include "base/types.h"
 #include "client/client.h"
+#include "codec/base64.h"
 #include "codec/transcode.h"
+#include "store/store_request.h"
 
 /* ---- REST's format; it is rewritten in the gateway's ---- */
 
@@ -40,6 +43,39 @@ static bool append_rest_value(const json_t *item, struct buffer *out, struct buf
     return append_rest_bytes(item, "v", "v_base64", out, problem);
 }
 
+static bool append_rest_lease(const json_t *lease, struct buffer *out, struct buffer *problem)
+{
+    uint64_t id;
+    if (json_text(lease) == NULL) return buffer_fail(problem, "\"lease\" must be a string");
+    if (!rest_parse_lease_id(json_bytes(lease), &id, problem)) return false;
+    buffer_append_format(out, ",\"lease\":\"%" PRId64 "\"", (int64_t)id);
+    return true;
+}
+
+/* Appends the item's prefix, and the end of the range that has it. */
+static bool append_rest_prefix(const json_t *item, struct buffer *out, struct buffer *problem)
+{
+    if (!append_rest_bytes(item, "prefix", "prefix_base64", out, problem)) return false;
+
+    struct arena arena = {0};
+    struct bytes prefix = json_bytes(json_object_get(item, "prefix"));
+    if (prefix.data == NULL) {
+        struct bytes base64 = json_bytes(json_object_get(item, "prefix_base64"));
+        uint8_t *decoded = arena_alloc(&arena, base64.size);
+        size_t size = base64_decoded_bytes(base64);
+        if (size != SIZE_MAX && base64_decode(base64, decoded)) prefix = bytes_of(decoded, size);
+    }
+
+    struct buffer end = {0};
+    range_append_prefix_end(prefix, &end);
+    buffer_append_string(out, ",\"range_end\":");
+    json_append_base64(out, buffer_bytes(&end));
+    buffer_free(&end);
+    arena_free(&arena);
+    return prefix.size > 0 ||
+           buffer_fail(problem, "the prefix is empty or invalid base64; `coracle del --all` deletes all keys");
+}
+
 /* These two leave the object open. */
 static bool append_rest_condition(const json_t *item, struct buffer *out, struct buffer *problem)
 {
@@ -66,12 +102,19 @@ static bool append_rest_operation(const json_t *item, struct buffer *out, struct
     if (kind == ARRAY_COUNT(names)) return buffer_fail(problem, "\"op\" must be \"put\", \"delete\" or \"get\"");
 
     bool puts = kind == 0;
+    bool has_prefix = kind == 1 && (has_field(item, "prefix") || has_field(item, "prefix_base64"));
+    const json_t *lease = puts ? json_object_get(item, "lease") : NULL;
     buffer_append_format(out, "{\"request_%s\":{\"key\":", requests[kind]);
-    if (!append_rest_bytes(item, "k", "k_base64", out, problem) || (puts && !append_rest_value(item, out, problem)))
-        return false;
+    bool good =
+        has_prefix ? append_rest_prefix(item, out, problem) : append_rest_bytes(item, "k", "k_base64", out, problem);
+    if (good && puts) good = append_rest_value(item, out, problem);
+    if (good && lease != NULL) good = append_rest_lease(lease, out, problem);
+    if (!good) return false;
+
     buffer_append_byte(out, '}');
-    return json_object_size(item) == (puts ? 3u : 2u) ||
-           buffer_fail(problem, "an operation has \"op\", a key, a value if it is a put, and no other field");
+    return json_object_size(item) == 2u + puts + (lease != NULL) ||
+           buffer_fail(problem, "an operation has \"op\", a key (or a prefix, if it is a delete), "
+                                "a value and optionally a lease if it is a put, and no other field");
 }
 
 static bool append_rest_list(const json_t *list, size_t number, struct buffer *out, struct buffer *problem)

@@ -1,6 +1,7 @@
 """Rules for valid requests that no schema can express: a branch of a transaction may change a key only once, and some
 parameters exclude each other."""
 
+import base64
 import re
 
 import schemathesis
@@ -10,16 +11,24 @@ def exceeds_64_bits(lease):
     return isinstance(lease, str) and bool(re.fullmatch(r"-?[0-9]{19}", lease)) and not -(2**63) <= int(lease) < 2**63
 
 
-def changes_a_key_twice(branch):
-    if not isinstance(branch, list):
-        return False
-    keys = [str(op.get("k", op.get("k_base64"))) for op in branch if isinstance(op, dict) and op.get("op") != "get"]
-    return len(set(keys)) < len(keys)
+def decoded(op, name):
+    """Returns the key or the prefix, or None if the operation has no valid one."""
+    try:
+        return op[name].encode() if name in op else base64.b64decode(op[f"{name}_base64"])
+    except (AttributeError, KeyError, TypeError, ValueError):
+        return None
+
+
+def breaks_a_rule(branch):
+    ops = [op for op in branch if isinstance(op, dict) and op.get("op") != "get"] if isinstance(branch, list) else []
+    keys = [key for op in ops if (key := decoded(op, "k"))]
+    prefixes = tuple(prefix for op in ops if (prefix := decoded(op, "prefix")))
+    return len(set(keys)) < len(keys) or any(key.startswith(prefixes) for key in keys) or any(exceeds_64_bits(op.get("lease")) for op in ops)
 
 
 @schemathesis.hook.apply_to(operation_id="transact")
 def filter_case(context, case):
-    return not isinstance(case.body, dict) or not any(changes_a_key_twice(case.body.get(name)) for name in ("then", "else"))
+    return not isinstance(case.body, dict) or not any(breaks_a_rule(case.body.get(name)) for name in ("then", "else"))
 
 
 @schemathesis.hook("filter_case").apply_to(operation_id=["listKeys", "getKey", "listChanges"])

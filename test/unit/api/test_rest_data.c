@@ -447,6 +447,22 @@ static void assert_rejected_on_a_lagging_member(const char *request_text, uint64
 TEST_WITH(test_a_member_that_lags_rejects_the_lease_of_a_ttl, setup, teardown)
 {
     assert_rejected_on_a_lagging_member("PUT /v1/data/b?lease=7 HTTP/1.1\r\nHost: h\r\n\r\n", 7);
+    assert_rejected_on_a_lagging_member("POST /v1/txn HTTP/1.1\r\nHost: h\r\nContent-Length: 50\r\n\r\n"
+                                        "{\"then\":[{\"op\":\"put\",\"k\":\"b\",\"v\":\"\",\"lease\":\"8\"}]}",
+                                        8);
+}
+
+TEST_WITH(test_a_transaction_that_only_reads_needs_a_read_barrier_and_no_entry, setup, teardown)
+{
+    const char *body = "{\"if\":[{\"k\":\"a\",\"v\":\"2\"}],\"else\":[{\"op\":\"get\",\"k\":\"a\"}]}";
+    fixture_request(&fixture, "PUT /v1/data/a", "1");
+    assert_response("POST /v1/txn", body, 200,
+                    "{\"succeeded\":false,\"revision\":2,\"results\":[{\"k\":\"a\",\"v\":\"1\",\"revision\":2}]}");
+    assert_int_equal(fixture.wait, API_READ);
+    assert_int_equal(fixture.proposed, 0);
+
+    fixture.error = ERR_NO_LEADER;
+    assert_response("POST /v1/txn", body, 503, "no_leader");
 }
 
 TEST_WITH(test_a_put_with_a_known_lease_needs_no_read_barrier, setup, teardown)
@@ -477,7 +493,8 @@ TEST_WITH(test_bad_transactions, setup, teardown)
         {"{\"then\":[{\"op\":\"post\",\"k\":\"a\"}]}", "\\\"op\\\" must be"},
         {"{\"then\":[{\"op\":\"put\",\"k\":\"a\"}]}", "the value is missing"},
         {"{\"then\":[{\"op\":\"get\",\"k\":\"a\",\"v\":\"1\"}]}", "a put also needs a value"},
-        {"{\"then\":[{\"op\":\"put\",\"k\":\"a\",\"v\":\"1\",\"lease\":1}]}", "unknown field \\\"lease\\\""},
+        {"{\"then\":[{\"op\":\"put\",\"k\":\"a\",\"v\":\"1\",\"lease\":1}]}", "must be a string"},
+        {"{\"if\":[{\"k\":\"a\",\"v\":\"1\",\"lease\":\"1\"}]}", "unknown field \\\"lease\\\""},
         {"{\"then\":[{\"op\":\"put\",\"k\":\"a\",\"v\":\"1\"},{\"op\":\"put\",\"k\":\"a\",\"v\":\"1\"}]}",
          "changes the same key twice"},
         {"{\"then\":[{\"op\":\"put\",\"k\":\"a\",\"v\":\"1\"},{\"op\":\"delete\",\"k\":\"a\"}]}",

@@ -307,7 +307,7 @@ paths:
       description: |
         The events `put` and `delete` have the data `{"k":…,"v":…,"revision":…}`. If changes that the client hasn't received yet have been compacted, the stream ends with the event `compacted`. After that event, read the keys again, and resume the watch from the event's id.
 
-        If the member is cut off from the others, the stream normally stays open, and continues when the member has reconnected. The exception is a request with `Accept: text/event-stream`, which a browser's EventSource sends. The member ends such a stream, since an EventSource reconnects by itself.
+        If the member has been cut off from the others for two election timeouts, it ends the stream, and starts no new one until it has caught up. Resume at another member. Only a learner keeps its streams open, and continues them when it has reconnected, because the clients at a second site have no other member.
 
         While there are no changes, the stream sends an event id every 15 s. To resume after a lost connection, pass the latest id in `Last-Event-ID`. This works even if the watched keys haven't changed for a long time. An EventSource that has lost
         its connection sends that header by itself.

@@ -31,9 +31,6 @@ static const struct known_client {
     /* Python's etcd3gw, as used by tooz 9.2.0. Its watch ends silently at a chunk that isn't a complete message. */
     {"user-agent", "python-requests/", CLIENT_NEEDS_WHOLE_CHUNKS},
 
-    /* A browser's EventSource, and the console, reopen /v1/watch (HTML Standard §9.2.3). */
-    {"accept", "text/event-stream", CLIENT_RETRIES},
-
     /* Any client that requires a leader, over gRPC or the JSON gateway. */
     {"hasleader", "true", CLIENT_RETRIES},
     {"grpc-metadata-hasleader", "true", CLIENT_RETRIES},

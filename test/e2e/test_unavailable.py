@@ -69,6 +69,25 @@ class UnavailableTest(e2e.TestCase):
         e2e.wait_until(lambda: grpc_call(alone, RANGE, KEY), "a linearizable read")
         self.assertEqual(alone.request("GET", "/v1/data/k").json()["v"], "v")
 
+    def test_a_rest_watch_ends_on_a_member_that_is_cut_off_whatever_it_accepts(self):
+        cluster = self.cluster().start()
+        cluster.wait_until_writable()
+        alone = cluster.followers()[0]
+        streams = []
+        for headers in {}, {"Accept": "*/*"}, {"Accept": "application/json", "User-Agent": "python-requests/2"}:
+            watch = http.client.HTTPConnection(alone.api_host, alone.api_port, e2e.WAIT_S)
+            self.addCleanup(watch.close)
+            watch.request("GET", "/v1/watch?key=k", headers=headers)
+            streams.append(watch.getresponse())
+        for node in cluster.nodes:
+            if node is not alone:
+                node.pause()
+
+        for stream in streams:
+            self.assertRegex(stream.read(), rb"^: watching\n\n(id: \d+\n\n)+: .+\n\n$")
+        self.assert_json_error(alone.request("GET", "/v1/watch?key=k"), 503, "no_leader")
+        self.assertEqual(alone.request("GET", "/v1/watch?key=k", headers={"Accept": "text/event-stream"}).status, 200)
+
     def test_each_client_is_treated_as_its_retry_code_needs(self):
         cluster = self.cluster(3, {"api-timeout": 1000 * e2e.WAIT_S}).start()
         cluster.wait_until_writable()
@@ -113,9 +132,6 @@ class UnavailableTest(e2e.TestCase):
                 calls.append(pool.submit(grpc_call, alone, path, message, UNKNOWN))
 
         open_watches()
-        rest_watch = http.client.HTTPConnection(alone.api_host, alone.api_port, e2e.WAIT_S)
-        rest_watch.request("GET", "/v1/watch?key=k", headers={"Connection": "close"})
-        events = rest_watch.getresponse()
         for node in others:
             node.pause()
         send_requests()  # these are waiting when the member gives up
@@ -131,7 +147,6 @@ class UnavailableTest(e2e.TestCase):
         for watch in watches:
             self.assertIn(b"events", watch.readline())
         self.assertEqual([next(watch) for watch in grpc_watches], 2 * [DATA])
-        self.assertTrue(any(line.startswith(b"event: put") for line in events))
 
     def test_a_stop_tells_only_those_watches_their_revision_that_use_it(self):
         (node,) = self.cluster(1).start().nodes

@@ -9,6 +9,9 @@
  *
  * An EventSource reconnects when a stream closes, but never after a status other than 200. So transient errors also
  * have status 200.
+ *
+ * A member that is cut off ends its watches, and starts no new one, so that no client mistakes silence for "no changes".
+ * A learner is the exception (etcd_ends_when_unavailable).
  */
 #include <inttypes.h>
 
@@ -85,8 +88,8 @@ static bool sse_write_message(const struct etcd_method *method, struct bytes mes
     return good;
 }
 
-/* Writes an error as a comment line of the event stream. That happens only at shutdown. The client then reconnects,
-   possibly to another node. */
+/* Writes an error as a comment line of the event stream. That happens at shutdown, and when the member is cut off.
+   The client then reconnects, possibly to another node. */
 static void write_error(enum grpc_status status, struct bytes text, struct buffer *out)
 {
     (void)status;
@@ -159,6 +162,11 @@ static bool sse_read_request(const struct http1_request *http, struct watch_requ
     return true;
 }
 
+static const struct etcd_method *sse_watch_method(void)
+{
+    return etcd_method_of(bytes_of_string("/etcdserverpb.Watch/Watch"));
+}
+
 static enum error sse_validate_watch(const struct api_call *call, const struct watch_request *request)
 {
     const struct api *api = call->api;
@@ -173,6 +181,7 @@ static enum error sse_validate_watch(const struct api_call *call, const struct w
                                                                    key, bytes_of(NULL, 0));
     if (error != ERR_OK) return error;
 
+    if (etcd_ends_when_unavailable(api, sse_watch_method())) return replog_unavailable_error(api->replog);
     if (request->from > 0 && !request->resumes && request->from < store_compacted_revision(kv_store(api->kv))) {
         return ERR_COMPACTED;
     }
@@ -197,9 +206,8 @@ static enum api_wait begin_watching(struct api_call *call, const struct watch_re
     if (call->head) {
         return api_reply(call, &(struct http_response){.status = 200, .content_type = EVENT_STREAM}, bytes_of(NULL, 0));
     }
-    const struct etcd_method *method = etcd_method_of(bytes_of_string("/etcdserverpb.Watch/Watch"));
     call->awaited_request.caller.takes_progress = true;
-    etcd_text_stream_open(call, method, &server_sent_events);
+    etcd_text_stream_open(call, sse_watch_method(), &server_sent_events);
 
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     create.key = proto_binary(buffer_bytes(&request->key));
@@ -242,6 +250,8 @@ static enum api_wait sse_await_barrier(struct api_call *call, const struct watch
 
 enum api_wait api_watch(struct api_call *call, const struct http1_request *http)
 {
+    call->awaited_request.caller.waits_for_ready = false;
+
     struct watch_request request = {.from = 0};
     struct buffer why = {0};
     enum error error = sse_read_request(http, &request, &why) ? sse_validate_watch(call, &request) : ERR_BAD_REQUEST;

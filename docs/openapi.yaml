@@ -404,6 +404,69 @@ paths:
         '404': {$ref: '#/components/responses/Error'}
         5XX: {$ref: '#/components/responses/Error'}
 
+  /v1/locks/{name}:
+    parameters:
+      - {name: name, in: path, required: true, description: 'The name of the lock. It may contain slashes', schema: {type: string, minLength: 1}}
+    post:
+      operationId: acquireLock
+      summary: Waits for a lock, or for the leadership of an election
+      description: |
+        This is the lock of `coracle lock`, `coracle elect` and etcd's clients. It needs permission to read and write the keys below `NAME/`. The lock is held until you release it, or until the lease expires. Keep renewing the lease while you wait, too.
+
+        A lease is one contender. So after a 5XX or a lost response, repeat the request at any member: if the lease has the lock, you get the same response again. If you don't want the lock any more, release it instead.
+
+        The response is 409 if `wait` has passed, and the request then leaves the queue. So does a request whose client disconnects, unless a newer request has the same lease. The response is 404 if the lease is gone.
+      parameters:
+        - $ref: '#/components/parameters/contender'
+        - {name: wait, in: query, description: 'How long to wait for other holders: seconds, or a duration such as `500ms`. `0` tries once. By default there is no limit', schema: {type: string, pattern: '^([0-9]{1,9}|[0-9]{1,6}(ms|s|m))$'}}
+      requestBody:
+        description: The value that `GET` shows for the holder, such as its address
+        content:
+          application/octet-stream:
+            schema: {type: string, format: binary}
+      responses:
+        '200': {$ref: '#/components/responses/Holder'}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        '413': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+    get:
+      operationId: showLock
+      summary: Shows who holds a lock, or who leads
+      description: The response is 404 if nobody does. To follow the changes, watch the prefix `NAME/`, and ask again after each event.
+      responses:
+        '200': {$ref: '#/components/responses/Holder'}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: releaseLock
+      summary: Releases a lock, or leaves its queue
+      description: Only the key of this lease is removed, so it never takes the lock from another holder. The lease stays.
+      parameters:
+        - $ref: '#/components/parameters/contender'
+      responses:
+        '200':
+          description: Whether the lease held the lock or waited for it
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [deleted, revision]
+                additionalProperties: false
+                properties:
+                  deleted: {type: boolean}
+                  revision: {$ref: '#/components/schemas/Revision'}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+
   /v1/cluster:
     get:
       operationId: showCluster
@@ -1037,6 +1100,12 @@ components:
       in: query
       description: Attaches the key to this lease from `POST /v1/leases`, so that the key is deleted with it. A later put without `lease` detaches the key. The response is 404 if the lease is gone, and 400 if the put also has `ttl`, or if `ttl` has made the lease
       schema: {$ref: '#/components/schemas/LeaseId'}
+    contender:
+      name: lease
+      in: query
+      required: true
+      description: A lease from `POST /v1/leases`
+      schema: {$ref: '#/components/schemas/LeaseId'}
     leaseId:
       name: id
       in: path
@@ -1171,11 +1240,13 @@ components:
         k_base64: {$ref: '#/components/schemas/Base64Key'}
         folder: {const: true}
     Condition:
-      description: A condition of a transaction. It requires a key to have either a certain revision or a certain value. The revision 0 means that the key must not exist
+      description: A condition of a transaction. It requires a key to have a certain value, to have been last changed at a certain `revision`, or to have been created at a certain `create_revision`. The revision 0 means that the key must not exist
       type: object
       oneOf:
         - {required: [k, revision]}
         - {required: [k_base64, revision]}
+        - {required: [k, create_revision]}
+        - {required: [k_base64, create_revision]}
         - {required: [k, v]}
         - {required: [k_base64, v]}
         - {required: [k, v_base64]}
@@ -1187,6 +1258,7 @@ components:
         v: {type: string, description: The value}
         v_base64: {$ref: '#/components/schemas/Base64'}
         revision: {type: integer, minimum: 0, maximum: 9223372036854775807}
+        create_revision: {type: integer, minimum: 0, maximum: 9223372036854775807}
     Operations:
       type: array
       maxItems: 128
@@ -1313,6 +1385,21 @@ components:
             properties:
               lease: {$ref: '#/components/schemas/LeaseId'}
               ttl: {type: integer, description: The granted TTL in seconds. Very short TTLs are raised to the minimum}
+    Holder:
+      description: The holder of the lock. To write only while you hold it, make a transaction conditional on `k` and `create_revision`
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [create_revision]
+            additionalProperties: false
+            properties:
+              k: {type: string, description: 'The holder''s key: the name, a slash, and the lease in hexadecimal'}
+              k_base64: {$ref: '#/components/schemas/Base64'}
+              v: {type: string, description: The holder's value; only for `GET`}
+              v_base64: {$ref: '#/components/schemas/Base64'}
+              lease: {$ref: '#/components/schemas/LeaseId'}
+              create_revision: {type: integer, minimum: 1, description: 'The fencing token, which is larger for each new holder'}
     QuotaChanged:
       description: The current revision. Changing a quota doesn't create a new revision, because no key changes
       content:

@@ -137,6 +137,7 @@ if unit_tests
             'resource_limits',
             'rest',
             'rest_leases',
+            'rest_locks',
             'restore',
             'retention',
             'salvage',

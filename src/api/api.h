@@ -469,7 +469,7 @@ struct api_call {
     struct http_response *response;
     struct awaited_request awaited_request; /* what the call waits for, if it does */
     struct etcd_call *etcd; /* the JSON gateway's state; NULL until this connection first uses the gateway */
-    /* These five fields are for streamed responses. The server sets `transport` and `transport_user` once.
+    /* These six fields are for streamed responses. The server sets `transport` and `transport_user` once.
        `status` and `content_type` are set before the first piece of the response is sent, or before transport->finish
        if there are no pieces. */
     const struct api_transport *transport;
@@ -477,6 +477,7 @@ struct api_call {
     struct etcd_text_stream *stream;
     int status;
     const char *content_type;
+    bool has_one_piece; /* the first piece is the entire body, so it needs no chunks */
     struct api_condition condition;
     struct api_read_point past;
     struct api_lease lease;   /* the lease that a REST request grants or names */
@@ -485,6 +486,12 @@ struct api_call {
     member_id changed_member; /* whom the proposed membership change is about; 0 for an upgrade */
     struct buffer key;        /* reused across a connection's requests, so that reading a key needs no allocation */
 };
+
+/* Returns the header Retry-After for an HTTP status, or 0 if there is none. */
+static inline uint32_t api_retry_after_s(int status)
+{
+    return status == 503 || status == 429;
+}
 
 /* These four functions deliver events to a streamed response (etcd/stream.h):
    - api_stream_result: an awaited request has completed;

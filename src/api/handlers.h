@@ -16,23 +16,24 @@ struct alarms api_alarms(const struct api *api);
 /* Starts handling a request for one route (api/routes.c). Returns the same values as api_begin. */
 typedef enum api_wait api_handler(struct api_call *call, const struct http1_request *request);
 
-api_handler api_put;                                  /* rest/rest_key.c: POST /v1/data */
-api_handler api_list, api_delete_prefix;              /* rest/rest_list.c: /v1/data */
-api_handler api_get_key, api_put_key, api_delete_key; /* rest/rest_key.c: /v1/data/{key} */
-api_handler api_history;                              /* rest/rest_history.c */
-api_handler api_txn;                                  /* rest/rest_txn.c */
-api_handler api_lease_grant;                          /* rest/rest_lease.c: /v1/leases */
-api_handler api_lease_request;                        /* rest/rest_lease.c: /v1/leases/{id} */
-api_handler api_audit;                                /* rest/rest_history.c */
-api_handler api_watch;                                /* rest/rest_watch.c */
-api_handler api_cluster, api_version;                 /* cluster_status.c */
-api_handler api_members, api_member_add;              /* rest/rest_members.c: /v1/cluster/members */
-api_handler api_member_change;                        /* rest/rest_members.c: /v1/cluster/members/{member} */
-api_handler api_upgrade;                              /* rest/rest_members.c: /v1/cluster/upgrade */
-api_handler api_snapshot;                             /* rest/rest_backups.c */
-api_handler api_backups, api_backups_forget;          /* rest/rest_backups.c */
-api_handler api_quotas, api_quota_change;             /* rest/rest_quotas.c */
-api_handler api_health, api_livez, api_readyz;        /* health.c */
+api_handler api_put;                                           /* rest/rest_key.c: POST /v1/data */
+api_handler api_list, api_delete_prefix;                       /* rest/rest_list.c: /v1/data */
+api_handler api_get_key, api_put_key, api_delete_key;          /* rest/rest_key.c: /v1/data/{key} */
+api_handler api_history;                                       /* rest/rest_history.c */
+api_handler api_txn;                                           /* rest/rest_txn.c */
+api_handler api_lease_grant;                                   /* rest/rest_lease.c: /v1/leases */
+api_handler api_lease_request;                                 /* rest/rest_lease.c: /v1/leases/{id} */
+api_handler api_lock_acquire, api_lock_show, api_lock_release; /* rest/rest_lock.c */
+api_handler api_audit;                                         /* rest/rest_history.c */
+api_handler api_watch;                                         /* rest/rest_watch.c */
+api_handler api_cluster, api_version;                          /* cluster_status.c */
+api_handler api_members, api_member_add;                       /* rest/rest_members.c: /v1/cluster/members */
+api_handler api_member_change;                                 /* rest/rest_members.c: /v1/cluster/members/{member} */
+api_handler api_upgrade;                                       /* rest/rest_members.c: /v1/cluster/upgrade */
+api_handler api_snapshot;                                      /* rest/rest_backups.c */
+api_handler api_backups, api_backups_forget;                   /* rest/rest_backups.c */
+api_handler api_quotas, api_quota_change;                      /* rest/rest_quotas.c */
+api_handler api_health, api_livez, api_readyz;                 /* health.c */
 /* Returns the name of a check below API_HEALTH_CHECK_COUNT, or NULL if /livez (`live`) or /readyz doesn't have it. */
 const char *api_health_check_name(uint32_t check, bool live);
 api_handler api_diagnostics; /* cluster_status.c */
@@ -81,6 +82,10 @@ enum api_wait api_reply_json(const struct api_call *call, struct buffer *body);
    `why`, and returns API_DONE. The first function also counts a request or key that is too large as a rejection. */
 enum api_wait api_fail(const struct api_call *call, enum error error, struct buffer *why);
 enum api_wait api_fail_uncounted(const struct api_call *call, enum error error, struct buffer *why);
+/* The parts of api_fail_uncounted, for a streamed response. The first counts the error and appends the body. The second
+   only appends a body. */
+void api_describe_error(const struct api_call *call, enum error error, struct buffer *why, struct buffer *body);
+void api_append_error(enum error error, struct bytes message, struct buffer *body);
 /* Responds with the error of a put or a transaction, and with the message that the result may carry. */
 enum api_wait api_fail_write(const struct api_call *call, const struct kv_result *result);
 /* Responds with ERR_BAD_METHOD. `allow` lists the methods that the path supports. */

@@ -30,6 +30,7 @@ api_sources = files(
     'rest/rest_key.c',
     'rest/rest_lease.c',
     'rest/rest_list.c',
+    'rest/rest_lock.c',
     'rest/rest_members.c',
     'rest/rest_quotas.c',
     'rest/rest_txn.c',

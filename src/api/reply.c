@@ -64,42 +64,54 @@ static const char *advice_of(enum error error)
     return advice[error] != NULL ? advice[error] : "";
 }
 
-static enum api_wait write_error_response(const struct api_call *call, enum error error, const char *allow,
-                                          struct buffer *why)
+void api_append_error(enum error error, struct bytes message, struct buffer *body)
 {
+    json_append_format(body, "{'error':{'code':%s,'message':%.*s}}\n", error_code(error), JSON_BYTES(message));
+}
+
+void api_describe_error(const struct api_call *call, enum error error, struct buffer *why, struct buffer *body)
+{
+    struct buffer text = {0};
+    if (why == NULL) why = &text;
+    if (why->size == 0) {
+        bool is_login = error == ERR_OVERLOADED && call->awaited_request.caller.problem == error;
+        buffer_append_string(why, error_text(error));
+        buffer_append_string(why, is_login ? ": too many passwords are waiting to be checked" : advice_of(error));
+    }
+    api_append_error(error, buffer_bytes(why), body);
+    buffer_free(why);
+
     /* In etcd's interface, a missing key and a failed condition are successes. So is a missing lease that is only
        renewed or shown. */
     enum api_wait wait = call->awaited_request.wait;
     bool misses_lease = error == ERR_LEASE_NOT_FOUND && (wait == API_LEASE_RENEW || wait == API_LEASE_TIME);
     audit_rejected(call->awaited_request.caller.audit, misses_lease ? ERR_NOT_FOUND : error);
-    if (error != ERR_NOT_FOUND && error != ERR_PRECONDITION && !misses_lease)
+    if (error != ERR_NOT_FOUND && error != ERR_PRECONDITION && error != ERR_LOCK_HELD && !misses_lease)
         load_count_error(call->awaited_request.caller.load, error_code(error));
+}
+
+static enum api_wait write_error_response(const struct api_call *call, enum error error, const char *allow,
+                                          struct buffer *why)
+{
     int status = error_http_status(error);
     struct http_response response = {
         .status = status,
         .content_type = API_JSON,
         .allow = allow,
         .closes = error_scope_of(error) == SCOPE_CONNECTION,
-        .retry_after_s = status == 503 || status == 429 ? 1 : 0,
+        .retry_after_s = api_retry_after_s(status),
         .challenge = status != 401          ? NULL
                      : call->is_from_script ? HTTP_CHALLENGE_BEARER
                                             : HTTP_CHALLENGE_BASIC,
     };
     struct buffer body = {0};
-    json_append_format(&body, "{'error':{'code':%s,'message':%.*s}}\n", error_code(error),
-                       JSON_BYTES(buffer_bytes(why)));
-    buffer_free(why);
+    api_describe_error(call, error, why, &body);
     return api_reply_buffer(call, &response, &body);
 }
 
 enum api_wait api_fail_uncounted(const struct api_call *call, enum error error, struct buffer *why)
 {
-    struct buffer text = {0};
-    if (why != NULL && why->size > 0) return write_error_response(call, error, NULL, why);
-    buffer_append_string(&text, error_text(error));
-    bool is_login = error == ERR_OVERLOADED && call->awaited_request.caller.problem == error;
-    buffer_append_string(&text, is_login ? ": too many passwords are waiting to be checked" : advice_of(error));
-    return write_error_response(call, error, NULL, &text);
+    return write_error_response(call, error, NULL, why);
 }
 
 enum api_wait api_fail(const struct api_call *call, enum error error, struct buffer *why)

@@ -95,6 +95,9 @@ static const struct route {
     {"/v1/watch", READS, api_watch, MAY_WAIT, {"prefix", "key", "from_revision"}},
     {"/v1/leases", METHOD(HTTP1_POST), api_lease_grant, MAY_WAIT, {"ttl"}},
     {"/v1/leases/", ANY_METHOD, api_lease_request, MAY_WAIT, {NULL}},
+    {"/v1/locks/", READS, api_lock_show, MAY_WAIT, {NULL}},
+    {"/v1/locks/", METHOD(HTTP1_POST), api_lock_acquire, MAY_WAIT, {"lease", "wait"}},
+    {"/v1/locks/", METHOD(HTTP1_DELETE), api_lock_release, MAY_WAIT, {"lease"}},
     {"/v1/usage", READS, api_usage, MAY_WAIT, {"prefix", "separator", "limit"}},
     {"/v1/quotas", READS, api_quotas, MAY_WAIT, {NULL}},
     {"/v1/quotas", METHOD(HTTP1_PUT), api_quota_change, MAY_WAIT, {"prefix", "keys", "bytes"}},
@@ -333,7 +336,8 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
     const struct route *route = find_route(request->path, METHOD(request->method));
     struct buffer why = {0};
     if (route == NULL) return reject_route(call, request->path);
-    load_set_method(call->awaited_request.caller.load, route->path, route->handler == api_watch);
+    bool is_open_ended = route->handler == api_watch || route->handler == api_lock_acquire;
+    load_set_method(call->awaited_request.caller.load, route->path, is_open_ended);
     if (request->query.size > 0 && !rest_check_parameters(request, route->parameters, &why)) {
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }

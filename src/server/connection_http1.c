@@ -36,11 +36,18 @@ static void http1_on_piece_sent(void *user)
         buffer_free(piece);
         return;
     }
-    if (!http1->body.begun) {
+    if (call->has_one_piece) {
+        http1->accepts_chunked = false;
+        http1_response_head(&client->out, &(struct http_response){.status = call->status,
+                                                                  .content_type = call->content_type,
+                                                                  .body_bytes = piece->size,
+                                                                  .retry_after_s = api_retry_after_s(call->status),
+                                                                  .closes = !call->keep_alive});
+    } else if (!http1->body.begun) {
         http1_response_head_open(&client->out, call->status, call->content_type, http1->accepts_chunked,
                                  call->keep_alive);
-        http1->body.begun = true;
     }
+    http1->body.begun = true;
     if (http1->accepts_chunked) {
         http1_chunk(&client->out, buffer_bytes(piece));
     } else {

@@ -241,6 +241,16 @@ class RejectionsTest(Audited):
         self.line(action="read", prefix="p", outcome="ok")
         self.assertNotRegex(self.node.audit.read_text(), "hidden|metrics")
 
+    def test_locks_over_rest(self):
+        self.begin(1, **{"audit-reads": "true"})
+        lease = self.node.request("POST", "/v1/leases?ttl=600").json()["lease"]
+        key = self.node.request("POST", f"/v1/locks/a%20b?lease={lease}", b"hidden value").json()["k"]
+        self.node.request("GET", "/v1/locks/a%20b")
+        self.node.request("DELETE", f"/v1/locks/a%20b?lease={lease}")
+        self.assertEqual([change["key"] for change in self.line(method="POST /v1/locks", outcome="ok")["changes"]], [key])
+        self.line(action="read", name="a b", method="GET /v1/locks", outcome="ok")
+        self.line(action="delete", key=key, method="DELETE /v1/locks", outcome="ok")
+
     def test_leases_over_rest_get_the_lines_of_etcds_methods(self):
         self.begin(1, **{"audit-reads": "true"})
         lease = self.node.request("POST", "/v1/leases?ttl=600").json()["lease"]

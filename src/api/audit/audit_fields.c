@@ -10,6 +10,7 @@
 #include "replog/host/member.h"
 
 #define KEYS_ROOT "/v1/data/"
+#define LOCKS_ROOT "/v1/locks/"
 
 void audit_append_text(struct buffer *out, const char *name, struct bytes text)
 {
@@ -81,6 +82,10 @@ void audit_append_http(struct buffer *method, struct buffer *subject, const stru
     size_t root = strlen(KEYS_ROOT);
     if (path.size >= root && memcmp(path.data, KEYS_ROOT, root) == 0) {
         audit_append_encoded(subject, "key", bytes_of(path.data + root, path.size - root), false);
+        path.size = root - 1;
+    } else if (bytes_has_prefix(path, bytes_of_string(LOCKS_ROOT))) {
+        root = strlen(LOCKS_ROOT);
+        audit_append_encoded(subject, "name", bytes_of(path.data + root, path.size - root), false);
         path.size = root - 1;
         /* Log the "key" and "prefix" query parameters only for routes that use them. Otherwise the audit line could
            name a key that the request never accessed. */

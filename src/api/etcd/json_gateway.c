@@ -334,6 +334,7 @@ struct etcd_stream *etcd_text_stream_open(struct api_call *call, const struct et
     CHECK(call->stream == NULL);
     struct etcd_text_stream *text = mem_alloc_zero(sizeof *text);
     call->stream = text;
+    call->has_one_piece = false;
     text->call = call;
     text->method = method;
     text->format = format;
@@ -342,7 +343,7 @@ struct etcd_stream *etcd_text_stream_open(struct api_call *call, const struct et
     return text->stream;
 }
 
-const struct api_call *etcd_text_stream_call(const struct etcd_stream *stream)
+struct api_call *etcd_text_stream_call(const struct etcd_stream *stream)
 {
     CHECK(stream->transport == &to_text);
     return ((const struct etcd_text_stream *)stream->transport_user)->call;
@@ -350,7 +351,8 @@ const struct api_call *etcd_text_stream_call(const struct etcd_stream *stream)
 
 void etcd_text_stream_reply(struct etcd_stream *stream, int status, struct bytes body)
 {
-    const struct api_call *call = etcd_text_stream_call(stream);
+    struct api_call *call = etcd_text_stream_call(stream);
+    call->has_one_piece = true;
     buffer_append(begin_piece(call->stream, status), body.data, body.size);
     call->transport->sent(call->transport_user);
     etcd_stream_finish(stream, GRPC_OK, "");

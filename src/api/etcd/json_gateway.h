@@ -62,6 +62,6 @@ void etcd_text_stream_request(struct api_call *call, struct bytes message);
 /* For a method that runs only on a text stream: sends this as the entire response, and finishes the stream. */
 void etcd_text_stream_reply(struct etcd_stream *stream, int status, struct bytes body);
 /* Returns the call of such a stream. */
-const struct api_call *etcd_text_stream_call(const struct etcd_stream *stream);
+struct api_call *etcd_text_stream_call(const struct etcd_stream *stream);
 
 #endif

@@ -144,7 +144,7 @@ void etcd_stream_send_away(struct etcd_stream *stream, enum etcd_error error)
 
 void etcd_stream_stop(struct etcd_stream *stream)
 {
-    etcd_stream_send_away(stream, ETCD_ERROR_STOPPED);
+    if (!stream->finished && stream->kind->leave != NULL) stream->kind->leave(stream);
     if (!etcd_stream_ends(stream)) etcd_stream_fail(stream, ETCD_ERROR_STOPPED);
 }
 

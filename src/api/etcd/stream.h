@@ -21,7 +21,7 @@
 
 struct etcd_stream;
 
-/* A method's event handlers. Either `request` or `message` is required; the others may be NULL. */
+/* A method's event handlers. A method that gets messages has either `request` or `message`; the others may be NULL. */
 struct etcd_stream_kind {
     size_t bytes; /* size of the method's zero-initialized struct, which starts with a struct etcd_stream */
     bool ends;    /* the stream is finite, so a graceful shutdown waits for it */
@@ -39,7 +39,7 @@ struct etcd_stream_kind {
     void (*full)(struct etcd_stream *stream);
     /* Called about once a second. */
     void (*tick)(struct etcd_stream *stream, time_ns now);
-    /* The stream is about to be sent away. Sends what the client needs to resume it. */
+    /* The stream is about to be sent away, or the node stops. Sends what the client needs to resume it. */
     void (*leave)(struct etcd_stream *stream);
     /* The last event. Frees the method's resources, and may call etcd_stream_propose_on_close. The struct is freed
        afterwards. */

@@ -82,6 +82,9 @@ enum error rest_body_item(json_t *object, const char *const *names, struct rest_
         if (strcmp(name, "revision") == 0) {
             out->has_revision = true;
             error = rest_body_number(value, name, &out->revision, why);
+        } else if (strcmp(name, "create_revision") == 0) {
+            out->has_create_revision = true;
+            error = rest_body_number(value, name, &out->create_revision, why);
         } else if (strcmp(name, "lease") == 0) {
             if (json_text(value) == NULL) return rest_body_reject(name, "a string, as a grant returns it", why);
             if (!rest_parse_lease_id(json_bytes(value), &out->lease, why)) return ERR_BAD_REQUEST;

@@ -74,6 +74,8 @@ enum error rest_check_shareable_lease(const struct api *api, uint64_t id, struct
 
 /* Responds to an unconditional put with {"revision":…}. */
 api_finisher rest_finish_put;
+/* Responds to the unconditional delete of one key, with rest_reply_deleted. */
+api_finisher rest_finish_delete;
 /* Responds with {"deleted":…,"revision":…}. */
 enum api_wait rest_reply_deleted(const struct api_call *call, bool deleted, store_revision revision);
 
@@ -127,8 +129,8 @@ enum error rest_body_number(const json_t *value, const char *name, int64_t *out,
 struct rest_item {
     struct rest_fields fields;
     struct bytes op; /* the field "op"; its data is NULL if the field is missing */
-    bool has_revision;
-    store_revision revision;
+    bool has_revision, has_create_revision;
+    store_revision revision, create_revision;
     uint64_t lease; /* 0 if the field is missing */
 };
 /* Parses a JSON object into *out. `names` lists the allowed fields, among those of struct rest_item.

@@ -201,7 +201,7 @@ static enum api_wait rest_put_begin(struct api_call *call, struct bytes value)
 
 /* ---- changes ---- */
 
-static enum api_wait key_finish_delete(struct api_call *call, const struct kv_result *result)
+enum api_wait rest_finish_delete(struct api_call *call, const struct kv_result *result)
 {
     if (result->error != ERR_OK) return api_fail(call, result->error, NULL);
     return rest_reply_deleted(call, result->count > 0, result->revision);
@@ -213,7 +213,7 @@ enum api_wait api_delete_key(struct api_call *call, const struct http1_request *
     if (!key_read_key(call, request, LOAD_DELETE)) return API_DONE;
     if (!rest_read_condition(request, &call->condition, &why)) return api_fail(call, ERR_BAD_REQUEST, &why);
     if (rest_has_condition(&call->condition)) return rest_delete_begin(call);
-    call->finish = key_finish_delete;
+    call->finish = rest_finish_delete;
     return api_propose(&call->awaited_request,
                        &(struct command){COMMAND_DELETE, .delete = {.key = buffer_bytes(&call->key)}});
 }

@@ -56,9 +56,14 @@ static enum error rest_txn_read_compare(struct txn_parser *reading, const struct
     *compare = (struct txn_compare){.result = COMPARE_EQUAL, .target = COMPARE_MOD};
     enum error error = rest_txn_read_text(reading, item, REST_K, &compare->key);
     if (error != ERR_OK) return error;
-    if (rest_item_has(item, REST_V) == item->has_revision) {
+    if (rest_item_has(item, REST_V) + item->has_revision + item->has_create_revision != 1) {
         return rest_reject(reading->why, ERR_BAD_REQUEST,
-                           "a condition needs a key, and either a \"revision\" or a value to compare with");
+                           "a condition needs a key, and one of a \"revision\", a \"create_revision\" and a value");
+    }
+    if (item->has_create_revision) {
+        compare->target = COMPARE_CREATE;
+        compare->number = item->create_revision;
+        return ERR_OK;
     }
     if (item->has_revision) {
         compare->number = item->revision;
@@ -161,7 +166,7 @@ static enum error rest_txn_read_list(struct txn_parser *reading, const json_t *b
 static enum error rest_txn_read_txn(struct txn_parser *reading, struct bytes text, struct txn *txn)
 {
     static const char *const names[] = {"if", "then", "else", NULL};
-    static const char *const of_compare[] = {"k", "k_base64", "v", "v_base64", "revision", NULL};
+    static const char *const of_compare[] = {"k", "k_base64", "v", "v_base64", "revision", "create_revision", NULL};
     static const char *const of_op[] = {"op",    "k",      "k_base64",      "v", "v_base64",
                                         "lease", "prefix", "prefix_base64", NULL};
     struct txn_list compares = {

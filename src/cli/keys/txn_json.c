@@ -79,19 +79,23 @@ static bool append_rest_prefix(const json_t *item, struct buffer *out, struct bu
 /* These two leave the object open. */
 static bool append_rest_condition(const json_t *item, struct buffer *out, struct buffer *problem)
 {
-    const json_t *revision = json_object_get(item, "revision");
+    bool is_creation = has_field(item, "create_revision");
+    const json_t *revision = json_object_get(item, is_creation ? "create_revision" : "revision");
     buffer_append_string(out, "{\"key\":");
     if (!append_rest_bytes(item, "k", "k_base64", out, problem)) return false;
     if (json_object_size(item) != 2 || (revision == NULL && !has_field(item, "v") && !has_field(item, "v_base64")))
-        return buffer_fail(problem, "a condition has a key, either a \"revision\" or a value, and no other field");
+        return buffer_fail(problem, "a condition has a key, one of a \"revision\", a \"create_revision\" and a value, "
+                                    "and no other field");
     if (revision == NULL) {
         buffer_append_string(out, ",\"target\":\"VALUE\"");
         return append_rest_value(item, out, problem);
     }
 
     if (!json_is_integer(revision) || json_integer_value(revision) < 0)
-        return buffer_fail(problem, "\"revision\" must be a whole number, 0 or more");
-    buffer_append_format(out, ",\"target\":\"MOD\",\"mod_revision\":%" PRId64, (int64_t)json_integer_value(revision));
+        return buffer_fail(problem, "\"%s\" must be a whole number, 0 or more",
+                           is_creation ? "create_revision" : "revision");
+    buffer_append_format(out, ",\"target\":\"%s\",\"%s_revision\":%" PRId64, is_creation ? "CREATE" : "MOD",
+                         is_creation ? "create" : "mod", (int64_t)json_integer_value(revision));
     return true;
 }
 

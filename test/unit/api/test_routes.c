@@ -123,6 +123,7 @@ TEST_WITH(test_bad_methods, setup, teardown)
         {"/v1/data/a", "GET, HEAD, PUT, DELETE"},
         {"/v1/txn", "POST"},
         {"/v1/leases", "POST"},
+        {"/v1/locks/a", "GET, HEAD, POST, DELETE"},
         {"/v1/leases/7", "GET, HEAD, DELETE"},
         {"/v1/leases/7/keepalive", "POST"},
         {"/v1/snapshot", "POST"},

@@ -161,7 +161,7 @@ if unit_tests
         'packaging/fresh': ['debian12', 'debian13', 'dockerfile'],
         'chaos': ['doctor', 'judges', 'lossyfs', 'mutants', 'run', 'slow_members'],
         'compat/clients': ['etcdctl', 'go', 'manual', 'node', 'prometheus', 'python'],
-        'e2e/recipes': ['go', 'mixed', 'python', 'shell'],
+        'e2e/recipes': ['curl', 'go', 'mixed', 'python', 'shell'],
         'compat/clients-built': ['java', 'rust', 'slow_members'],
         'compat/kubernetes': ['control_plane', 'etcd_archive', 'helm', 'integration', 'kubeadm', 'load', 'quota', 'slow_members', 'storage', 'undo'],
         'packaging/release': ['arm64', 'baseline', 'packages', 'publish', 'reproducible', 'static'],

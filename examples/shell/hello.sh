@@ -18,7 +18,8 @@ watch=$!
 grep -m 1 '^data:' <&3 | cut -c 7- | jq -r '"changed to " + .v'
 kill "$watch"
 
-# Take a lock for ten seconds: create a key that expires. This fails if someone else holds it.
-held=$("${curl[@]}" -X PUT -H 'If-None-Match: *' -d me "$url/data/app/lock?ttl=10" | jq .revision)
+# Take a lock, with a lease that expires in ten seconds unless it is renewed. Revoking the lease releases the lock.
+lease=$("${curl[@]}" -X POST "$url/leases?ttl=10" | jq -r .lease)
+"${curl[@]}" -X POST "$url/locks/app/lock?lease=$lease&wait=5" >/dev/null
 echo "holding the lock"
-"${curl[@]}" -X DELETE -H "If-Match: \"$held\"" "$url/data/app/lock" >/dev/null
+"${curl[@]}" -X DELETE "$url/leases/$lease" >/dev/null

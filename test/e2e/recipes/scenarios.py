@@ -189,7 +189,7 @@ class Scenarios(tour.TestCase):
             if language == "go":
                 self.program(["go", "build", "-buildvcs=false", "-o", tour.BUILD / "recipes-go", "."], EXAMPLES / "go", {})
                 return lambda name: [tour.BUILD / "recipes-go", name]
-            return lambda name: [EXAMPLES / f"shell/{name}.sh"]
+            return lambda name: [EXAMPLES / f"{language}/{name}.sh"]
 
     def setUp(self):
         with self.setting_up:

@@ -93,6 +93,31 @@ TEST_WITH(test_the_longest_timeout, NULL, close_fixture)
     assert_true(has_key("door/2"));
 }
 
+/* A client disconnects while its put is in flight. If that put is lost, the key is that of the client's next attempt. */
+TEST_WITH(test_a_lock_is_withdrawn_only_if_its_own_put_has_succeeded, NULL, close_fixture)
+{
+    clients_open(&fixture, 64 * MIB);
+    assert_int_equal(store_lease_grant(fixture_store(&fixture.node), 2, 100), ERR_OK);
+    for (int is_lost = 0; is_lost <= 1; is_lost++) {
+        struct client_socket *socket = clients_connect(&fixture);
+        post(socket, "/v1/locks/door?lease=2", "");
+        socket->handler->ended(socket->user);
+        connections_flush(fixture.clients);
+        connections_iteration_end(fixture.clients);
+        assert_false(socket->open);
+        assert_int_equal(fixture.request_count, 1);
+
+        store_revision before = store_current_revision(fixture_store(&fixture.node));
+        if (is_lost) {
+            fixture.requests[0].deadline = fixture.now = TIME_NS_PER_S;
+            fixture_put(&fixture.node, bytes_of_string("door/2"), bytes_of_string(""));
+        }
+        clients_settle(&fixture);
+        assert_int_equal(has_key("door/2"), is_lost);
+        assert_int_equal(store_current_revision(fixture_store(&fixture.node)), before + (is_lost ? 1 : 2));
+    }
+}
+
 /* ---- shutdown ---- */
 
 /* Acknowledges the ping that follows the first GOAWAY. */

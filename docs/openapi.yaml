@@ -15,7 +15,9 @@ info:
     with `If-None-Match: *` succeeds only if the key doesn't exist yet. HEAD works wherever GET does. In requests and responses, a key or value that isn't UTF-8 is encoded
     as `k_base64` or `v_base64`.
 
-    If a browser sends a request for a page of another origin, only GET, HEAD and OPTIONS are accepted. Other methods are rejected with 403.
+    A web page of another origin can't use this API, not even to read. Its requests below `/v1/` and `/v3/` are rejected with 403, and a CORS preflight fails, because no response has CORS headers. To call the API from your own page, serve both from one origin with a reverse proxy.
+
+    Each member serves the OpenAPI description of this API at [`/openapi.yaml`](#get-openapiyaml), from which you can generate a client.
 
     A JSON response ends with a newline, unless the request's path begins with `/v3/`.
 
@@ -143,7 +145,7 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Entry'}
-            application/octet-stream: {}
+            application/octet-stream: {schema: {type: string, format: binary}}
         '304': {description: The key hasn't changed. Its ETag is one of those in If-None-Match}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -162,7 +164,7 @@ paths:
         - $ref: '#/components/parameters/ifNoneMatch'
       requestBody:
         content:
-          application/octet-stream: {}
+          application/octet-stream: {schema: {type: string, format: binary}}
       responses:
         '200': {$ref: '#/components/responses/Written'}
         '400': {$ref: '#/components/responses/Error'}
@@ -500,15 +502,15 @@ paths:
                   recovering: {type: boolean, description: 'This member doesn''t count toward a quorum, because its log was corrupt or lost'}
                   diverged: {type: boolean, description: This member's data differs from the majority's}
                   disk_full: {type: boolean, description: This member's disk has no space or no inodes for more writes}
-                  lacks_inodes: {const: true, description: This member's file system has run out of inodes}
-                  witness: {const: true, description: 'This member is a witness. Only then `revision`, `apply_hash` and `alarms` are missing'}
-                  catching_up: {const: true, description: This member hasn't caught up since its start or is loading a snapshot. It serves no data until then}
-                  unavailable: {const: true, description: 'This member rejects requests, because it has no leader or is too far behind'}
+                  lacks_inodes: {type: boolean, enum: [true], description: This member's file system has run out of inodes}
+                  witness: {type: boolean, enum: [true], description: 'This member is a witness. Only then `revision`, `apply_hash` and `alarms` are missing'}
+                  catching_up: {type: boolean, enum: [true], description: This member hasn't caught up since its start or is loading a snapshot. It serves no data until then}
+                  unavailable: {type: boolean, enum: [true], description: 'This member rejects requests, because it has no leader or is too far behind'}
                   obstacle: {$ref: '#/components/schemas/Obstacle'}
-                  memory_full: {const: true, description: This member has no memory for new data}
+                  memory_full: {type: boolean, enum: [true], description: This member has no memory for new data}
                   last_term: {type: integer, description: Term of the last entry of this member's log}
                   revision: {$ref: '#/components/schemas/Revision'}
-                  runs_as_etcd: {const: true, description: This node runs as `coracle etcd`}
+                  runs_as_etcd: {type: boolean, enum: [true], description: This node runs as `coracle etcd`}
                   admission: {$ref: '#/components/schemas/Admission'}
                   unencrypted_ports:
                     type: array
@@ -552,7 +554,7 @@ paths:
                       properties:
                         k: {$ref: '#/components/schemas/Key'}
                         k_base64: {$ref: '#/components/schemas/Base64Key'}
-                        folder: {const: true}
+                        folder: {type: boolean, enum: [true]}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Error'}
@@ -686,7 +688,7 @@ paths:
                         k: {$ref: '#/components/schemas/Key'}
                         k_base64: {$ref: '#/components/schemas/Base64Key'}
                         quota: {$ref: '#/components/schemas/Quota'}
-                        sampled: {const: true, description: 'There are too many prefixes below this `*` to visit all. Large ones are found'}
+                        sampled: {type: boolean, enum: [true], description: 'There are too many prefixes below this `*` to visit all. Large ones are found'}
                         fullest:
                           description: The prefix itself, or for a `*` the prefixes that are nearest to the limit
                           type: array
@@ -1054,6 +1056,18 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Error'}
 
+  /openapi.yaml:
+    get:
+      operationId: showOpenApi
+      summary: Returns the OpenAPI description of this member's release
+      description: |
+        It needs no credentials, and is served even if the console is off. It is compressed only if `Accept-Encoding` asks for gzip.
+
+        Clients from openapi-python-client and openapi-typescript are tested. With openapi-fetch, put keys with `POST /v1/data`, or pass a `bodySerializer` that returns the value unchanged. Otherwise it encodes the body of a PUT as JSON, and the quotes become part of the value.
+      responses:
+        '200': {description: 'The description, as `application/yaml`'} # openapi-python-client would warn about that type in `content`
+        '400': {$ref: '#/components/responses/Error'}
+
 components:
   securitySchemes:
     password: {type: http, scheme: basic}
@@ -1163,11 +1177,7 @@ components:
         advice: {type: string, description: 'What else the node knows, and the section of a guide that applies'}
         command: {type: string, description: 'A command that shows more, and changes nothing'}
     Level: {enum: [note, warning, bad], description: A note requires no action}
-    Tag:
-      type: string
-      anyOf:
-        - {const: '*'}
-        - {type: string, pattern: '^(W/)?("[1-9][0-9]{0,17}"|[1-9][0-9]{0,17})$'}
+    Tag: {type: string, pattern: '^(\*|(W/)?("[1-9][0-9]{0,17}"|[1-9][0-9]{0,17}))$'}
     Base64:
       description: Instead of `v`, if that isn't UTF-8. Padded, in the standard alphabet (RFC 4648)
       type: string
@@ -1238,7 +1248,7 @@ components:
       properties:
         k: {$ref: '#/components/schemas/Key'}
         k_base64: {$ref: '#/components/schemas/Base64Key'}
-        folder: {const: true}
+        folder: {type: boolean, enum: [true]}
     Condition:
       description: A condition of a transaction. It requires a key to have a certain value, to have been last changed at a certain `revision`, or to have been created at a certain `create_revision`. The revision 0 means that the key must not exist
       type: object
@@ -1328,17 +1338,17 @@ components:
           member_id: {$ref: '#/components/schemas/Id'}
           rpc_address: {type: string, description: Where the other members reach it}
           api_address: {type: string, description: Where clients reach it}
-          api_tls: {const: true, description: Clients have to use TLS at this address}
+          api_tls: {type: boolean, enum: [true], description: Clients have to use TLS at this address}
           key_id: {type: string, pattern: '^[0-9a-f]{32}$', description: 'The first half of the member''s public key, by which a join token names it. Missing until it is known'}
           version: {type: string, description: Version of the member's binary. Missing until it is known}
           reachable: {type: boolean, description: The member that responds is connected to it}
           is_leader: {type: boolean, description: The member that responds knows it as the leader}
           learner: {type: boolean, description: The member has no vote until it is promoted}
-          serves_clients: {const: true, description: The learner was started with --serve-clients}
+          serves_clients: {type: boolean, enum: [true], description: The learner was started with --serve-clients}
           priority: {type: integer, minimum: 0, maximum: 100, description: The healthy voter with the highest one should lead. Missing while the member isn't reachable}
           requires_auth: {type: boolean, description: The member was started with --root-password-file. Missing while the member isn't reachable}
-          witness: {const: true, description: 'The member votes, but has no data and serves no clients'}
-          joining: {const: true, description: The member gets its vote once it has caught up}
+          witness: {type: boolean, enum: [true], description: 'The member votes, but has no data and serves no clients'}
+          joining: {type: boolean, enum: [true], description: The member gets its vote once it has caught up}
           replaces: {$ref: '#/components/schemas/Id', description: The member that leaves once this one votes}
           round_trip_us: {type: integer, minimum: 0, description: 'From the leader to a voter and back, as the leader last reported it'}
           entries_behind: {type: integer, minimum: 0, description: 'Committed entries that the member lacked when the leader last reported'}
@@ -1477,7 +1487,7 @@ components:
                 description: What the machine of a removed member can still use. `coracle member remove` says what to do about each
                 type: array
                 items: {enum: [address, cluster_secret, certificate, token_secret, jwt_key, password_hashes]}
-              runs_as_etcd: {const: true, description: The responding node runs as `coracle etcd`}
+              runs_as_etcd: {type: boolean, enum: [true], description: The responding node runs as `coracle etcd`}
               admission: {$ref: '#/components/schemas/Admission'}
               members: {$ref: '#/components/schemas/Members'}
     MemberConflict:

@@ -28,7 +28,7 @@ libraries = {
     'replog': [replog_sources, replog_dependencies, ['base']],
     'kv': [kv_sources, [], ['replog', 'store', 'base']],
     'etcd_files': [etcd_files_sources, [], ['kv', 'replog', 'store', 'codec', 'base']],
-    'console': [console_sources, [], []],
+    'console': [console_sources, [zlib], []],
     'api': [api_sources, [], ['kv', 'store', 'replog', 'http', 'codec', 'console', 'base']],
     'server': [server_sources, [], ['api', 'etcd_files', 'http', 'codec', 'kv', 'replog', 'base']],
     'os': [os_sources, os_dependencies, ['base']],

@@ -51,7 +51,7 @@ if unit_tests
         'compat/s3': ['credentials', 'requests', 'target'],
         'compat/s3-servers': ['moto', 'seaweedfs'],
         'sim': ['archive', 'mutants', 'runner', 'sanitizers', 'scenarios', 'seeds', 'sweeps'],
-        'compat/openapi': ['openapi'],
+        'compat/openapi': ['generated_clients', 'openapi'],
         'e2e': [
             'admission',
             'archive',

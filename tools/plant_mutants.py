@@ -18,7 +18,7 @@ COPY = ROOT / "build" / "mutants"
 PLANTED = ROOT / "build" / "mutants.planted"  # an empty file whose time is that of the copy
 PATCHES = ROOT / "test" / "sim" / "mutants"
 # The files that a build without unit tests reads.
-NEEDED = ["meson.build", "meson_options.txt", "bench", "docs/replog.3", "include", "proto", "src", "test"]
+NEEDED = ["meson.build", "meson_options.txt", "bench", "docs/openapi.yaml", "docs/replog.3", "include", "proto", "src", "test"]
 # Literals are matched too, because they may contain what looks like a comment.
 COMMENT_OR_LITERAL = re.compile(r"""/\*.*?\*/|//[^\n]*|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'""", re.DOTALL)
 HUNK_HEADER = "@@\n"

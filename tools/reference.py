@@ -438,7 +438,7 @@ def field_table(schema):
 
 
 def link_to_operation(operation):
-    return f"[`{operation.method} {operation.path}`](#{operation.method.lower()}-{re.sub('[/{}]', '', operation.path)})"
+    return f"[`{operation.method} {operation.path}`](#{operation.method.lower()}-{re.sub('[/{}.]', '', operation.path)})"
 
 
 def once(text, operation, first_uses):

@@ -19,6 +19,7 @@ readonly MYPY_VERSION=2.5.0
 # Later versions of pymdown-extensions need a newer Python than Debian 12 has.
 readonly MKDOCS_REQUIREMENTS=(mkdocs==1.6.1 mkdocs-material==9.8.3 markdown==3.11.4 pymdown-extensions==12.3 pygments==2.21.1)
 readonly PATRONI_REQUIREMENTS=(patroni==4.1.6 python-etcd==0.4.5 psycopg2-binary==2.9.13 urllib3==2.8.1)
+readonly OPENAPI_PYTHON_REQUIREMENTS=(openapi-python-client==0.29.1 attrs==26.2.0 httpx==0.28.1 pydantic==2.14.4 "ruff==$RUFF_VERSION")
 readonly HELM_VERSION=4.2.0
 readonly ACTIONLINT_VERSION=1.7.12
 readonly GO_VERSION=1.26.0 # etcd's modules require it
@@ -177,8 +178,9 @@ check_versions() {
 }
 
 # need PACKAGE...: installs the missing packages, which have Debian's names. Some names are special: `go` is a Go that is new
-# enough, `helm` isn't in Debian, `mkdocs` and `patroni` come from PyPI, `docker-registry`, `nginx`, `postgresql` and `promtool` are
-# unpacked but not installed, because their packages start a service, and `sanitizers` come with Debian's gcc.
+# enough, `helm` isn't in Debian, `mkdocs` and `patroni` come from PyPI, `openapi-generators` from PyPI and npm, `docker-registry`,
+# `nginx`, `postgresql` and `promtool` are unpacked but not installed, because their packages start a service, and `sanitizers` come with
+# Debian's gcc.
 need() {
     local package missing=()
     if ! has_apt; then
@@ -186,6 +188,7 @@ need() {
         [[ " $* " != *" go "* ]] || need_go
         [[ " $* " != *" helm "* ]] || need_helm
         [[ " $* " != *" mkdocs "* ]] || need_mkdocs
+        [[ " $* " != *" openapi-generators "* ]] || need_openapi_generators
         return
     fi
     for package in "$@"; do
@@ -194,6 +197,7 @@ need() {
         go) need_go ;;
         helm) need_helm ;;
         mkdocs) need_mkdocs ;;
+        openapi-generators) need_openapi_generators ;;
         patroni) need_from_pypi patroni "${PATRONI_REQUIREMENTS[@]}" ;;
         postgresql) need_postgresql ;;
         docker-registry | nginx) unpack "$package" "$package" ;;
@@ -299,17 +303,26 @@ need_mypy() {
     need_from_pypi mypy "mypy==$MYPY_VERSION"
 }
 
-# Installs ESLint from npm into build/eslint, because Debian's is too old. tools/eslint pins version 9, the last that runs on
-# Debian 12's Node.js.
-need_eslint() {
+# need_from_npm NAME: installs the packages that tools/NAME pins into build/NAME.
+need_from_npm() {
     need node:nodejs
-    mkdir -p build/eslint
-    cp tools/eslint/* build/eslint
-    ! cmp --silent build/eslint/package-lock.json build/eslint/installed || return 0
+    mkdir -p "build/$1"
+    cp "tools/$1"/* "build/$1"
+    ! cmp --silent "build/$1/package-lock.json" "build/$1/installed" || return 0
     need npm:npm
-    say "fetching ESLint"
-    npm ci --prefix=build/eslint --ignore-scripts --no-audit --no-fund --loglevel=error >/dev/null || die "could not fetch ESLint from npm"
-    cp build/eslint/package-lock.json build/eslint/installed
+    say "fetching $1"
+    npm ci --prefix="build/$1" --ignore-scripts --no-audit --no-fund --loglevel=error >/dev/null || die "could not fetch $1 from npm"
+    cp "build/$1/package-lock.json" "build/$1/installed"
+}
+
+# Debian's ESLint is too old. tools/eslint pins version 9, the last that runs on Debian 12's Node.js.
+need_eslint() {
+    need_from_npm eslint
+}
+
+need_openapi_generators() {
+    need_from_pypi openapi-python-client "${OPENAPI_PYTHON_REQUIREMENTS[@]}"
+    need_from_npm openapi-clients
 }
 
 # Debian 12's MkDocs can't check anchors.

@@ -33,6 +33,7 @@ api_handler api_upgrade;                                       /* rest/rest_memb
 api_handler api_snapshot;                                      /* rest/rest_backups.c */
 api_handler api_backups, api_backups_forget;                   /* rest/rest_backups.c */
 api_handler api_quotas, api_quota_change;                      /* rest/rest_quotas.c */
+api_handler api_openapi, api_console, api_root;                /* embedded_files.c */
 api_handler api_health, api_livez, api_readyz;                 /* health.c */
 /* Returns the name of a check below API_HEALTH_CHECK_COUNT, or NULL if /livez (`live`) or /readyz doesn't have it. */
 const char *api_health_check_name(uint32_t check, bool live);

@@ -4,6 +4,7 @@ api_sources = files(
     'audit/audit_fields.c',
     'client_memory.c',
     'credentials.c',
+    'embedded_files.c',
     'etcd/auth_service.c',
     'etcd/cluster_service.c',
     'etcd/etcd.c',

@@ -59,7 +59,8 @@ static const char *advice_of(enum error error)
         [ERR_ANONYMOUS] = "; send a user name and password (HTTP Basic), or an auth token (Bearer)",
         [ERR_DENIED] =
             "; `coracle user get` and `coracle role get` show the user's permissions, and root can grant more",
-        [ERR_CROSS_ORIGIN] = "; if this is the same origin, a proxy has changed the Host header",
+        [ERR_CROSS_ORIGIN] = ", not even reads; serve the page and the API from one origin, as in "
+                             "docs/guides/reverse-proxy.md",
     };
     return advice[error] != NULL ? advice[error] : "";
 }

@@ -6,7 +6,6 @@
 #include "api/status/usage_report.h"
 #include "base/check.h"
 #include "base/mem.h"
-#include "console/console.h"
 
 /* The key buffer is reused for the connection's next request up to this capacity. */
 #define KEY_CAPACITY_KEPT 4096u
@@ -18,48 +17,6 @@
 #define METHOD(method) (1u << (method))
 #define READS (METHOD(HTTP1_GET) | METHOD(HTTP1_HEAD))
 #define ANY_METHOD (~0u)
-
-/*
- * Serves the console's files below /console/, and redirects browsers there from "/".
- */
-
-#define CONSOLE_PATH "/console/"
-
-/* The console shows keys and values, which are untrusted. If a browser ever interpreted one as markup, this Content
-   Security Policy (Level 3) would keep it from running a script or sending data to another origin. */
-#define POLICY                                                                                                         \
-    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "   \
-    "form-action 'none'; frame-ancestors 'none'"
-
-static enum api_wait api_console(struct api_call *call, const struct http1_request *request)
-{
-    struct bytes name = api_path_below(request, CONSOLE_PATH);
-    if (name.size == 0) name = bytes_of_string("index.html");
-    for (const struct console_file *file = console_files; call->api->host->has_console && file->name != NULL; file++) {
-        if (!bytes_equal(name, bytes_of_string(file->name))) continue;
-        struct http_response response = {
-            .status = 200,
-            .content_type = file->content_type,
-            .content_encoding = "gzip",
-            .security_policy = POLICY,
-            .no_store = true,
-            .no_sniff = true,
-        };
-        return api_reply(call, &response, bytes_of(file->data, file->size));
-    }
-    return api_fail(call, ERR_NO_ROUTE, NULL);
-}
-
-static enum api_wait api_root(struct api_call *call, const struct http1_request *request)
-{
-    struct bytes accept = http1_request_header(request, "accept");
-    bool is_browser = accept.size > 0 && memmem(accept.data, accept.size, "text/html", strlen("text/html")) != NULL;
-    if (!call->api->host->has_console || !is_browser) return api_fail(call, ERR_NO_ROUTE, NULL);
-    /* The reference is relative, so that it stays below the sub-path of a reverse proxy. It resolves to the same page
-       from "/" and from "/console". */
-    struct http_response response = {.status = 302, .content_type = API_TEXT, .location = "console/", .no_store = true};
-    return api_reply(call, &response, bytes_of(NULL, 0));
-}
 
 /* Properties of routes. A route without IS_STATUS, IS_CHECK or IS_STATIC is served only by a node that has caught up
    (api_check_state). */
@@ -120,6 +77,7 @@ static const struct route {
     {"/readyz", READS, api_readyz, IS_CHECK, {"verbose", "exclude"}},
     {"/readyz/", READS, api_readyz, IS_CHECK, {"verbose", "exclude"}},
     {"/version", READS, api_version, IS_STATIC | ON_WITNESS, {NULL}},
+    {"/openapi.yaml", READS, api_openapi, IS_STATIC, {NULL}},
     {"/console/", READS, api_console, IS_STATIC, {NULL}},
     {"/console", READS, api_root, IS_STATIC, {NULL}},
     {"/", READS, api_root, IS_STATIC, {NULL}},

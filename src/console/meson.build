@@ -1,5 +1,6 @@
-console_sources = [custom_target(
+console_sources = [files('console.c'), custom_target(
     input: files(
+        '../../docs/openapi.yaml', # pack.py expects it first
         'api.js',
         'cluster.js',
         'console.css',

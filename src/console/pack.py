@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compresses the console's files into a C array: pack.py OUT FILE…"""
+"""Compresses the OpenAPI description and the console's files into C arrays: pack.py OUT OPENAPI FILE…"""
 
 import gzip
 import pathlib
@@ -10,16 +10,20 @@ TYPES = {
     ".css": "text/css",
     ".js": "text/javascript",
     ".svg": "image/svg+xml",
+    ".yaml": "application/yaml",
 }
 
 
 def main(out, *paths):
     parts, rows = ['#include "console/console.h"\n'], []
     for number, path in enumerate(map(pathlib.Path, paths)):
-        data = gzip.compress(path.read_bytes(), mtime=0)  # the same input gives the same program
+        plain = path.read_bytes()
+        data = gzip.compress(plain, mtime=0)  # the same input gives the same program
         parts.append(f"static const uint8_t data_{number}[] = {{{','.join(map(str, data))}}};\n")
-        rows.append(f'    {{"{path.name}", "{TYPES[path.suffix]}", data_{number}, sizeof data_{number}}},\n')
-    parts.append(f"const struct console_file console_files[] = {{\n{''.join(rows)}    {{0}},\n}};\n")
+        rows.append(f'{{"{path.name}", "{TYPES[path.suffix]}", data_{number}, sizeof data_{number}, {len(plain)}}}')
+    openapi, *files = rows
+    parts.append(f"const struct console_file console_openapi = {openapi};\n")
+    parts += ["const struct console_file console_files[] = {\n", *(f"    {row},\n" for row in files), "    {0},\n};\n"]
     pathlib.Path(out).write_text("".join(parts))
 
 

@@ -165,6 +165,7 @@ void http1_response_head(struct buffer *out, const struct http_response *respons
     if (response->location != NULL) append_header_text(out, "\r\nLocation: ", response->location);
     if (response->content_encoding != NULL)
         append_header_text(out, "\r\nContent-Encoding: ", response->content_encoding);
+    if (response->vary != NULL) append_header_text(out, "\r\nVary: ", response->vary);
     if (response->security_policy != NULL)
         append_header_text(out, "\r\nContent-Security-Policy: ", response->security_policy);
     buffer_append_string(out, response->closes ? "\r\nConnection: close\r\n\r\n" : "\r\n\r\n");

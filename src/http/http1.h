@@ -146,6 +146,7 @@ struct http_response {
     const char *challenge;        /* WWW-Authenticate: HTTP_CHALLENGE_…, or NULL */
     const char *location;         /* redirect target; NULL if it isn't sent */
     const char *content_encoding; /* of the body, such as "gzip"; NULL if there is none */
+    const char *vary;             /* the request headers that have selected the body; NULL if it isn't sent */
     const char *security_policy;  /* Content-Security-Policy; NULL if it isn't sent */
 };
 

@@ -550,6 +550,7 @@ void http2_respond(struct http2_stream *stream, const struct http_response *resp
         {"www-authenticate", response->challenge},
         {"location", response->location},
         {"content-encoding", response->content_encoding},
+        {"vary", response->vary},
         {"content-security-policy", response->security_policy},
     };
     struct http2_field fields[ARRAY_COUNT(headers)];

@@ -1,4 +1,5 @@
 http_sources = files(
+    'accept_encoding.c',
     'grpc.c',
     'http1.c',
     'http1_parser.c',

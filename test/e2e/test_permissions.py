@@ -254,7 +254,7 @@ class PermissionsTest(e2e.TestCase):
         """A name's second word is the target, in which KEY, PREFIX, LEASE and MEMBER are replaced. The value is the body."""
         reads = """/v1/data/KEY /v1/data?prefix=PREFIX /v1/history?key=KEY /v1/watch?prefix=PREFIX /v1/usage?prefix=PREFIX /v1/usage
             /v1/audit /v1/load /v1/cluster /v1/cluster/members /v1/findings /v1/backups /v1/quotas /metrics?prefixes=true /metrics /health /livez
-            /livez/serializable_read /readyz /readyz/serializable_read /version /console/ /console /"""
+            /livez/serializable_read /readyz /readyz/serializable_read /version /openapi.yaml /console/ /console /"""
         return {f"GET {target}": None for target in reads.split()} | {
             "PUT /v1/data/KEY": VALUE,
             "POST /v1/data": {"k": KEY, "v": VALUE},

@@ -6,6 +6,7 @@ After each test, the cluster must still be healthy, with the same processes, and
 
 import base64
 import contextlib
+import gzip
 import json
 import random
 import re
@@ -276,6 +277,15 @@ class RestTest(e2e.TestCase):
             self.assertEqual(self.request("GET", path).body[-2:], b"}\n", path)
         for body in (b'{"key":"YQ=="}', b"{"):
             self.assertEqual(self.request("POST", "/v3/kv/range", body).body[-1:], b"}")
+
+    def test_embedded_files_are_compressed_only_on_request(self):
+        for path, source in ("/openapi.yaml", "docs/openapi.yaml"), ("/console/", "src/console/index.html"):
+            for accepted, coding in (None, None), ("identity", None), ("gzip;q=0, *", None), ("br, gzip;q=0.5", "gzip"), ("*", "gzip"):
+                headers = {"Accept-Encoding": accepted} if accepted else {}
+                response, head = (self.nodes[0].request(method, path, None, headers) for method in ("GET", "HEAD"))
+                self.assertEqual((response.headers.get("content-encoding"), response.headers["vary"]), (coding, "Accept-Encoding"))
+                self.assertEqual(gzip.decompress(response.body) if coding else response.body, (e2e.REPOSITORY / source).read_bytes())
+                self.assertEqual(head.headers, response.headers)
 
     def test_version(self):
         response = self.request("GET", "/version").json()

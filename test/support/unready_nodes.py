@@ -8,7 +8,7 @@ LOCAL_READ = f"/v1/data/{KEY}?serializable=true"
 
 # Everything else must be rejected, also routes and methods that are added later.
 OPEN_ROUTES = {"/v1/cluster", "/v1/findings", "/health", "/livez", "/livez/", "/readyz", "/readyz/", "/version", "/metrics", "/",
-               "/console", "/console/"}
+               "/openapi.yaml", "/console", "/console/"}
 OPEN_METHODS = {"Maintenance/Status", "Health/Check", "Health/List", "Health/Watch"}
 
 

@@ -6,7 +6,6 @@ every member must have every acknowledged write, and no container may have crash
 
 import concurrent.futures
 import datetime
-import gzip
 import hashlib
 import json
 import os
@@ -141,7 +140,7 @@ class LifeTest(HelmTest):
                 with e2e.Client("localhost", port) as browser:
                     page = browser.request("GET", "/console/")
                     self.assertEqual(page.status, 200)
-                    script = re.search(r'<script[^>]* src="([^"]+)"', gzip.decompress(page.body).decode())[1]
+                    script = re.search(r'<script[^>]* src="([^"]+)"', page.body.decode())[1]
                     self.assertEqual(browser.request("GET", os.path.join("/console", script)).status, 200)
                     browser.user = self.release.root
                     headers = {"Origin": f"http://localhost:{port}", "Sec-Fetch-Site": "same-origin"}

@@ -1,4 +1,5 @@
 http_tests = [
+    'accept_encoding',
     'grpc',
     'grpc_frame',
     'http1_parser',

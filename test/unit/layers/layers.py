@@ -94,7 +94,7 @@ LIBRARY_HEADERS = {
     re.compile(r"^curl/"): {"backup"},
     re.compile(r"^expat\.h$"): {"backup"},
     re.compile(r"^lz4\.h$"): {"replog", "store"},
-    re.compile(r"^zlib\.h$"): {"undo"},
+    re.compile(r"^zlib\.h$"): {"console", "undo"},
     re.compile(r"^zstd(_errors)?\.h$"): {"backup"},
     re.compile(r"^openssl/(core_names|crypto)\.h$"): {"base", "os"},
     re.compile(r"^openssl/evp\.h$"): {"base", "codec", "os"},

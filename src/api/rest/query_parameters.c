@@ -115,6 +115,12 @@ bool rest_read_flag(struct bytes query, const char *name, bool *out, struct buff
     return true;
 }
 
+bool rest_read_lease(struct bytes query, uint64_t *out, struct buffer *why)
+{
+    struct bytes text = http1_query_parameter(query, "lease");
+    return text.data == NULL || rest_parse_lease_id(text, out, why);
+}
+
 enum api_wait rest_begin_read(struct api_call *call, struct bytes query)
 {
     const struct api *api = call->api;

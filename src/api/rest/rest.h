@@ -34,6 +34,8 @@ bool rest_read_text(struct bytes query, const char *name, struct buffer *out, st
 bool rest_read_number(struct bytes query, const char *name, int64_t max, int64_t *out, struct buffer *why);
 /* Reads "true" or "false". If the parameter is missing, *out is unchanged. */
 bool rest_read_flag(struct bytes query, const char *name, bool *out, struct buffer *why);
+/* Reads the query parameter "lease". If it is missing, *out is unchanged. */
+bool rest_read_lease(struct bytes query, uint64_t *out, struct buffer *why);
 /* Reads the query parameter "revision" or "at", which selects the point in history to read. */
 bool rest_parse_read_point(const struct api_call *call, struct bytes query, struct api_read_point *out,
                            struct buffer *why);
@@ -58,8 +60,6 @@ static inline bool rest_has_condition(const struct api_condition *condition)
 
 /* ---- leases that a request attaches a key to (rest_lease.c); lease_id.h has the format of an ID ---- */
 
-/* Reads the query parameter "lease". If it is missing, *out is unchanged. Returns false like rest_parse_lease_id. */
-bool rest_read_lease(struct bytes query, uint64_t *out, struct buffer *why);
 /*
  * Checks that the lease isn't one that `ttl` has made for a single key. Such a lease is revoked with its last key, which
  * another user of the lease wouldn't expect. Errors:

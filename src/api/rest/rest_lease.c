@@ -18,12 +18,6 @@
 
 /* ---- leases as parameters of other routes ---- */
 
-bool rest_read_lease(struct bytes query, uint64_t *out, struct buffer *why)
-{
-    struct bytes text = http1_query_parameter(query, "lease");
-    return text.data == NULL || rest_parse_lease_id(text, out, why);
-}
-
 enum error rest_check_shareable_lease(const struct api *api, uint64_t id, struct buffer *why)
 {
     const struct lease *lease = store_lease_find(kv_store(api->kv), id);

@@ -286,6 +286,10 @@ class PermissionsTest(e2e.TestCase):
         target = name.split()[1].replace("KEY", self.key()).replace("PREFIX", APP["key"])
         if "LEASE" in target:
             target = target.replace("LEASE", str(self.lease_with_key()))
+        if target.startswith("/v1/locks/"):
+            self.do("DeleteRange", {"key": f"{KEY}/", "range_end": f"{KEY}0"})  # the previous caller's lock
+            if not name.startswith("POST"):
+                self.do("Lock", {"name": KEY, "lease": int(target.partition("lease=")[2] or self.lease())})
         if "target=unused" in target:
             self.assertTrue(backup_reports.report(self.node, backup_reports.DRILL_PASSED, "unused", token=self.tokens["root"]))
         if target == "/v1/quotas?prefix=limited":

@@ -22,6 +22,7 @@ readonly PATRONI_REQUIREMENTS=(patroni==4.1.6 python-etcd==0.4.5 psycopg2-binary
 readonly OPENAPI_PYTHON_REQUIREMENTS=(openapi-python-client==0.29.1 attrs==26.2.0 httpx==0.28.1 pydantic==2.14.4 "ruff==$RUFF_VERSION")
 readonly HELM_VERSION=4.2.0
 readonly ACTIONLINT_VERSION=1.7.12
+readonly GECKODRIVER_VERSION=0.37.1
 readonly GO_VERSION=1.26.0 # etcd's modules require it
 
 # Each row has Debian's package, Fedora's, and a command that succeeds if the system has what the package provides. The minimum
@@ -178,9 +179,9 @@ check_versions() {
 }
 
 # need PACKAGE...: installs the missing packages, which have Debian's names. Some names are special: `go` is a Go that is new
-# enough, `helm` isn't in Debian, `mkdocs` and `patroni` come from PyPI, `openapi-generators` from PyPI and npm, `docker-registry`,
-# `nginx`, `postgresql` and `promtool` are unpacked but not installed, because their packages start a service, and `sanitizers` come with
-# Debian's gcc.
+# enough, `geckodriver` and `helm` aren't in Debian, `mkdocs` and `patroni` come from PyPI, `openapi-generators` from PyPI and npm,
+# `docker-registry`, `nginx`, `postgresql` and `promtool` are unpacked but not installed, because their packages start a service, and
+# `sanitizers` come with Debian's gcc.
 need() {
     local package missing=()
     if ! has_apt; then
@@ -195,6 +196,7 @@ need() {
         case $package in
         sanitizers) ;;
         go) need_go ;;
+        geckodriver) need_geckodriver ;;
         helm) need_helm ;;
         mkdocs) need_mkdocs ;;
         openapi-generators) need_openapi_generators ;;
@@ -274,6 +276,15 @@ need_helm() {
     ! command -v helm >/dev/null || return 0
     [ -x build/helm/bin/helm ] || fetch_go_program helm "kubernetes-helm=$HELM_VERSION" "helm.sh/helm/v4/cmd/helm@v$HELM_VERSION"
     export PATH=$PATH:$PWD/build/helm/bin
+}
+
+# Installs Firefox's WebDriver from conda-forge into build/geckodriver, unless it is in PATH.
+need_geckodriver() {
+    if command -v geckodriver >/dev/null || [ -x build/geckodriver/bin/geckodriver ]; then return; fi
+    say "fetching geckodriver $GECKODRIVER_VERSION"
+    mkdir -p build
+    micromamba create --yes --prefix="$PWD/build/geckodriver" --channel=conda-forge "geckodriver=$GECKODRIVER_VERSION" >build/geckodriver.log 2>&1 ||
+        die "could not fetch geckodriver with micromamba (see build/geckodriver.log). Install micromamba, or put geckodriver into PATH"
 }
 
 need_actionlint() {

@@ -90,7 +90,10 @@ def select(build_dir, parts):
 def packages_of(names):
     """Returns the packages that Python tests list in a line `# needs: …`."""
     paths = (ROOT / "test" / directory / f"test_{program}.py" for directory, _, program in (name.rpartition("/") for name in names))
-    return [line for path in paths if path.exists() for line in re.findall(r"^# needs: (.*)$", path.read_text(), re.MULTILINE)]
+    lines = [line for path in paths if path.exists() for line in re.findall(r"^# needs: (.*)$", path.read_text(), re.MULTILINE)]
+    if os.environ.get("CORACLE_TEST_BROWSER") == "firefox":
+        return [line.replace("chromium chromium-driver", "firefox-esr geckodriver") for line in lines]
+    return lines
 
 
 def targets_of(build_dir, names):

@@ -3,6 +3,10 @@
 /** The path below which the node is reached: "/", or the sub-path of a reverse proxy, such as "/coracle/". */
 export const ROOT = new URL("..", import.meta.url).pathname;
 
+// A browser has six HTTP/1.1 connections to a node. The other three are for a stream and for the probes of freshness.js.
+const REQUESTS_MAX = 3;
+const TIMEOUT_MS = 30000;
+
 // Other sub-paths of this origin may lead to other clusters, which must not get this one's token.
 const SESSION = `coracle-session:${ROOT}`;
 let session = JSON.parse(sessionStorage.getItem(SESSION) ?? "null");
@@ -19,34 +23,76 @@ async function problemOf(response) {
   const text = await response.text();
   try {
     const { error, message } = JSON.parse(text);
-    return new Problem(response.status, error?.code ?? "", error?.message ?? message ?? error);
+    const reason = (error?.message ?? message ?? error).replace(/^(etcdserver|coracle): (mvcc: )?/, "");
+    // etcd's interface has the status 400 for these, although signing in is what helps.
+    const needsLogin = reason === "revision of auth store is old" || reason === "user name is empty";
+    return new Problem(needsLogin ? 401 : response.status, error?.code ?? "", reason);
   } catch {
-    return new Problem(response.status, "", text.slice(0, 200) || `the node responded with status ${response.status}`);
+    return new Problem(response.status, "", `the response has status ${response.status}, and may come from a proxy`);
   }
 }
 
-async function send(path, options = {}) {
+/** Returns what `read` makes of the response. Throws a Problem, or an AbortError if the caller has aborted the request. */
+async function send(path, options, read) {
   const headers = { ...options.headers };
   if (session) headers.Authorization = `Bearer ${session.token}`;
-  let response;
+  let problem;
   try {
-    response = await fetch(ROOT + path.slice(1), { cache: "no-store", ...options, headers });
+    const response = await fetch(ROOT + path.slice(1), { cache: "no-store", ...options, headers });
+    if (response.ok) return await read(response);
+    problem = await problemOf(response);
   } catch (error) {
-    if (error.name === "AbortError") throw error;
+    if (options.signal?.reason?.name === "AbortError") throw error;
     throw new Problem(0, "unreachable", "this node isn't responding");
   }
-  if (response.ok) return response;
-  const problem = await problemOf(response);
-  if (response.status === 401) dispatchEvent(new CustomEvent("credentials-needed", { detail: problem }));
+  if (problem.status === 401) dispatchEvent(new CustomEvent("credentials-needed", { detail: problem }));
   throw problem;
 }
 
-export const get = async (path, options) => (await send(path, options)).json();
-export const getText = async (path, options) => (await send(path, options)).text();
+let requestCount = 0;
+const waiting = [];
 
-/** Calls a method of the etcd interface as JSON, such as "kv/range". */
-export const call = async (method, request, options) =>
-  (await send(`/v3/${method}`, { method: "POST", body: JSON.stringify(request), ...options })).json();
+/** Like send(), but waits for its turn, and has a timeout. */
+async function request(path, { timeoutMs = TIMEOUT_MS, signal, ...options } = {}, read = (response) => response.json()) {
+  if (requestCount < REQUESTS_MAX) requestCount++;
+  else await new Promise((resolve) => waiting.push(resolve));
+  try {
+    return await send(path, { ...options, signal: AbortSignal.any([AbortSignal.timeout(timeoutMs), signal].filter(Boolean)) }, read);
+  } finally {
+    if (waiting.length > 0) waiting.shift()();
+    else requestCount--;
+  }
+}
+
+export const get = (path, options) => request(path, options);
+export const getText = (path, options) => request(path, options, (response) => response.text());
+
+/** Resolves after that time, or as soon as `signal` is aborted. */
+export function sleep(ms, signal) {
+  return new Promise((resolve) => {
+    const wake = () => {
+      clearTimeout(timer);
+      signal.removeEventListener("abort", wake);
+      resolve();
+    };
+    const timer = setTimeout(wake, signal.aborted ? 0 : ms);
+    signal.addEventListener("abort", wake);
+  });
+}
+
+export const post = (path, body, options) => request(path, { method: "POST", body: JSON.stringify(body), ...options });
+
+/** Calls a method of etcd's JSON gateway, such as "kv/range". The gateway ignores client certificates; see mayUseGateway(). */
+export const call = (method, body, options) => post(`/v3/${method}`, body, options);
+
+/** Yields the pages of a list of the REST API. */
+export async function* pagesOf(path, options) {
+  for (let next = path; next; ) {
+    const page = await get(next, options);
+    yield page;
+    next = page.next;
+  }
+}
 
 export const user = () => session?.name;
 
@@ -62,9 +108,11 @@ export function signOut() {
   sessionStorage.removeItem(SESSION);
 }
 
-/** Yields the server-sent events of a path as {event, data, id}. An EventSource can't send a token, so this reads the stream itself. */
-export async function* events(path, signal) {
-  const response = await send(path, { signal, headers: { Accept: "text/event-stream, */*" } });
+/** Yields the server-sent events of a path as {event, data, id}. Calls `onOpen` once the node has accepted the request. An EventSource
+ *  can't send a token, so this reads the stream itself. */
+export async function* events(path, signal, onOpen) {
+  const response = await send(path, { signal, headers: { Accept: "text/event-stream, */*" } }, (opened) => opened);
+  onOpen();
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (;;) {
@@ -116,6 +164,15 @@ export function prefixEnd(prefix) {
   return new Uint8Array(1); // all keys
 }
 
+/** Returns the range of all keys with this prefix, as the etcd interface takes it. */
+export const prefixRange = (prefix) => ({ key: toBase64(prefix.length > 0 ? prefix : new Uint8Array(1)), range_end: toBase64(prefixEnd(prefix)) });
+
+/** Returns the key of an item of the REST API. */
+export const keyOf = ({ k, k_base64 }) => (k_base64 ? fromBase64(k_base64) : encode(k));
+
+/** Returns the value of an item of the REST API. */
+export const dataOf = ({ v, v_base64 }) => (v_base64 ? fromBase64(v_base64) : encode(v));
+
 // In URLs, keys are percent-encoded bytes, since a key needn't be text.
 
 export function toAddress(key) {
@@ -127,7 +184,7 @@ export function toAddress(key) {
 }
 
 export function fromAddress(text) {
-  return Uint8Array.from(text.match(/%[0-9a-f]{2}|[^%]/gi) ?? [], (part) =>
+  return Uint8Array.from(text.match(/%[0-9a-f]{2}|./gi) ?? [], (part) =>
     part.length > 1 ? parseInt(part.slice(1), 16) : part.charCodeAt(0),
   );
 }

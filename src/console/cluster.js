@@ -1,7 +1,9 @@
 // The page "Cluster": health, diagnostics, the members, and charts of metrics that this page samples itself.
 
-import { ROOT, get, getText } from "./api.js";
+import { get, getText, sleep } from "./api.js";
 import { bytes, duration, h, milliseconds, number, row, svg } from "./dom.js";
+import { consoleOf, isNodeServing, nodeState, poll, reachesMembers, readCluster } from "./freshness.js";
+import { redraw } from "./redraw.js";
 
 const STATE_MS = 1000;
 const METRICS_MS = 5000;
@@ -63,6 +65,10 @@ function addSample(text) {
     sample.latency = quantile(before.calls, sample.calls, 0.99);
     sample.sync = quantile(before.syncs, sample.syncs, 0.5);
   }
+  keepSample(sample);
+}
+
+function keepSample(sample) {
   samples.push(sample);
   samples.splice(0, samples.length - SAMPLES);
 }
@@ -78,23 +84,11 @@ function curve(name, field, format) {
   return h("div", { class: "frame curve" }, h("strong", {}, last == null ? "–" : format(last)), " ", h("span", {}, name), picture);
 }
 
-function consoleOf(member) {
-  return `${member.api_tls ? "https" : "http"}://${member.api_address.split(",")[0]}/console/`;
-}
-
-/** Returns false behind a proxy or a forwarded port, where the browser probably can't reach the members' addresses. */
-function reachesMembers(cluster) {
-  const self = cluster.members.find((member) => member.member_id === cluster.member_id);
-  const [, host, port] = /^(.*):(\d+)$/.exec(self?.api_address.split(",")[0] ?? "") ?? [];
-  const isLoopback = (name) => /^(localhost|127(\.\d+){3}|\[::1\])$/.test(name);
-  return ROOT === "/" && location.port === port && isLoopback(location.hostname) === isLoopback(host);
-}
-
 function diagnosticView({ level, what, why, command }) {
   return h("div", { class: `diagnostic ${level}` }, h("strong", {}, what), command && h("code", {}, command), h("p", {}, why));
 }
 
-function memberRow(member, cluster) {
+function memberRow(member, cluster, isOld) {
   const role = !member.reachable ? "unreachable" : member.witness ? "witness" : member.is_leader ? "leader" : member.joining ? "joining" : member.learner ? "learner" : "follower";
   const self = member.member_id === cluster.member_id;
   const tone = member.slow ? " slow" : "";
@@ -102,15 +96,15 @@ function memberRow(member, cluster) {
   return row(
     [
       ["name", member.node_id || "not started yet"],
-      [`role${tone}`, member.slow ? `${role}, slow (${member.slow.cause})` : role],
-      ["mono wide", self || member.witness || !reachesMembers(cluster) ? member.api_address : h("a", { href: consoleOf(member) }, member.api_address)],
-      ["n wide", dash(member.round_trip_us, (us) => milliseconds(us / 1e6))],
+      [`role${tone}`, `${isOld ? "was " : ""}${role}${member.slow ? `, slow (${member.slow.cause})` : ""}`],
+      ["mono wide", self || member.witness || !reachesMembers() ? member.api_address : h("a", { href: consoleOf(member) }, member.api_address)],
+      ["n wide", dash(member.reachable ? member.round_trip_us : null, (us) => milliseconds(us / 1e6))],
       ["n", dash(member.entries_behind, number)],
       [`n${member.slow?.cause === "disk" ? tone : ""}`, dash(member.log_sync_us || null, (us) => milliseconds(us / 1e6))],
       ["n wide", dash(member.data_bytes, bytes)],
       ["wide", member.version ?? "–"],
     ],
-    { class: member.is_leader ? "lead" : member.reachable ? null : "down" },
+    { "data-id": member.member_id, class: member.is_leader && !isOld ? "lead" : member.reachable ? null : "down" },
   );
 }
 
@@ -127,70 +121,72 @@ function facts(cluster) {
   return h("dl", { class: "frame" }, list.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value))));
 }
 
-/** Shows the page until `signal` is aborted. */
-export async function show(page, _, signal) {
+const heading = () => row(
+  ["Name", "Role", ["wide", "Address"], ["n wide", "Round trip"], ["n", "Log entries behind"], ["n", "WAL fsync"], ["n wide", "Data"], ["wide", "Version"]],
+  {},
+  "th",
+);
+
+function summaryOf(cluster, isOld) {
+  const leader = cluster.leader ? `${cluster.leader} ${isOld ? "led" : "leads"} term ${number(cluster.term)}` : `no leader in term ${number(cluster.term)}`;
+  return `${leader} · revision ${number(cluster.revision)} · reported by ${cluster.node_id}`;
+}
+
+export function open(page) {
   const sentence = h("h1", { role: "status" });
   const under = h("p", { class: "under" });
-  const toDo = h("div", {});
+  const toDo = h("div", { class: "advice" });
   const members = h("table", {});
   const state = h("div", {});
   const curves = h("div", { class: "curves" });
   page.append(sentence, under, toDo, h("h2", {}, "Members"), h("div", { class: "frame" }, members), state, h("h2", {}, "This node, while the page is open"), curves);
+  let health = null;
+  let cluster = null;
+  let failure = null;
 
-  const heading = row(
-    ["Name", "Role", ["wide", "Address"], ["n wide", "Round trip"], ["n", "Log entries behind"], ["n", "WAL fsync"], ["n wide", "Data"], ["wide", "Version"]],
-    {},
-    "th",
-  );
-  let last = null;
-
-  function say(text, tone) {
-    if (sentence.textContent !== text) sentence.textContent = text;
-    sentence.className = tone;
+  function draw() {
+    // A node without a quorum still knows what is wrong, but it takes a while to notice. Until then, it says that all is well.
+    const isKnown = health && !failure && (isNodeServing() || (nodeState() === "no-quorum" && health.level === "bad"));
+    const isOld = failure !== null || !isNodeServing();
+    redraw(sentence, isKnown ? health.sentence : failure?.status === 401 ? "Sign in to see the cluster." : isOld && "The cluster's state is unknown.");
+    sentence.className = isKnown ? health.level : "";
+    redraw(toDo, isKnown && health.findings.length > 0 && [h("h2", {}, health.level === "note" ? "Notes" : "What to do"), h("div", { class: "frame" }, health.findings.map(diagnosticView))]);
+    if (!cluster) return;
+    redraw(under, summaryOf(cluster, isOld));
+    redraw(members, heading(), cluster.members.map((member) => memberRow(member, cluster, isOld)));
+    redraw(state, facts(cluster));
   }
 
-  async function refresh() {
+  async function update(signal) {
     try {
-      const health = await get("/v1/findings", { signal });
-      say(health.sentence, health.level);
-      toDo.replaceChildren(...(health.findings.length > 0 ? [h("h2", {}, health.level === "note" ? "Notes" : "What to do"), h("div", { class: "frame" }, health.findings.map(diagnosticView))] : []));
+      health = await get("/v1/findings", { signal });
       // A node that isn't in a cluster yet can only say why.
-      const cluster = await get("/v1/cluster", { signal }).catch((error) => (health.obstacle && error.status === 503 ? null : Promise.reject(error)));
-      if (cluster === null) return;
-      last = cluster;
-      const leader = cluster.leader ? `${cluster.leader} leads term ${number(cluster.term)}` : `no leader in term ${number(cluster.term)}`;
-      under.textContent = `${leader} · revision ${number(cluster.revision)} · reported by ${cluster.node_id}`;
-      members.replaceChildren(heading, ...cluster.members.map((member) => memberRow(member, cluster)));
-      state.replaceChildren(facts(cluster));
+      cluster = await readCluster(signal).catch((error) => (health.obstacle && error.status === 503 ? cluster : Promise.reject(error)));
+      failure = null;
     } catch (error) {
-      if (signal.aborted) return;
-      if (error.status === 401) return say("Sign in to see the cluster.", "");
-      say(error.status === 0 ? `${last?.node_id ?? "This node"} isn't responding.` : `The cluster's state can't be shown: ${error.message}.`, "bad");
-      const others = last?.members.filter((member) => member.member_id !== last.member_id && !member.witness && reachesMembers(last)) ?? [];
-      const links = others.flatMap((member) => [" ", h("a", { href: consoleOf(member) }, member.node_id)]);
-      under.replaceChildren(...(error.status === 0 && links.length > 0 ? ["Retrying every second. The console is also available on:", ...links] : []));
+      if (!signal.aborted) failure = error;
+      throw error;
+    } finally {
+      draw();
     }
   }
 
-  async function sample() {
-    try {
-      addSample(await getText("/metrics", { signal }));
-    } catch {
-      // The summary at the top already reports that the node is unreachable.
-    }
-    curves.replaceChildren(
-      curve("requests/s", "rate", (value) => number(Math.round(value))),
-      curve("p99 latency of gRPC", "latency", milliseconds),
-      curve("WAL fsync", "sync", milliseconds),
-    );
-  }
-
-  const repeat = async (work, pause) => {
+  async function sampleMetrics(signal) {
     while (!signal.aborted) {
-      await work();
-      await new Promise((resolve) => setTimeout(resolve, pause));
+      // An empty sample keeps the last numbers from looking current. The notice at the top says why they are missing.
+      await getText("/metrics", { signal }).then(addSample, () => signal.aborted || keepSample({}));
+      redraw(curves,
+        curve("requests/s", "rate", (value) => number(Math.round(value))),
+        curve("p99 latency of gRPC", "latency", milliseconds),
+        curve("WAL fsync", "sync", milliseconds),
+      );
+      await sleep(METRICS_MS, signal);
     }
+  }
+
+  return (_, signal) => {
+    addEventListener("freshness", draw, { signal });
+    sampleMetrics(signal);
+    poll(() => update(signal), STATE_MS, signal);
   };
-  repeat(sample, METRICS_MS);
-  repeat(refresh, STATE_MS);
 }

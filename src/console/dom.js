@@ -7,13 +7,21 @@ import { decode } from "./api.js";
 export const h = (tag, properties, ...children) => fill(document.createElement(tag), properties, children);
 export const svg = (tag, properties, ...children) => fill(document.createElementNS("http://www.w3.org/2000/svg", tag), properties, children);
 
+/** The names of all listeners that were ever set, which redraw() copies. */
+export const listeners = new Set();
+
+export const flatten = (children) => children.flat(Infinity).filter((child) => child != null && child !== false && child !== "");
+
 function fill(element, properties, children) {
   for (const [name, value] of Object.entries(properties ?? {})) {
-    if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
-    else if (value === true) element.setAttribute(name, "");
-    else if (value !== false && value != null) element.setAttribute(name, value);
+    if (name.startsWith("on")) {
+      listeners.add(name);
+      element[name] = value;
+    } else if (value !== false && value != null) {
+      element.setAttribute(name, value === true ? "" : value);
+    }
   }
-  element.append(...children.flat(9).filter((child) => child != null && child !== false));
+  element.append(...flatten(children));
   return element;
 }
 
@@ -79,45 +87,19 @@ export function datesOfLocal(text) {
   return [...offsets].map((west) => new Date(wall + west * 60000)).filter((date) => date - wall === date.getTimezoneOffset() * 60000);
 }
 
-/** Escapes invisible characters and bidirectional controls. */
-export function visible(text) {
-  return text.replace(/[\0-\x08\x0b-\x1f\x7f]|[\u200b-\u200f\u202a-\u202e\u2066-\u2069\ufeff]/g, (character) => {
-    const code = character.charCodeAt(0);
-    return code < 32 ? String.fromCharCode(0x2400 + code) : code === 127 ? "␡" : `⟨U+${code.toString(16).toUpperCase()}⟩`;
-  });
+function escape(character) {
+  const code = character.charCodeAt(0);
+  return code < 32 ? String.fromCharCode(0x2400 + code) : code === 127 ? "␡" : `⟨U+${code.toString(16).toUpperCase()}⟩`;
 }
 
-/** Formats a key, given as bytes or as a string. */
+/** Escapes invisible characters and bidirectional controls. */
+export const visible = (text) => text.replace(/(?![\t\n])\p{Cc}|[\u200b-\u200f\u202a-\u202e\u2066-\u2069\ufeff]/gu, escape);
+
+/** Formats a key, given as bytes or as a string. White space that is easy to overlook is spelled out, so that different keys look different. */
 export function keyText(key) {
   const text = typeof key === "string" ? key : decode(key);
-  return visible(text ?? `0x${Array.from(key, (byte) => byte.toString(16).padStart(2, "0")).join("")}`);
-}
-
-/** Asks a question in a dialog. `fields` stay in the dialog; `actions` are [text, function] pairs. A function that returns false, or
- *  throws, keeps the dialog open; an error is shown in it. */
-export function ask(title, fields, actions) {
-  const problem = h("p", { class: "problem", role: "alert" });
-  const dialog = h("dialog", { "aria-label": title, onclose: () => dialog.remove() });
-  const run = async (action) => {
-    problem.textContent = "";
-    try {
-      if ((await action()) !== false) dialog.close();
-    } catch (error) {
-      problem.textContent = error.message;
-    }
-  };
-  const buttons = actions.map(([text, action], i) =>
-    h("button", { type: i === 0 ? "submit" : "button", class: i === 0 && "first", ...(i > 0 && { onclick: () => run(action) }) }, text),
-  );
-  const submit = async (event) => {
-    event.preventDefault();
-    if (buttons[0].ariaDisabled) return; // an action is in progress; "disabled" would take the focus away
-    buttons[0].ariaDisabled = "true";
-    await run(actions[0][1]);
-    buttons[0].ariaDisabled = null;
-  };
-  dialog.append(h("form", { onsubmit: submit }, h("h2", {}, title), fields, problem, h("div", { class: "buttons" }, buttons)));
-  document.body.append(dialog);
-  dialog.showModal();
-  return dialog;
+  if (text == null) return `0x${Array.from(key, (byte) => byte.toString(16).padStart(2, "0")).join("")}`;
+  return visible(text)
+    .replace(/[^\S ]/g, escape)
+    .replace(/ {2,}|(?<=^|\/) | (?=$|\/)/g, (spaces) => "␣".repeat(spaces.length));
 }

@@ -1,363 +1,218 @@
-// The page "Keys": one level of the tree, a key's value with its history, and edits that never overwrite a concurrent change.
+// The page "Keys": one level of the tree, a field that finds keys, and beside them the selected key or the folder's usage.
+//
+// The address is "PREFIX?key=KEY&after=KEY". A prefix that doesn't end with "/" lists the items of its folder that begin with it.
 
-import { call, decode, encode, fromAddress, fromBase64, get, prefixEnd, toAddress, toBase64, user } from "./api.js";
-import { ask, button, bytes, duration, h, keyText, formatTime, number, plural, row, visible } from "./dom.js";
+import { call, decode, encode, fromAddress, get, keyOf, prefixRange, toAddress, user } from "./api.js";
+import { reportingFailure } from "./dialog.js";
+import { button, bytes, formatTime, h, keyText, plural } from "./dom.js";
+import { poll } from "./freshness.js";
+import { createKey, deleteFolder } from "./key_dialogs.js";
+import { openKey } from "./key_pane.js";
+import { mayChangePrefix, mayUseGateway, mayWriteBelow, readableRanges } from "./permissions.js";
+import { redraw } from "./redraw.js";
 import { undo } from "./undo.js";
+import { usageView } from "./usage.js";
+import { writeCount } from "./writes.js";
 
 const PAGE_KEYS = 100;
-const HISTORY_PAGE = 10;
-const SHOWN_BYTES = 65536;
-const LARGEST_ROWS = 10;
 const DELETED_ROWS = 20;
+const REFRESH_MS = 3000;
+const TYPING_MS = 150;
+const SLASH = 47;
 
-const folderAddress = (folder) => `#/keys/${toAddress(folder)}`;
-const keyAddress = (folder, key, after) => `${folderAddress(folder)}?key=${toAddress(key)}${after ? `&after=${after}` : ""}`;
+const folderOf = (key) => key.slice(0, key.lastIndexOf(SLASH) + 1);
+const isSame = (a, b) => Boolean(a && b) && toAddress(a) === toAddress(b);
+const withKey = (item) => ({ ...item, key: keyOf(item) });
 
-function hex(data) {
-  const lines = [];
-  for (let i = 0; i < data.length; i += 16) {
-    const part = Array.from(data.subarray(i, i + 16));
-    const digits = part.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
-    const characters = part.map((byte) => (byte > 31 && byte < 127 ? String.fromCharCode(byte) : "·")).join("");
-    lines.push(`${i.toString(16).padStart(6, "0")}  ${digits.padEnd(47)}  ${characters}`);
-  }
-  return lines.join("\n");
+function addressOf(prefix, options = {}) {
+  const query = Object.entries(options).filter(([, key]) => key).map(([name, key]) => `${name}=${toAddress(key)}`);
+  return `#/keys/${toAddress(prefix)}${query.length > 0 ? "?" : ""}${query.join("&")}`;
 }
 
-/** Indents JSON. Works on the text, so that large numbers and the order of fields stay as they are. Returns null for other texts. */
-function indented(text) {
-  if (!/^\s*[[{]/.test(text)) return null;
-  try {
-    JSON.parse(text);
-  } catch {
-    return null;
-  }
-  let depth = 0;
-  const line = () => "\n" + "  ".repeat(depth);
-  const tokens = text.match(/"(?:[^"\\]|\\.)*"|[^\s"[\]{},:]+|[[\]{},:]/g);
-  return tokens.reduce((out, token, i) => {
-    const opens = token === "{" || token === "[";
-    const closes = token === "}" || token === "]";
-    const empty = (opens && "]}".includes(tokens[i + 1])) || (closes && "[{".includes(tokens[i - 1]));
-    if (opens) depth++;
-    if (closes) depth--;
-    if (empty) return out + token;
-    if (opens || token === ",") return out + token + line();
-    if (closes) return out + line() + token;
-    return out + token + (token === ":" ? " " : "");
-  }, "");
+function parameter(address, name) {
+  const [, value] = new RegExp(`[?&]${name}=([^&]+)`).exec(address) ?? [];
+  return value && fromAddress(value);
 }
 
-/** Shows a value as JSON, text or bytes. Long values are truncated until the user expands them. */
-function valueView(data) {
-  const text = decode(data);
-  const pre = h("pre", { tabindex: 0, "aria-label": "Value" });
-  const fill = (limit) => {
-    const part = data.subarray(0, limit);
-    const short = data.length <= limit;
-    pre.textContent = text == null ? hex(part) : visible((short && indented(text)) || text.slice(0, limit)) || " ";
-    return short;
-  };
-  const more = button(`Show all ${bytes(data.length)}`, () => {
-    fill(Infinity);
-    more.remove();
-  });
-  return fill(SHOWN_BYTES) ? [pre] : [pre, h("div", { class: "line" }, more)];
-}
-
-/** Shows which lines differ: those between the first and the last difference. */
-function difference(before, after) {
-  const [a, b] = [before.split("\n"), after.split("\n")];
-  let from = 0;
-  while (from < a.length && from < b.length && a[from] === b[from]) from++;
-  let end = 0;
-  while (end < a.length - from && end < b.length - from && a.at(-1 - end) === b.at(-1 - end)) end++;
-  const lines = (all, kind, sign) => all.slice(from, all.length - end).map((line) => h("div", { class: kind }, `${sign} ${visible(line)}`));
-  const around = from > 0 ? [h("div", {}, `  ${visible(a[from - 1])}`)] : [];
-  return h("pre", { class: "difference" }, around, lines(a, "del", "−"), lines(b, "put", "+"));
-}
-
-/** Returns a function for a button that does `action`, and shows why if it fails. */
-const tell = (action) => () => action().catch((error) => ask("The request failed", h("p", {}, error.message), [["Close", () => {}]]));
-
-async function read(key, revision, signal) {
-  const { kvs } = await call("kv/range", { key: toBase64(key), revision: revision ?? 0 }, { signal });
-  return kvs && { ...kvs[0], data: fromBase64(kvs[0].value) };
-}
-
-/** Writes the key only if its modification revision is still this one; 0 means that it must not exist. */
-async function write(key, data, { mod_revision = 0, lease = 0 } = {}) {
-  const name = toBase64(key);
-  const { succeeded } = await call("kv/txn", {
-    compare: [{ key: name, target: "MOD", result: "EQUAL", mod_revision }],
-    success: [{ request_put: { key: name, value: toBase64(data), lease } }],
-  });
-  if (succeeded) return;
-  throw new Error(mod_revision === 0 ? "This key already exists." : "Another client has modified this key. Nothing was saved. Reload the page to see the current value, and try again.");
-}
-
-/** A text field normalizes line endings, so the original ones are restored. Returns null if the value can't be edited as a text. */
-function editable(data) {
-  const text = decode(data);
-  const ends = text?.match(/\r\n|\r|\n/g) ?? [];
-  return text == null || text.includes("\0") || new Set(ends).size > 1 ? null : { text, end: ends[0] ?? "\n" };
-}
-
-function edit(key, now, done) {
-  const { text, end } = editable(now.data);
-  const before = text.replaceAll(end, "\n");
-  const field = h("textarea", { rows: 16, spellcheck: "false", "aria-label": "New value" });
-  field.value = before;
-  ask(`Edit ${keyText(key)}`, field, [
-    ["Review the change", () => {
-      if (field.value === before) throw new Error("Nothing has changed yet.");
-      const save = async () => {
-        await write(key, encode(field.value.replaceAll("\n", end)), now);
-        done();
-      };
-      ask("Save this change?", difference(before, field.value), [["Save", () => save().then(() => field.closest("dialog").close())], ["Back", () => {}]]);
-      return false;
-    }],
-    ["Cancel", () => {}],
-  ]);
-}
-
-function create(folder, done) {
-  const name = h("input", { required: true, value: decode(folder) ?? "", spellcheck: "false", autocomplete: "off" });
-  const value = h("textarea", { rows: 8, spellcheck: "false" });
-  ask("New key", [h("label", {}, "Key", name), h("label", {}, "Value", value)], [
-    ["Create", async () => {
-      await write(encode(name.value), encode(value.value));
-      done(encode(name.value));
-    }],
-    ["Cancel", () => {}],
-  ]);
-}
-
-function remove(key, now, done) {
-  ask(`Delete ${keyText(key)}?`, h("p", {}, "Its history stays readable until it is compacted."), [
-    ["Delete", async () => {
-      const name = toBase64(key);
-      const { succeeded } = await call("kv/txn", {
-        compare: [{ key: name, target: "MOD", result: "EQUAL", mod_revision: now.mod_revision }],
-        success: [{ request_delete_range: { key: name } }],
-      });
-      if (!succeeded) throw new Error("Another client has modified this key. Nothing was deleted.");
-      done();
-    }],
-    ["Cancel", () => {}],
-  ]);
-}
-
-async function removeFolder(folder, done) {
-  const range = { key: toBase64(folder), range_end: toBase64(prefixEnd(folder)) };
-  const { count = 0 } = await call("kv/range", { ...range, count_only: true });
-  const name = h("input", { spellcheck: "false", autocomplete: "off" });
-  ask(`Delete ${plural(count, "key")}?`, [h("p", {}, "All keys that begin with ", h("code", {}, keyText(folder)), " will be deleted."), h("label", {}, "Type this prefix to confirm", name)], [
-    [`Delete ${plural(count, "key")}`, async () => {
-      if (name.value !== keyText(folder)) throw new Error("The prefix doesn't match.");
-      await call("kv/deleterange", range);
-      done();
-    }],
-    ["Cancel", () => {}],
-  ]);
-}
-
-/** Returns the line of an older version, or of a deletion. `now` is the present version, if the key exists. */
-function historyLine(key, now, change, oldest, reload) {
-  const when = h("time", { datetime: change.time }, formatTime(change.time) ?? "");
-  const revision = h("span", { class: "revision wide" }, `revision ${number(change.revision)}`);
-  if (change.op === "delete") return h("li", {}, when, revision, h("span", { class: "del" }, "deleted"));
-  const load = async () => (await read(key, Math.max(change.revision, oldest))).data;
-  const preview = h("span", {}, bytes(change.size));
-  if (change.size <= SHOWN_BYTES) load().then((data) => (preview.textContent = visible(decode(data)?.slice(0, 60) || preview.textContent)), () => {});
-  const compare = async () => {
-    const data = await load();
-    const texts = [decode(data), now ? decode(now.data) : null];
-    ask(`Revision ${number(change.revision)}${now ? " and the current value" : ""}`, texts.includes(null) ? valueView(data) : difference(...texts), [["Close", () => {}]]);
-  };
-  const verb = now ? "Revert" : "Recreate";
-  const revert = async () => {
-    const data = await load();
-    const note = !now && change.lease && h("p", { class: "small" }, "The key is recreated without its lease, so it never expires.");
-    ask(now ? "Revert to this value?" : "Recreate the key with this value?", [valueView(data), note || null], [[verb, () => write(key, data, now).then(reload)], ["Cancel", () => {}]]);
-  };
-  return h("li", {}, when, revision, preview, button(now ? "Compare" : "Show", tell(compare), { class: "link" }), button(verb, tell(revert), { class: "link" }));
-}
-
-/** Adds a page of older versions, newest first. */
-function addHistory(list, key, now, page, reload) {
-  const older = page.changes.filter((change) => !now || change.revision < now.mod_revision);
-  list.append(...older.map((change) => historyLine(key, now, change, page.oldest_revision, reload)));
-  const last = page.changes.at(-1);
-  if (page.next) {
-    const more = h("li", {}, button("Older versions", tell(async () => {
-      const next = await get(page.next);
-      if (!more.isConnected) return;
-      more.remove();
-      addHistory(list, key, now, next, reload);
-    }), { class: "link" }));
-    list.append(more);
-  } else if (page.oldest_revision > 1) {
-    list.append(h("li", {}, h("span", {}, `The history goes back to ${formatTime(page.oldest_time) ?? `revision ${number(page.oldest_revision)}`}.`)));
-  } else if (last) {
-    list.append(h("li", {}, h("span", {}, `First written at ${formatTime(last.time) ?? `revision ${number(last.revision)}`}.`)));
-  }
-}
-
-async function showKey(pane, folder, key, signal, refresh) {
-  const [now, page] = await Promise.all([read(key, null, signal), get(`/v1/history?key=${toAddress(key)}&limit=${HISTORY_PAGE}`, { signal })]);
-  const history = h("ul", { class: "history", "aria-label": "Older versions" });
-  addHistory(history, key, now, page, refresh);
-  if (!now) {
-    pane.replaceChildren(h("p", { class: "line" }, `Key ${keyText(key)} not found.`), history);
-    return;
-  }
-  let expires = "never";
-  if (now.lease) {
-    const lease = await call("lease/timetolive", { ID: now.lease }, { signal }).catch(() => null);
-    expires = lease ? `in ${duration(Math.max(0, Number(lease.TTL)))}` : "with its lease";
-  }
-  const fact = (name, value, kind) => h("div", {}, h("dt", {}, name), h("dd", { class: kind }, value));
-  const changed = formatTime(page.changes.find((change) => change.revision === Number(now.mod_revision))?.time);
-  const canEdit = editable(now.data) != null;
-  pane.replaceChildren(
-    h("dl", {}, fact("Key", keyText(key), "mono"), fact("Revision", number(now.mod_revision)), changed && fact("Changed", changed), fact("Value size", bytes(now.data.length)), fact("Expires", expires)),
-    ...valueView(now.data),
-    h("div", { class: "line" },
-      canEdit && button("Edit", () => edit(key, now, refresh)),
-      button("Copy", () => navigator.clipboard.writeText(decode(now.data) ?? hex(now.data))),
-      button("Delete", () => remove(key, now, refresh)),
-    ),
-    history,
-  );
-}
-
-/** Formats a limit exactly, as `coracle quota list` does. */
-function limitText(size) {
-  const units = ["B", "KiB", "MiB", "GiB"];
-  const isDecimal = size % 1e6 === 0 && size % 2 ** 20 !== 0;
-  let unit = 0;
-  for (; !isDecimal && size % 1024 === 0 && unit < units.length - 1; unit++) size /= 1024;
-  return `${number(size)} ${units[unit]}`;
-}
-
-/** Shows how much of its quota a folder has used, if it has one. */
-function quotaView({ quota, keys, bytes: size }) {
-  if (!quota) return null;
-  const percent = Math.floor(Math.max(quota.keys ? (100 * keys) / quota.keys : 0, quota.bytes ? (100 * size) / quota.bytes : 0));
-  const limits = [quota.keys && plural(quota.keys, "key"), quota.bytes && limitText(quota.bytes)].filter(Boolean).join(", ");
-  return h("div", { class: percent >= 80 ? "small del" : "small" }, `${percent} % of its quota: ${limits}`);
-}
-
-/** Shows the folder's storage usage. `link` makes the link to one of its items. */
-function usageView(usage, link) {
-  const top = usage.largest.slice(0, LARGEST_ROWS);
-  const stats = (item) => [["n", number(item.keys)], ["n", bytes(item.bytes)], ["n wide", bytes(item.bytes_with_history)], ["n wide", number(item.changes)]];
-  const share = (item) => h("meter", { max: usage.bytes_with_history, value: item.bytes_with_history, "aria-label": "Share, with history" });
-  const more = usage.items > top.length ? `, including ${number(usage.items - top.length)} not shown` : "";
-  return [
-    h("table", { class: "usage" },
-      row(["Largest", ["n", "Keys"], ["n", "Size"], ["n wide", "With history"], ["n wide", "Changes"]], {}, "th"),
-      top.map((item) => row([h("div", {}, link(item), share(item), quotaView(item)), ...stats(item)])),
-      row([h("div", {}, `Total${more}`, quotaView(usage)), ...stats(usage)], { class: "total" }),
-    ),
-    h("p", { class: "line small wide" }, `Sizes include the keys' names. Changes are counted over the last ${duration(usage.changes_seconds)}.`),
-  ];
-}
-
-/** Lists the keys that the user may read, as links. */
-async function permitted(signal) {
-  const { roles = [] } = await call("auth/user/get", { name: user() }, { signal });
-  const responses = await Promise.all(roles.map((role) => call("auth/role/get", { role }, { signal })));
-  const readable = responses.flatMap(({ perm = [] }) => perm).filter(({ permType }) => permType !== "WRITE");
-  return readable.map(({ key }) => h("li", {}, h("a", { href: folderAddress(fromBase64(key)) }, keyText(fromBase64(key)))));
-}
-
-/** Shows the parent folders as breadcrumb links. */
-function path(folder) {
+function breadcrumbs(folder) {
   const parts = [h("a", { href: "#/keys" }, "all keys")];
-  for (let at = 0, next; (next = folder.indexOf(47, at)) >= 0; at = next + 1) {
-    parts.push(h("i", {}, "/"), h("a", { href: folderAddress(folder.slice(0, next + 1)) }, keyText(folder.slice(at, next)) || "(empty)"));
+  for (let at = 0, next; (next = folder.indexOf(SLASH, at)) >= 0; at = next + 1) {
+    parts.push(h("i", {}, "/"), h("a", { href: addressOf(folder.slice(0, next + 1)) }, keyText(folder.slice(at, next)) || "(empty)"));
   }
-  return h("nav", { class: "path", "aria-label": "Parent folders" }, parts);
+  return parts;
 }
 
-async function countFolders(folders, signal) {
-  if (folders.length === 0) return [];
-  const success = folders.map((folder) => ({ request_range: { key: toBase64(folder), range_end: toBase64(prefixEnd(folder)), count_only: true } }));
-  const { responses } = await call("kv/txn", { success }, { signal });
-  return responses.map(({ response_range }) => response_range.count ?? 0);
-}
-
-// Counting takes a second with millions of keys, so the stats are cached while the user browses keys.
-let counted = {};
-
-/** Shows the page until `signal` is aborted. `address` is what follows "#/keys/". */
-export async function show(page, address, signal) {
-  const [place, query = ""] = address.split("?");
-  const options = Object.fromEntries(query.split("&").map((part) => part.split("=")));
-  const folder = fromAddress(place);
-  const selected = options.key && fromAddress(options.key);
-  const list = h("ul", {});
-  const foot = h("div", { class: "line" });
-  const pane = h("div", { class: "frame" }, h("p", { class: "line" }, "Choose a key to see its value."));
-  page.append(h("h1", { class: "hidden" }, "Keys"), h("div", { class: "keys" }, h("div", { class: "frame" }, path(folder), list, foot), pane));
-
-  const refresh = () => {
-    counted = {};
-    dispatchEvent(new Event("hashchange"));
-  };
-  const open = (key) => {
-    const parent = key.slice(0, key.lastIndexOf(47) + 1);
-    counted = {};
-    location.hash = keyAddress(parent, key);
-  };
-  const withKey = (item) => ({ ...item, key: item.k_base64 ? fromBase64(item.k_base64) : encode(item.k) });
-  const link = (item, about) => {
-    const address = item.folder ? folderAddress(item.key) : keyAddress(folder, item.key, options.after);
-    const current = selected && toAddress(selected) === toAddress(item.key);
-    return h("a", { href: address, "aria-current": current && "true" }, keyText(item.key.slice(folder.length)) || "(this folder's own key)", about);
-  };
-  const line = (item, about) => h("li", { class: item.folder && "folder" }, link(item, about));
-  // Adds the sizes of folders, and the deleted items that still have history.
-  const addUsage = async (items, abouts) => {
-    if (counted.place !== place || !selected) counted = { place, usage: await get(`/v1/usage?prefix=${toAddress(folder)}&limit=1000`, { signal }) };
-    const usage = { ...counted.usage, largest: counted.usage.largest.map(withKey) };
-    const rest = new Map(usage.largest.map((item) => [toAddress(item.key), item]));
-    items.forEach((item, i) => {
-      const found = rest.get(toAddress(item.key));
-      if (found?.folder) abouts[i].append(h("b", {}, bytes(found.bytes)));
-      rest.delete(toAddress(item.key));
-    });
-    const deleted = options.after ? [] : [...rest.values()].filter((item) => item.keys === 0).slice(0, DELETED_ROWS);
-    list.append(...deleted.map((item) => line(item, h("span", { class: "gone" }, "deleted"))));
-    if (usage.keys > 0) foot.before(h("p", { class: "line small" }, `${plural(usage.keys, "key")} · ${bytes(usage.bytes)} of names and values`));
-    if (!selected && usage.items > 0) pane.replaceChildren(...usageView(usage, link));
-  };
+/** Returns {items, next} or, if the user may not list the prefix, {items, denial}. `next` is the `after` of the next page. */
+async function readPage(prefix, after, signal) {
   try {
-    const after = options.after ? `&after=${options.after}` : "";
-    const { data, next } = await get(`/v1/data?prefix=${toAddress(folder)}&separator=/&keys_only=true&limit=${PAGE_KEYS}${after}`, { signal });
-    const items = data.map(withKey);
-    const counts = await countFolders(items.filter((item) => item.folder).map((item) => item.key), signal);
-    const abouts = items.map((item) => h("span", {}, item.folder ? plural(counts.shift(), "key") : bytes(item.key.length + item.v_bytes)));
-    list.append(...items.map((item, i) => line(item, abouts[i])));
-    addUsage(items, abouts).catch((error) => foot.before(h("p", { class: "line small" }, `Can't load the sizes: ${error.message}`)));
-    if (items.length === 0) list.append(h("li", { class: "empty" }, folder.length > 0 ? "This folder is empty." : "There are no keys yet."));
-    foot.append(
-      button("New key", () => create(folder, open)),
-      folder.length > 0 && items.length > 0 ? button("Delete folder", tell(() => removeFolder(folder, refresh))) : "",
-      folder.length > 0 ? button("Undo…", tell(() => undo(folder))) : "",
-      next ? h("a", { class: "next", href: `${folderAddress(folder)}?after=${/after=([^&]*)/.exec(next)[1]}` }, "Next page") : "",
-    );
+    const page = await get(`/v1/data?prefix=${toAddress(prefix)}&separator=/&keys_only=true&limit=${PAGE_KEYS}${after ? `&after=${toAddress(after)}` : ""}`, { signal });
+    const items = page.data.map(withKey);
+    const folders = items.filter((item) => item.folder);
+    if (folders.length > 0 && mayUseGateway()) { // REST can count only with the scan of the folder's usage
+      const success = folders.map(({ key }) => ({ request_range: { ...prefixRange(key), count_only: true } }));
+      const { responses } = await call("kv/txn", { success }, { signal });
+      folders.forEach((folder, i) => (folder.count = responses[i].response_range.count ?? 0));
+    }
+    return { items, next: page.next && parameter(page.next, "after") };
   } catch (error) {
-    if (signal.aborted) return;
-    list.append(h("li", { class: "empty" }, error.message));
-    if (error.status === 403 && user()) list.append(h("li", { class: "empty" }, `${user()} may read:`), ...(await permitted(signal)));
+    if (error.status !== 403) throw error;
+    return { items: [], denial: error.message };
   }
-  if (selected) {
-    await showKey(pane, folder, selected, signal, refresh).catch((error) => {
-      if (!signal.aborted) pane.replaceChildren(h("p", { class: "line" }, error.message));
-    });
-  }
+}
+
+const remark = (text) => h("li", { class: "empty" }, text);
+
+function denialView(denial) {
+  const link = ({ key, isOneKey }) => h("li", {}, h("a", { href: addressOf(key, { key: isOneKey && key }) }, keyText(key)));
+  return [remark(denial), readableRanges().length > 0 && [remark(`${user()} may read:`), readableRanges().map(link)]];
+}
+
+export function open(page) {
+  const field = h("input", { type: "search", placeholder: "its name, or the beginning of it", spellcheck: "false", autocomplete: "off", autocapitalize: "off" });
+  const finder = h("form", { class: "finder", role: "search" }, h("label", {}, "Find a key", field));
+  const path = h("nav", { class: "path", "aria-label": "Parent folders" });
+  const list = h("ul", { class: "items" });
+  const foot = h("div", {});
+  const pane = h("section", { class: "frame pane", tabindex: -1, "aria-label": "Details" });
+  page.append(h("h1", { class: "hidden" }, "Keys"), finder, h("div", { class: "keys" }, h("div", { class: "frame" }, path, list, foot), pane));
+
+  // The API lists keys only forward, so this has the address of the previous page for each page that was reached.
+  const previousPages = new Map();
+  // A scan of millions of keys takes a second. So it is repeated only for another folder, or after the user's own change.
+  let usage = null;
+  let shownPage = null;
+  let typing; // a timer
+  let searched = null; // the prefix that typing has just put into the URL
+
+  const typed = () => encode(field.value);
+  field.oninput = () => {
+    clearTimeout(typing);
+    typing = setTimeout(() => {
+      searched = typed();
+      if (field.isConnected) location.replace(addressOf(searched));
+    }, TYPING_MS);
+  };
+  // Enter opens the key with that name, or else the first match. If nothing matches, the name may still have a history.
+  finder.onsubmit = (event) => {
+    event.preventDefault();
+    clearTimeout(typing);
+    reportingFailure(async () => {
+      const prefix = typed();
+      const isFolder = isSame(prefix, folderOf(prefix));
+      const [first = { key: prefix }] = isFolder ? [{ key: prefix, folder: true }] : (await readPage(prefix)).items;
+      if (field.isConnected) location.hash = first.folder ? addressOf(first.key) : addressOf(prefix, { key: first.key });
+    })();
+  };
+
+  const selectedLink = () => list.querySelector("[aria-current]");
+  const toList = () => (selectedLink() ?? list.querySelector("a") ?? field).focus();
+
+  return (address, signal, account) => {
+    const prefix = fromAddress(address.split("?")[0]);
+    const folder = folderOf(prefix);
+    const isFolder = prefix.length === folder.length;
+    const after = parameter(address, "after");
+    const thisPage = addressOf(prefix, { after });
+    let selected = parameter(address, "key");
+    let listing = null;
+    let updateKey = null;
+
+    if (!isFolder || !isSame(usage?.folder, folder)) usage = null;
+    let scannedAt = selected ? usage?.writeCount : null; // the number of the user's writes before the last scan
+    const isTyped = isSame(prefix, searched); // the user may have typed more since
+    searched = null;
+    if (!isTyped) field.value = decode(prefix) ?? "";
+
+    const link = (item, about) => {
+      const href = item.folder ? addressOf(item.key) : addressOf(prefix, { key: item.key, after });
+      return h("a", { href, "aria-current": !item.folder && isSame(selected, item.key) && "true" }, keyText(item.key.slice(folder.length)) || "(this folder's own key)", about);
+    };
+    const line = (item, about) => h("li", { class: item.folder && "folder", "data-id": toAddress(item.key) }, link(item, about));
+
+    function drawList() {
+      const { items, denial } = listing;
+      const sizes = new Map(usage?.largest?.map((item) => [toAddress(item.key), item]));
+      const lines = items.map((item) => {
+        const size = item.folder && sizes.get(toAddress(item.key));
+        sizes.delete(toAddress(item.key));
+        const count = item.count ?? size?.keys;
+        return line(item, h("span", {}, item.folder ? count !== undefined && plural(count, "key") : bytes(item.key.length + item.v_bytes), size && h("b", {}, bytes(size.bytes))));
+      });
+      const deleted = after ? [] : [...sizes.values()].filter((item) => item.keys === 0).slice(0, DELETED_ROWS);
+      const nothing = after ? "There are no more keys." : !isFolder ? `No key begins with ${keyText(prefix)}.` : folder.length > 0 ? "This folder is empty." : "There are no keys yet.";
+      redraw(list, denial ? denialView(denial) : items.length === 0 && remark(nothing), lines, deleted.map((item) => line(item, h("span", { class: "gone" }, "deleted"))));
+    }
+
+    function drawFoot() {
+      const { items, next, denial } = listing;
+      const pageLink = (text, href, kind) => h("a", { href, class: kind, "data-id": kind }, text);
+      const action = (text, onclick) => button(text, onclick, { "data-id": text });
+      const mayChange = isFolder && !denial && mayChangePrefix(folder);
+      const pages = [
+        after && (previousPages.has(thisPage) ? pageLink("Previous page", previousPages.get(thisPage), "previous") : pageLink("First page", addressOf(prefix), "previous")),
+        next && pageLink("Next page", addressOf(prefix, { after: next }), "next"),
+      ];
+      const actions = [
+        mayWriteBelow(folder) && action("New key", () => createKey(prefix, (key) => (location.hash = addressOf(folderOf(key), { key })))),
+        mayChange && folder.length > 0 && items.length > 0 && action("Delete folder", reportingFailure(() => deleteFolder(folder, signal))),
+        mayChange && action("Undo…", reportingFailure(() => undo({ name: folder }, signal))),
+      ];
+      const totals = usage?.problem ?? (usage?.keys > 0 && `${plural(usage.keys, "key")} · ${bytes(usage.bytes)} of names and values, as of ${formatTime(usage.time)}`);
+      redraw(foot, Object.entries({ pages, totals: [totals], actions }).map(([id, parts]) => parts.some(Boolean) && h("div", { class: `line ${id}`, "data-id": id }, parts)));
+    }
+
+    function draw() {
+      redraw(path, breadcrumbs(folder));
+      drawList();
+      drawFoot();
+      if (!selected) redraw(pane, usage?.items > 0 ? usageView(usage, link) : h("p", { class: "line" }, "Choose a key to see its value."));
+    }
+
+    async function scanUsage() {
+      scannedAt = writeCount();
+      const scan = { folder, time: new Date(), writeCount: scannedAt };
+      try {
+        const found = await get(`/v1/usage?prefix=${toAddress(folder)}&limit=1000`, { signal });
+        usage = { ...found, ...scan, largest: found.largest.map(withKey) };
+      } catch (error) {
+        if (signal.aborted) return;
+        usage = { problem: `Can't load the sizes: ${error.message}` };
+      }
+      draw();
+    }
+
+    /** Returns true if the key has just been opened. */
+    async function showKey() {
+      const isNew = !updateKey;
+      updateKey ??= openKey(pane, selected, signal, toList);
+      try {
+        await updateKey();
+      } catch (error) {
+        if (error.status !== 403) throw error;
+        pane.replaceChildren(h("p", { class: "line" }, error.message));
+        updateKey = null;
+      }
+      return isNew && updateKey;
+    }
+
+    async function update() {
+      await account;
+      const isFirst = !listing;
+      listing = await readPage(prefix, after, signal);
+      signal.throwIfAborted();
+      if (listing.next) previousPages.set(addressOf(prefix, { after: listing.next }), thisPage);
+      if (isFirst && !isFolder && !listing.items[0]?.folder && isSame(listing.items[0]?.key, prefix)) selected ||= prefix;
+      draw();
+      if (isFirst && shownPage !== thisPage) list.scrollTop = Math.max(0, (selectedLink()?.offsetTop ?? 0) - list.clientHeight / 2);
+      shownPage = thisPage;
+
+      if (isFolder && !listing.denial && scannedAt !== writeCount()) scanUsage();
+      if (selected && (await showKey()) && !isTyped && !document.querySelector("dialog[open]")) {
+        pane.focus({ preventScroll: true });
+        pane.scrollIntoView({ block: pane.offsetHeight > innerHeight ? "start" : "nearest" });
+      }
+    }
+
+    poll(update, REFRESH_MS, signal);
+  };
 }

@@ -2,6 +2,8 @@
 
 import { get } from "./api.js";
 import { bytes, duration, formatTime, h, milliseconds, number, row, svg } from "./dom.js";
+import { poll } from "./freshness.js";
+import { redraw } from "./redraw.js";
 
 const REFRESH_MS = 2000;
 const ROWS = 20;
@@ -62,7 +64,7 @@ function chart({ timeline, clients }, period, colors) {
 /** A column is [heading, class, a function that returns an item's cell]. */
 function section(title, items, columns) {
   const heading = row(columns.map(([name, kind]) => [kind, name]), {}, "th");
-  const rows = items.map((item) => row(columns.map(([, kind, cell]) => [kind, cell(item)])));
+  const rows = items.map((item) => row(columns.map(([, kind, cell]) => [kind, cell(item)]), { "data-id": item.id ?? item.prefix ?? `${item.request} ${item.time}` }));
   const table = rows.length > 0 ? h("table", {}, heading, rows) : h("p", { class: "line small" }, "None in this period.");
   return [h("h2", {}, title), h("section", { class: "frame", "aria-label": title }, table)];
 }
@@ -84,7 +86,7 @@ function tables(load, period, colors) {
   ];
   const client = (item) => [
     h("i", { class: `swatch ${colors.get(item.id) ?? "others"}` }),
-    h("a", { href: `#/load/${period}/${item.id}`, id: `client-${item.id}` }, clientName(item)),
+    h("a", { href: `#/load/${period}/${item.id}` }, clientName(item)),
     item.mostly && small(`mostly ${item.mostly}`),
   ];
   const slow = (item) => [
@@ -109,40 +111,38 @@ function tables(load, period, colors) {
   ];
 }
 
-/** Shows the page until `signal` is aborted. `address` is "SECONDS/CLIENT"; both parts are optional. */
-export async function show(page, address, signal) {
-  const [wanted, client = ""] = address.split("/");
-  const period = PERIODS.has(wanted) ? wanted : DEFAULT_PERIOD;
-  const periods = [...PERIODS].map(([seconds, text]) => h("a", { href: `#/load/${seconds}/${client}`, "aria-current": seconds === period && "true" }, text));
+/** The address is "SECONDS/CLIENT"; both parts are optional. */
+export function open(page) {
+  const choices = h("div", { class: "choices" });
   const about = h("span", { class: "small" });
   const problem = h("p", { class: "problem", role: "status" });
   const content = h("div", {});
-  const back = client && h("a", { href: `#/load/${period}` }, "Show all clients");
-  const bar = h("div", { class: "bar" }, h("nav", { class: "frame", "aria-label": "Period" }, periods), back, about);
-  page.append(h("h1", { class: "hidden" }, "Load"), bar, problem, content);
+  page.append(h("h1", { class: "hidden" }, "Load"), h("div", { class: "bar" }, choices, about), problem, content);
   let colors = new Map();
 
-  function draw(load) {
+  function draw(load, period) {
     const busy = load.members.filter((member) => member.responded).map((member) => `${member.node_id} ${share(member.busy)}`);
     const missing = load.members.filter((member) => !member.responded).map((member) => member.node_id);
-    about.textContent = `${rate(load.total.requests / Math.max(load.seconds, 1))} requests/s over ${duration(load.seconds)} · busy: ${busy.join(", ")}; ${share(load.total.share)} of that is counted for clients`;
-    problem.textContent = missing.length > 0 ? `No response, so not counted: ${missing.join(", ")}` : "";
-    if (!getSelection().isCollapsed && content.contains(getSelection().anchorNode)) return; // the user is copying a name
-
-    const focused = document.activeElement.id;
+    redraw(about, `${rate(load.total.requests / Math.max(load.seconds, 1))} requests/s over ${duration(load.seconds)} · busy: ${busy.join(", ")}; ${share(load.total.share)} of that is counted for clients`);
+    redraw(problem, missing.length > 0 && `No response, so not counted: ${missing.join(", ")}`);
     colors = assignColors(load.timeline.clients, colors);
-    content.replaceChildren(...chart(load, period, colors), ...tables(load, period, colors));
-    document.getElementById(focused)?.focus({ preventScroll: true });
+    redraw(content, chart(load, period, colors), tables(load, period, colors));
   }
 
-  while (!signal.aborted) {
-    try {
-      draw(await get(`/v1/load?since=${period}&limit=${ROWS}${client && `&client=${encodeURIComponent(client)}`}`, { signal }));
-    } catch (error) {
-      const isDenied = error.status === 401 || error.status === 403;
-      problem.textContent = isDenied ? "Sign in with the role root to see the load." : `Not current: ${error.message}.`;
-      if (isDenied) return;
-    }
-    await new Promise((resolve) => setTimeout(resolve, REFRESH_MS));
-  }
+  return (address, signal) => {
+    const [wanted, client = ""] = address.split("/");
+    const period = PERIODS.has(wanted) ? wanted : DEFAULT_PERIOD;
+    const periods = [...PERIODS].map(([seconds, text]) => h("a", { href: `#/load/${seconds}/${client}`, "aria-current": seconds === period && "true" }, text));
+    redraw(choices, h("nav", { class: "frame", "aria-label": "Period" }, periods), client && h("a", { href: `#/load/${period}` }, "Show all clients"));
+    const update = async () => {
+      try {
+        draw(await get(`/v1/load?since=${period}&limit=${ROWS}${client && `&client=${encodeURIComponent(client)}`}`, { signal }), period);
+      } catch (error) {
+        if (error.status === 401 || error.status === 403) redraw(problem, "Sign in with the role root to see the load.");
+        if (error.status !== 403) throw error;
+        [about, content].forEach((part) => redraw(part));
+      }
+    };
+    poll(update, REFRESH_MS, signal);
+  };
 }

@@ -1,7 +1,12 @@
-// Selects the page by the URL fragment, and lets users sign in and out.
+// Selects the page by the URL fragment.
+//
+// Each page has a function open(element), which builds the page, and returns a function show(address, signal, account). `address` is the
+// rest of the fragment, and `signal` is aborted when that changes. The promise `account` resolves once the user's permissions are loaded.
+// The elements stay from one address to the next, and so does the focus.
 
-import { get, signIn, signOut, user } from "./api.js";
-import { ask, button, h } from "./dom.js";
+import { loadAccount } from "./account.js";
+import { hasDraft, leaveDialogs } from "./dialog.js";
+import { isNodeServing, nodeName, probeForever, reportPoll } from "./freshness.js";
 import * as cluster from "./cluster.js";
 import * as keys from "./keys.js";
 import * as live from "./live.js";
@@ -9,49 +14,42 @@ import * as load from "./load.js";
 
 const pages = { cluster, keys, live, load };
 const main = document.getElementById("page");
-const who = document.getElementById("who");
+let page = {};
 let shown = new AbortController();
-let asking = false;
-
-async function showUser() {
-  const node = await get("/v1/cluster").then((state) => state.node_id, () => "");
-  const leave = user() && button("Sign out", () => {
-    signOut();
-    location.reload();
-  }, { class: "link" });
-  who.replaceChildren(...[user(), user() && " · ", node, " ", leave].filter(Boolean));
-}
+let shownUrl = location.href;
 
 function showPage() {
-  const [, name, rest = ""] = /^#\/(\w+)\/?(.*)$/.exec(location.hash) ?? [null, "cluster"];
-  const page = pages[name] ?? cluster;
-  for (const link of document.querySelectorAll("header nav a")) {
-    if (link.hash === `#/${name}`) link.setAttribute("aria-current", "page");
-    else link.removeAttribute("aria-current");
-  }
+  const [, wanted, address = ""] = /^#\/(\w+)\/?(.*)$/.exec(location.hash) ?? [];
+  const name = Object.hasOwn(pages, wanted) ? wanted : "cluster";
   shown.abort();
   shown = new AbortController();
-  main.replaceChildren();
-  main.className = name;
-  page.show(main, rest, shown.signal);
+  shownUrl = location.href;
+  if (page.name !== name) {
+    for (const link of document.querySelectorAll("header nav a")) link.ariaCurrent = link.hash === `#/${name}` ? "page" : null;
+    main.replaceChildren();
+    main.className = name;
+    reportPoll(null);
+    page = { name, show: pages[name].open(main), account: loadAccount() };
+  }
+  page.show(address, shown.signal, page.account);
 }
 
-addEventListener("credentials-needed", ({ detail }) => {
-  if (asking) return;
-  asking = true;
-  const name = h("input", { name: "username", autocomplete: "username", required: true, value: user() ?? "" });
-  const password = h("input", { name: "password", type: "password", autocomplete: "current-password" });
-  const fields = [h("label", {}, "User", name), h("label", {}, "Password", password)];
-  const dialog = ask("Sign in", fields, [["Sign in", async () => {
-    await signIn(name.value, password.value);
-    asking = false;
-    showUser();
-    showPage();
-  }]]);
-  dialog.addEventListener("close", () => (asking = false));
-  if (user()) dialog.querySelector(".problem").textContent = detail.message;
+addEventListener("hashchange", async () => {
+  const wanted = location.href;
+  const asks = hasDraft();
+  if (asks) history.pushState(null, "", shownUrl); // a page can't prevent Back, only take it back
+  if (!(await leaveDialogs())) return;
+  if (asks) history.replaceState(null, "", wanted);
+  showPage();
 });
 
-addEventListener("hashchange", showPage);
-showUser();
+addEventListener("signed-in", () => {
+  page.account = loadAccount();
+  showPage();
+});
+
+// The page may have been opened while its node couldn't name the members.
+addEventListener("freshness", () => isNodeServing() && !nodeName() && !document.body.matches(".old") && loadAccount());
+
+probeForever();
 showPage();

@@ -1,8 +1,10 @@
-// Previews what reverting a folder to an earlier time would change, and shows the `coracle undo` command that does it. This page
-// writes nothing.
+// Previews what reverting a folder or a key to an earlier time would change, and shows the `coracle undo` command that does it. This
+// page writes nothing. A target is {name, isKey}.
 
-import { call, fromBase64, get, prefixEnd, toAddress, toBase64 } from "./api.js";
-import { ask, datesOfLocal, h, keyText, formatTime, number, plural } from "./dom.js";
+import { dataOf, fromBase64, get, keyOf, pagesOf, toAddress, toBase64 } from "./api.js";
+import { ask } from "./dialog.js";
+import { datesOfLocal, h, keyText, formatTime, number, plural } from "./dom.js";
+import { leaseSeconds, readKey, readVersion } from "./writes.js";
 
 // The plan is in the page's memory. Larger folders get no preview.
 const KEYS_MAX = 10000;
@@ -22,50 +24,48 @@ const ACTIONS = {
 
 const nameOf = (change) => formatTime(change.time) ?? `revision ${number(change.revision)}`;
 const countOf = (steps, action) => steps.filter((step) => step.action === action).length;
-const sizeOf = (kv) => (kv ? Math.floor(kv.key.replaceAll("=", "").length * 0.75) + Math.floor((kv.value ?? "").replaceAll("=", "").length * 0.75) : 0);
 
 /** Returns the folder's last changes, one for each revision, and how far back the history reaches. */
-async function lastChanges(address) {
+async function lastChanges(address, signal) {
   const found = [];
   let page;
   for (let next = address, i = 0; next && found.length < OFFERED_CHANGES && i < SEARCHED_PAGES; i++) {
-    page = await get(next);
+    page = await get(next, { signal });
     next = page.next;
     if (page.changes.length === 0) continue;
-    const [{ revision, time, op, k, k_base64 }] = page.changes;
+    const [{ revision, time, op }] = page.changes;
     if (revision <= page.oldest_revision) break;
     const together = page.changes.filter((change) => change.revision === revision);
-    const keys = together.length > 1 ? plural(together.length, "key") + (together.length === COUNTED_KEYS ? " or more" : "") : keyText(k ?? fromBase64(k_base64));
+    const keys = together.length > 1 ? plural(together.length, "key") + (together.length === COUNTED_KEYS ? " or more" : "") : keyText(keyOf(together[0]));
     found.push({ revision, time, what: `${keys} ${together.every((change) => change.op === op) ? op : "change"}d` });
     next = `${address}&revision=${revision - 1}`;
   }
   return { found, oldest: page.oldest_time };
 }
 
-/** Returns the keys at a revision by their names in base64, or null if they are too large. */
-async function readAll(range, revision, limit) {
-  const all = new Map();
-  for (let { key } = range, size = 0; size < BYTES_MAX; ) {
-    const { kvs = [], more } = await call("kv/range", { ...range, key, revision, limit });
-    for (const kv of kvs) {
-      all.set(kv.key, kv);
-      size += sizeOf(kv);
-    }
-    if (!more) return all;
-    key = btoa(atob(kvs.at(-1).key) + "\0");
+/** Returns the {value, lease} of each key, now or at a revision, or null if that is too much. Names and values are in base64. */
+async function readAll({ name, isKey }, revision) {
+  if (isKey) {
+    const version = revision ? await readVersion(name, revision) : (await readKey(name)).version;
+    return new Map(version && [[toBase64(name), { value: toBase64(version.data), lease: version.lease }]]);
   }
-  return null;
+  const all = new Map();
+  let size = 0;
+  for await (const { data } of pagesOf(`/v1/data?prefix=${toAddress(name)}${revision ? `&revision=${revision}` : ""}`)) {
+    for (const record of data) {
+      const [key, value] = [keyOf(record), dataOf(record)];
+      all.set(toBase64(key), { value: toBase64(value), lease: record.lease });
+      size += key.length + value.length;
+    }
+    if (all.size > KEYS_MAX || size > BYTES_MAX) return null;
+  }
+  return all;
 }
 
 /** Returns the steps and the number of keys that stay, or null if the folder is too large. */
-async function makePlan(folder, revision, onlyDeleted) {
-  const range = { key: toBase64(folder), range_end: toBase64(prefixEnd(folder)) };
-  const counts = await Promise.all([0, revision].map((revision) => call("kv/range", { ...range, revision, count_only: true })));
-  if (counts.some(({ count }) => count > KEYS_MAX)) return null;
-  const usage = await get(`/v1/usage?prefix=${toAddress(folder)}&limit=1`);
-  const limit = usage.bytes_with_history > BYTES_MAX ? 16 : 1000;
-  const then = await readAll(range, revision, limit);
-  const now = then && (await readAll(range, counts[0].header.revision, limit));
+async function makePlan(target, revision, onlyDeleted) {
+  const then = await readAll(target, revision);
+  const now = then && (await readAll(target));
   if (!now) return null;
   const keys = new Set([...then.keys(), ...now.keys()]);
   const steps = [];
@@ -74,7 +74,7 @@ async function makePlan(folder, revision, onlyDeleted) {
     const [old, present] = [then.get(key), now.get(key)];
     if (present && (onlyDeleted || (old && old.value === present.value && old.lease === present.lease))) continue;
     const lease = old?.lease;
-    if (lease && !leases.has(lease)) leases.set(lease, (await call("lease/timetolive", { ID: lease })).TTL !== "-1");
+    if (lease && !leases.has(lease)) leases.set(lease, (await leaseSeconds(lease)) !== null);
     // A key with a lease may be a lock, which must be neither revived nor taken from its holder.
     const action = present?.lease || leases.get(lease) ? "leased" : lease ? "expired" : !present ? "recreate" : old ? "overwrite" : "delete";
     steps.push({ action, key });
@@ -84,7 +84,7 @@ async function makePlan(folder, revision, onlyDeleted) {
 
 function listOf(steps) {
   const groups = Object.entries(ACTIONS).map(([action, [kind, word]]) => {
-    const names = steps.filter((step) => step.action === action).map((step) => keyText(fromBase64(step.key)).slice(0, 300).replaceAll("\n", "␊"));
+    const names = steps.filter((step) => step.action === action).map((step) => keyText(fromBase64(step.key)).slice(0, 300));
     return h("div", { class: kind }, names.map((name) => `${word.padEnd(13)}  ${name}`).join("\n"));
   });
   return steps.length > 0 ? h("pre", { tabindex: 0, "aria-label": "Keys" }, groups) : "";
@@ -98,14 +98,13 @@ function shellWord(data) {
   return `$'${toAddress(data).replaceAll("%", "\\x")}'`;
 }
 
-function commandFor(folder, revision, onlyDeleted) {
+function commandFor({ name, isKey }, revision, onlyDeleted) {
   // The shell would end the argument at that byte, and the command would revert a shorter prefix, with other keys.
-  if (folder.includes(0)) return h("p", {}, "This folder's name contains a zero byte, so it can't be passed to coracle undo.");
-  const word = shellWord(folder);
-  const endOfFlags = folder[0] === "-".charCodeAt(0) ? "-- " : "";
+  if (name.includes(0)) return h("p", {}, "This name contains a zero byte, so it can't be passed to coracle undo.");
+  const words = [`--rev=${revision}`, onlyDeleted && "--only-deleted", isKey && "--exact", name[0] === "-".charCodeAt(0) && "--", name.length > 0 ? shellWord(name) : "--all"];
   return [
     h("p", {}, "To undo, run this command with this cluster's endpoints and your credentials. It prints its own plan, and asks for confirmation:"),
-    h("pre", { tabindex: 0, class: "command" }, `coracle undo --rev=${revision}${onlyDeleted ? " --only-deleted" : ""} ${endOfFlags}${word}`),
+    h("pre", { tabindex: 0, class: "command" }, `coracle undo ${words.filter(Boolean).join(" ")}`),
   ];
 }
 
@@ -115,13 +114,13 @@ function showPlan({ steps, unchanged }, when, command) {
   const note = countOf(steps, "expired") > 0 && h("p", { class: "small" }, "Keys whose lease has expired or was revoked are skipped. To recreate them, add --drop-leases.");
   const leasedNote = countOf(steps, "leased") > 0 && h("p", { class: "small" }, "Keys with a lease may be locks, so they are skipped. To revert them, add --include-leased.");
   const fields = [facts, listOf(steps), steps.length > 0 && command, note, leasedNote];
-  ask(steps.length > 0 ? `Reverting to ${when}` : "There is nothing to undo", fields, [["Back", () => {}]]);
+  ask(steps.length > 0 ? `Reverting to ${when}` : "There is nothing to undo", fields, { leave: "Back" });
 }
 
-/** Asks for the time to revert the folder to, and previews the changes. */
-export async function undo(folder) {
-  const address = `/v1/history?prefix=${toAddress(folder)}&limit=${COUNTED_KEYS}`;
-  const { found, oldest } = await lastChanges(address);
+/** Asks for the time to revert the target to, and previews the changes. `signal` is the page's. */
+export async function undo(target, signal) {
+  const address = `/v1/history?${target.isKey ? "key" : "prefix"}=${toAddress(target.name)}&limit=${COUNTED_KEYS}`;
+  const { found, oldest } = await lastChanges(address, signal);
   const radio = (value, checked) => h("input", { type: "radio", name: "to", value, checked });
   const other = radio("", found.length === 0);
   const which = h("select", { hidden: true, "aria-label": "Which of the two times" });
@@ -131,7 +130,7 @@ export async function undo(folder) {
   const choice = (...parts) => h("label", { class: "choice" }, parts);
   const choices = found.map((change, i) => choice(radio(i, i === 0), `before ${nameOf(change)}`, h("span", {}, change.time ? `${change.what} (revision ${number(change.revision)})` : change.what)));
   const fields = [
-    h("fieldset", {}, h("legend", {}, "Revert this folder to its state"), choices, choice(other, "at", time, which)),
+    h("fieldset", {}, h("legend", {}, `Revert this ${target.isKey ? "key" : "folder"} to its state`), choices, choice(other, "at", time, which)),
     choice(onlyDeleted, "Only recreate deleted keys"),
     oldest && h("p", { class: "small" }, `The history goes back to ${formatTime(oldest)}. To keep more, raise --auto-compaction-retention, or add what coracle doctor says is short.`),
   ];
@@ -151,12 +150,12 @@ export async function undo(folder) {
     if (!change && !time.value) throw new Error("Choose a time.");
     const at = !change && chosenTime();
     const revision = change ? change.revision - 1 : (await get(`${address}&at=${at}`)).revision;
-    const plan = await makePlan(folder, revision, onlyDeleted.checked);
+    const plan = await makePlan(target, revision, onlyDeleted.checked);
     if (!chooser.open) return false;
-    const command = commandFor(folder, revision, onlyDeleted.checked);
+    const command = commandFor(target, revision, onlyDeleted.checked);
     if (plan) showPlan(plan, change ? `before ${nameOf(change)}` : formatTime(at), command);
-    else ask("This folder is too large for a preview", [command], [["Back", () => {}]]);
+    else ask("This folder is too large for a preview", [command], { leave: "Back" });
     return false;
   };
-  const chooser = ask(`Undo changes in ${keyText(folder)}`, fields, [["Show what would change", review], ["Cancel", () => {}]]);
+  const chooser = ask(`Undo changes ${target.isKey ? "of" : "in"} ${keyText(target.name) || "all keys"}`, fields, { action: ["Show what would change", review] });
 }

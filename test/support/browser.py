@@ -1,12 +1,17 @@
-"""Drives a headless Chromium through its WebDriver (W3C WebDriver, https://www.w3.org/TR/webdriver2/)."""
+"""Drives a headless browser through its WebDriver (W3C WebDriver, https://www.w3.org/TR/webdriver2/).
+
+The browser is Chromium, or Firefox with CORACLE_TEST_BROWSER=firefox.
+"""
 
 import atexit
 import base64
 import ctypes
 import json
 import os
+import pathlib
 import shutil
 import subprocess
+import tempfile
 import urllib.error
 import urllib.request
 
@@ -14,7 +19,21 @@ from support import cluster as e2e
 
 SHOWN_CHARACTERS = 500
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"  # WebDriver §12, 'web element identifier'
+TAB, ENTER, ESCAPE = "\ue004", "\ue007", "\ue00c"  # WebDriver §17.4.2
 CLONE_NEWNET = 0x40000000  # unshare(2)
+GUARD_CLICK = """
+    const [target] = arguments;
+    const root = document.documentElement;
+    root.dispatchEvent(new Event("end-guard"));
+    const guard = new AbortController();
+    root.addEventListener("end-guard", () => guard.abort(), { once: true });
+    root.toggleAttribute("data-awaits-click", true);
+    root.addEventListener("click", (event) => {
+      guard.abort();
+      if (target.contains(event.target)) return root.removeAttribute("data-awaits-click");
+      event.preventDefault();
+      event.stopPropagation();
+    }, { capture: true, signal: guard.signal });"""
 
 
 def isolate_network():
@@ -27,23 +46,29 @@ def isolate_network():
         e2e.run_ip("link", "set", "lo", "up")
 
 
-class Browser:
-    """A browser with one page. A context manager."""
+class WebDriver:
+    """A browser. A context manager. `certificate` is the path of a client certificate and of its key, without ".crt" and ".key"."""
 
-    def __init__(self, width=1280, height=900, home=None):
+    def __init__(self, width=1280, height=900, certificate=None):
+        self.size = width, height
+        self.home = pathlib.Path(tempfile.mkdtemp(prefix="coracle-browser-"))
         port = e2e.free_ports(1)[0]
-        environment = {**os.environ, **({"HOME": str(home)} if home else {})}
-        self.driver = subprocess.Popen(["chromedriver", f"--port={port}"], env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        command, options = self._prepare(certificate)
+        environment = {**os.environ, "HOME": str(self.home)}
+        self.driver = subprocess.Popen([*command, f"--port={port}"], env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         atexit.register(self.close)
         self.url = f"http://127.0.0.1:{port}"
-        e2e.wait_until(self._is_ready, "chromedriver")
-        arguments = ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", f"--window-size={width},{height}"]
-        options = {
-            "goog:chromeOptions": {"args": arguments, "binary": "/usr/bin/chromium"},
-            "goog:loggingPrefs": {"browser": "ALL"},
-            "acceptInsecureCerts": True,
-        }
-        self.url += "/session/" + self._call("POST", "/session", {"capabilities": {"alwaysMatch": options}})["sessionId"]
+        e2e.wait_until(self._is_ready, command[0])
+        capabilities = {"alwaysMatch": {**options, "acceptInsecureCerts": True, "proxy": {"proxyType": "direct"}}}
+        self.url += "/session/" + self._call("POST", "/session", {"capabilities": capabilities})["sessionId"]
+
+    def _import_certificate(self, certificate, store):
+        """Both browsers keep their certificates in a database of NSS."""
+        store.mkdir(parents=True, exist_ok=True)
+        pack = self.home / "client.p12"
+        e2e.run("openssl", "pkcs12", "-export", "-in", f"{certificate}.crt", "-inkey", f"{certificate}.key", "-out", str(pack), "-passout", "pass:")
+        e2e.run("certutil", "-N", "-d", f"sql:{store}", "--empty-password")
+        e2e.run("pk12util", "-i", str(pack), "-d", f"sql:{store}", "-W", "")
 
     def _is_ready(self):
         try:
@@ -58,7 +83,7 @@ class Browser:
             with urllib.request.urlopen(request, timeout=e2e.WAIT_S) as response:
                 return json.load(response)["value"]
         except urllib.error.HTTPError as error:
-            raise AssertionError(json.load(error)["value"]["message"]) from None
+            raise AssertionError("{error}: {message}".format(**json.load(error)["value"])) from None
 
     def __enter__(self):
         return self
@@ -74,6 +99,7 @@ class Browser:
                 pass
             self.driver.kill()
             self.driver.wait()
+            shutil.rmtree(self.home, ignore_errors=True)
 
     def open(self, url):
         self._call("POST", "/url", {"url": "about:blank"})  # a change after "#" alone wouldn't load the page
@@ -92,25 +118,39 @@ class Browser:
             return e2e.wait_until(lambda: text in self.text(selector), f"{text!r} in the page")
         except e2e.TimedOut as error:
             shown = self.text(selector)[:SHOWN_CHARACTERS]
-            log = [entry["message"] for entry in self._call("POST", "/se/log", {"type": "browser"})]
-            raise e2e.TimedOut(f"{error}; it shows {shown!r}, and the browser logged {log}") from None
+            raise e2e.TimedOut(f"{error}; it shows {shown!r}, and the browser logged {self.errors()}") from None
 
-    def _find(self, name):
-        """Finds the last button or link with this text: a dialog's come after the page's."""
-        script = "return [...document.querySelectorAll('button, a')].findLast((e) => e.innerText.startsWith(arguments[0]))"
-        return e2e.wait_until(lambda: self.run(script, name), f"a button {name!r}")[ELEMENT]
+    def wait_until(self, expression):
+        """Waits until a JavaScript expression is true."""
+        return e2e.wait_until(lambda: self.run(f"return {expression}"), expression)
+
+    def _click(self, find, argument):
+        """Clicks the element that the script `find` returns, as soon as there is one.
+
+        The page may move or cover the element after WebDriver has aimed at it. Such a click is kept from the page, and repeated.
+        """
+
+        def clicked():
+            element = self.run(find, argument)
+            if not element:
+                return False
+            try:
+                self.run(GUARD_CLICK, element)
+                self._call("POST", f"/element/{element[ELEMENT]}/click", {})
+            except AssertionError as error:
+                if not str(error).startswith(("stale element reference", "element click intercepted")):
+                    raise
+                return False
+            return not self.run("return document.documentElement.hasAttribute('data-awaits-click')")
+
+        e2e.wait_until(clicked, f"a click on {argument!r}")
 
     def click(self, name):
-        def clicked():
-            try:
-                self._call("POST", f"/element/{self._find(name)}/click", {})
-            except AssertionError as error:
-                if "stale element reference" not in str(error):
-                    raise
-                return False  # the page has replaced the element since it was found, so nothing was clicked
-            return True
+        """Clicks the last button or link that begins with this text: a dialog's come after the page's."""
+        self._click("return [...document.querySelectorAll('button, a')].findLast((e) => e.innerText.startsWith(arguments[0]))", name)
 
-        e2e.wait_until(clicked, f"a click on {name!r}")
+    def click_on(self, selector):
+        self._click("return document.querySelector(arguments[0])", selector)
 
     def type(self, selector, text):
         """Replaces the content of the last field that matches, key by key."""
@@ -119,8 +159,39 @@ class Browser:
         self._call("POST", f"/element/{element}/clear", {})
         self._call("POST", f"/element/{element}/value", {"text": text})
 
+    def press(self, keys):
+        """Types wherever the focus is."""
+        actions = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
+        self._call("POST", "/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": actions}]})
+
+    def new_window(self, kind):
+        """Opens a "tab" or a "window", and switches to it. Returns a function that closes it, and switches back."""
+        before = self._call("GET", "/window")
+        self._call("POST", "/window", {"handle": self._call("POST", "/window/new", {"type": kind})["handle"]})
+
+        def close():
+            self._call("DELETE", "/window")
+            self._call("POST", "/window", {"handle": before})
+
+        return close
+
+    def save_screenshot(self, path):
+        with open(path, "wb") as out:
+            out.write(base64.b64decode(self._call("GET", "/screenshot")))
+
+
+class Chromium(WebDriver):
+    def _prepare(self, certificate):
+        if certificate:
+            self._import_certificate(certificate, self.home / ".pki/nssdb")
+        arguments = ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--window-size=%d,%d" % self.size]
+        # This chooses the certificate, as a person would in the browser's dialog.
+        preferences = {"profile.content_settings.exceptions.auto_select_certificate": {"https://localhost:*,*": {"setting": {"filters": [{}]}}}}
+        options = {"args": arguments, "binary": "/usr/bin/chromium", "prefs": preferences}
+        return ["chromedriver"], {"goog:chromeOptions": options, "goog:loggingPrefs": {"browser": "ALL"}}
+
     def errors(self):
-        """Returns what the page has reported as errors: failed scripts, and what the security policy has blocked."""
+        """Returns what the page has reported as errors since the last call: failed scripts, and what the security policy has blocked."""
         entries = self._call("POST", "/se/log", {"type": "browser"})
         return [entry["message"] for entry in entries if entry["level"] == "SEVERE" and "Failed to load resource" not in entry["message"]]
 
@@ -130,6 +201,41 @@ class Browser:
         for command, parameters in ("setScrollbarsHidden", {"hidden": True}), ("setDeviceMetricsOverride", size):
             self._call("POST", "/goog/cdp/execute", {"cmd": f"Emulation.{command}", "params": parameters})
 
-    def save_screenshot(self, path):
-        with open(path, "wb") as out:
-            out.write(base64.b64decode(self._call("GET", "/screenshot")))
+
+class Firefox(WebDriver):
+    """WebDriver has no commands for the log or for a narrow page, so these run as scripts in Firefox's own window."""
+
+    def _prepare(self, certificate):
+        profile = self.home / "profile"
+        profile.mkdir()
+        if certificate:
+            self._import_certificate(certificate, profile)
+        arguments = ["-headless", "-profile", str(profile), "-width", str(self.size[0]), "-height", str(self.size[1])]
+        preferences = {"security.default_personal_cert": "Select Automatically"}
+        options = {"binary": shutil.which("firefox-esr") or shutil.which("firefox"), "args": arguments, "prefs": preferences}
+        driver = shutil.which("geckodriver") or str(e2e.REPOSITORY / "build/geckodriver/bin/geckodriver")
+        return [driver, "--allow-system-access", f"--websocket-port={e2e.free_ports(1)[0]}"], {"moz:firefoxOptions": options}
+
+    def _run_in_window(self, script, *arguments):
+        self._call("POST", "/moz/context", {"context": "chrome"})
+        try:
+            return self.run(script, *arguments)
+        finally:
+            self._call("POST", "/moz/context", {"context": "content"})
+
+    def errors(self):
+        return self._run_in_window("""
+            const entries = Services.console.getMessageArray();
+            Services.console.reset();
+            const isError = (entry) => entry instanceof Ci.nsIScriptError && entry.flags === entry.errorFlag && /^http/.test(entry.sourceName);
+            return entries.filter(isError).map((entry) => entry.message);""")
+
+    def set_viewport(self, width, height):
+        script = """
+            const [width, height] = arguments;
+            Object.assign(gBrowser.selectedBrowser.style, {minWidth: width, maxWidth: width, minHeight: height, maxHeight: height});"""
+        self._run_in_window(script, f"{width}px", f"{height}px")
+        self.wait_until(f"innerWidth === {width}")
+
+
+Browser = {"chromium": Chromium, "firefox": Firefox}[os.environ.get("CORACLE_TEST_BROWSER", "chromium")]

@@ -139,7 +139,7 @@ class NewFilesTest(Checkout):
         self.assert_rejects("mypy", "bench/bad.py", "from bench.new import show\n\nshow('1')\n", "arg-type")
 
     def test_eslint(self):
-        self.write("src/console/keys.js", "missing();\n")
+        self.write("examples/javascript/hello.js", "missing();\n")
         self.assert_passes("eslint")
 
         self.write("src/console/new.js", 'import { title } from "./keys.js";\n\ndocument.title = title;\n')

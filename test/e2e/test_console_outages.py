@@ -1,0 +1,171 @@
+#!/usr/bin/env python3
+"""Tests that the console never shows old state as current, whatever happens to the node that has served it."""
+
+# needs: chromium chromium-driver nginx
+
+import datetime
+import time
+import unittest
+
+from support import cluster as e2e
+from support import nginx
+from support.browser import isolate_network
+from support.console import Console
+from support.loopback_hosts import Hosts
+
+# Each page, with a text that shows that it has loaded.
+PAGES = {"cluster": "Log entries behind", "keys/app/?key=app/color": "blue", "live": "per second", "load": "busy: "}
+
+
+def setUpModule():
+    isolate_network()
+
+
+class Outages(Console):
+    def wait_for_outage(self, text):
+        self.browser.wait_for(text, "#outage")
+        self.browser.wait_for("What you see is old", "#outage")
+        self.assertLess(float(self.browser.run("return getComputedStyle(document.querySelector('main > div:last-child')).opacity")), 1)
+        self.assertNotRegex(self.browser.text(), "members serve| leads ")
+        e2e.wait_until(lambda: "per second" not in self.browser.text(), "no rate of changes")
+
+    def wait_for_recovery(self):
+        self.browser.wait_until("document.querySelector('#outage').innerText === '' && !document.body.matches('.old')")
+
+    def links(self):
+        return self.browser.run("return [...document.querySelectorAll('#outage a')].map((link) => link.href)")
+
+    def check_each_page(self, cluster, fail, recover, text):
+        node, *others = cluster.nodes
+        self.put(node, "app/color", "blue")
+        for page, loaded in PAGES.items():
+            with self.subTest(page=page):
+                self.browser.open(f"http://{node.endpoint()}/console/#/{page}")
+                self.browser.wait_for(loaded)
+                self.browser.wait_for("node-1", "#who")
+                self.wait_for_recovery()
+                fail()
+                try:
+                    self.wait_for_outage(text)
+                    self.assertEqual(self.links(), [f"http://{other.endpoint()}/console/#/{page}" for other in others])
+                finally:
+                    recover()
+                self.wait_for_recovery()
+                self.browser.wait_for(loaded)
+
+    def test_the_node_is_killed(self):
+        cluster = self.begin()
+        self.check_each_page(cluster, cluster.nodes[0].kill, cluster.nodes[0].start, "node-1 isn't responding.")
+
+    def test_the_node_hangs(self):
+        cluster = self.begin()
+        self.check_each_page(cluster, cluster.nodes[0].pause, cluster.nodes[0].resume, "node-1 isn't responding.")
+
+    @unittest.skipUnless(e2e.namespaces_work(), "needs network namespaces")
+    def test_the_node_is_cut_off(self):
+        network = self.network()
+        cluster = self.cluster(3, network=network).start()
+        cluster.wait_until_writable()
+        e2e.wait_until(lambda: not e2e.run_ip("-6", "addr", "show", "tentative").stdout, "the addresses, whose changes abort Chromium's requests")
+
+        def cut_off():
+            for other in (1, 2):
+                network.cut(0, other)
+                network.cut(other, 0)
+
+        self.check_each_page(cluster, cut_off, network.heal, "node-1 can't reach a quorum.")
+
+    def test_a_node_that_has_not_noticed_the_loss_of_its_quorum(self):
+        """The node believes that it leads for much longer than the page may wait."""
+        node, other = self.begin(2, **{"election-timeout": 5000}).nodes
+        self.open(node)
+        self.browser.wait_for("node-1", "#who")
+        self.browser.wait_for("leads")
+        other.pause()
+        self.wait_for_outage("node-1 can't reach a quorum.")
+        other.resume()
+
+    def test_missed_changes_have_their_own_time(self):
+        a, b, _ = self.begin().nodes
+        self.open(a, "live/app/")
+        e2e.wait_until(lambda: self.put(b, "app/first", "1") and "app/first" in self.browser.text(), "the watch")
+        a.kill()
+        self.wait_for_outage("isn't responding.")
+        e2e.wait_until(lambda: self.put(b, "app/missed", "1") == 200, "a write")
+        written = datetime.datetime.fromisoformat(b.request("GET", "/v1/history?key=app/missed").json()["changes"][0]["time"])
+        e2e.wait_until(lambda: time.time() > written.timestamp() + 2, "a later second")
+        a.start()
+        self.browser.wait_for("app/missed", "tr")
+        self.assertRegex(self.browser.text("td"), written.astimezone().strftime("%H:%M:%S[+-]"))
+
+    def test_changes_that_were_compacted_leave_a_visible_gap(self):
+        node = self.begin(1).nodes[0]
+        self.open(node, "live")
+        e2e.wait_until(lambda: self.put(node, "first", "1") and "first" in self.browser.text(), "the watch")
+        back = self.browser.new_window("tab")  # a hidden tab gives up its connection
+        e2e.wait_until(lambda: node.metrics()["etcd_debugging_mvcc_watcher_total"] == 0, "the end of the watch")
+        for _ in range(3):
+            revision = node.request("PUT", "/v1/data/lost", b"1").json()["revision"]
+        self.call(node, "kv/compaction", {"revision": revision})
+        back()
+        self.browser.wait_for("Changes are missing here")
+        e2e.wait_until(lambda: self.put(node, "later", "1") and "later" in self.browser.text(), "the new watch")
+
+    def test_behind_nginx(self):
+        node, *others = self.begin().nodes
+        self.put(node, "app/color", "blue")
+        hosts = Hosts(self)
+        location = f"location /coracle/ {{ proxy_pass http://{node.endpoint()}/; proxy_http_version 1.1; proxy_set_header Host $http_host; }}"
+        nginx.start(hosts.add("10.0.0.7"), "server { listen localhost:80; %s }" % location)
+        self.browser.open(f"http://localhost:{hosts.port('localhost:80')}/coracle/console/#/keys/app/color")
+        self.browser.click("Edit")
+        self.browser.type("textarea", "green")
+        self.browser.click("Review the change")
+        self.browser.click("Save")
+        self.browser.wait_for("green", ".pane pre")
+        self.browser.click("Live")
+        e2e.wait_until(lambda: self.put(node, "app/live", "1") and "app/live" in self.browser.text(), "a change")
+
+        for fail, recover in ((node.pause, node.resume), (node.kill, node.start)):
+            fail()
+            self.wait_for_outage("node-1 isn't responding.")
+            self.browser.wait_for("only through a proxy", "#outage")
+            self.assertEqual(self.links(), [f"http://{other.endpoint()}/console/#/live" for other in others])
+            recover()
+            self.wait_for_recovery()
+
+    def test_a_slow_node_is_called_slow_and_still_works(self):
+        node = self.begin(1).nodes[0]
+        proxy = self.proxy(node)
+        self.browser.open(proxy.url + "console/#/live")
+        proxy.intercept = lambda _, forward: time.sleep(3.5) or forward()
+        self.browser.wait_for("responds slowly.", "#outage")
+        e2e.wait_until(lambda: self.put(node, "late", "1") and "late" in self.browser.text(), "a change", interval=0.5)
+        del proxy.intercept
+        self.wait_for_recovery()
+
+    def test_only_the_requests_of_the_page_fail(self):
+        proxy = self.proxy(self.begin(1).nodes[0])
+        self.browser.open(proxy.url + "console/")
+        self.browser.wait_for("The only member serves.")
+        proxy.intercept = lambda request, forward: b"/v1/" not in request and forward()
+        self.wait_for_outage("This page isn't being updated.")
+        del proxy.intercept
+        self.wait_for_recovery()
+
+    def test_streams_leave_a_connection_for_the_probe(self):
+        """Six windows have a watch each, which is all the connections that the browser allows."""
+        node = self.begin(1).nodes[0]
+        for count in range(1, 7):
+            self.addCleanup(self.browser.new_window("window"))
+            self.open(node, "live")
+            e2e.wait_until(lambda n=count: node.metrics()["etcd_debugging_mvcc_watcher_total"] == n, f"{count} watches")
+        probes = "performance.getEntriesByType('resource').filter((entry) => entry.name.includes('readyz') && entry.responseStatus === 200).length"
+        self.browser.wait_until(f"{probes} > {self.browser.run(f'return {probes}') + 2}")
+        self.put(node, "app/color", "blue")
+        self.browser.wait_for("app/color")
+        self.wait_for_recovery()
+
+
+if __name__ == "__main__":
+    unittest.main()

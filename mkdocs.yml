@@ -156,6 +156,7 @@ nav:
           - reference/settings.md
           - reference/tls.md
           - reference/proxies.md
+          - reference/console.md
           - reference/audit-log.md
           - reference/chart.md
       - Members:

@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "api/audit/audit.h"
+#include "base/check.h"
 #include "base/random.h"
 #include "codec/base64.h"
 #include "codec/json.h"
@@ -230,6 +231,20 @@ struct awaited_request api_take_awaited_request(struct awaited_request *from, en
     awaited_request.wait = wait;
     zero_request_union(from);
     return awaited_request;
+}
+
+void api_follow_revision(struct awaited_request *awaited_request, store_revision revision)
+{
+    struct entry *draft = awaited_request->propose.command;
+    struct arena arena = {0};
+    struct command command;
+    enum error error = command_decode(draft, &arena, &command);
+    CHECK(error == ERR_OK && command.kind == COMMAND_TXN && command.txn.compare_count > 0);
+
+    command.txn.compares[0].number = revision;
+    awaited_request->propose.command = command_encode(&command);
+    arena_free(&arena);
+    entry_unref(draft);
 }
 
 void api_drop_awaited_request(struct awaited_request *awaited_request)

@@ -313,7 +313,8 @@ struct awaited_request {
         struct {
             struct entry *command; /* moved with the request */
             uint64_t work;         /* its estimated cost in key visits; set by the server (kv_prepare_proposal) */
-            /* From a closing stream: submit it only once the stream's previous proposal is known to have succeeded. */
+            /* From a closing stream: submit it only once the stream's previous proposal is known to have succeeded. It
+               must be a transaction, whose first comparison is then completed by api_follow_revision. */
             bool follows_previous;
         } propose;
         struct {
@@ -399,6 +400,8 @@ struct awaited_request api_take_awaited_request(struct awaited_request *from, en
 /* Discards a request that won't be submitted: frees the command of a proposal, and zeroes the union. Has no effect
    after api_take_awaited_request. */
 void api_drop_awaited_request(struct awaited_request *awaited_request);
+/* Sets the number in the first comparison of a proposal with `follows_previous` to the previous proposal's revision. */
+void api_follow_revision(struct awaited_request *awaited_request, store_revision revision);
 
 /*
  * The transport of a streamed response, implemented by the server. The response is sent in pieces: either

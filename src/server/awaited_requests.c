@@ -279,6 +279,7 @@ static enum error submit_proposal(struct awaited_requests *requests, uint64_t nu
     }
     if (request->propose.follows_previous && !last->has_succeeded)
         return reject_awaited_request(request, ERR_PRECONDITION);
+    if (request->propose.follows_previous) api_follow_revision(request, last->revision);
 
     enum error error = check_and_submit(requests, number, request);
     *last = (struct last_proposal){.number = error == ERR_OK ? number : 0};
@@ -294,6 +295,7 @@ static void release_follower(struct awaited_requests *requests, const struct kv_
     if (follower == NULL) return;
 
     TAILQ_REMOVE(&requests->followers, follower, in_requests);
+    if (result->error == ERR_OK) api_follow_revision(&follower->request, result->revision);
     enum error error = result->error == ERR_OK ? check_and_submit(requests, follower->number, &follower->request)
                                                : reject_awaited_request(&follower->request, ERR_PRECONDITION);
     if (error != ERR_OK) audit_not_proposed(requests->api->audit, follower->number, error);
@@ -415,7 +417,8 @@ void awaited_requests_complete(struct awaited_requests *requests, struct kv_resu
         return;
     }
     if (pending->last_proposal != NULL && pending->last_proposal->number == result->request)
-        *pending->last_proposal = (struct last_proposal){.has_succeeded = result->error == ERR_OK};
+        *pending->last_proposal =
+            (struct last_proposal){.has_succeeded = result->error == ERR_OK, .revision = result->revision};
     if (pending->load != NULL) load_enter_phase(pending->load, LOAD_IN_QUEUE, loop_now(requests->loop));
     load_count(pending->load, LOAD_KEYS_VISITED, result->count); /* those that a write replaced or deleted */
     if (scheduler_budget(&requests->scheduler, pending->flow) == 0) {

@@ -33,6 +33,7 @@ typedef enum error (*awaited_requests_handler)(void *user, uint64_t number, cons
 struct last_proposal {
     uint64_t number; /* while it is in flight; otherwise 0 */
     bool has_succeeded;
+    store_revision revision; /* if it has succeeded */
 };
 
 /* The handle of one awaited request, embedded in the struct that waits for the result. The request is in flight while

@@ -34,8 +34,9 @@ static struct entry *command_to_delete(const struct lock_waiter *waiter, struct 
 }
 
 /*
- * A key that is new, and was written only once, is this call's if this call's put has succeeded. While the put is in
- * flight, the command waits for that (follows_previous).
+ * While the put is in flight, the command waits for its result (follows_previous), and deletes only a key that was
+ * created at the put's revision and not written since. Any new key wouldn't do: by then, the client may have released
+ * the lock through another node, and acquired it again.
  *
  * If the put has timed out, it may have been lost, and the client may get the lock through another node. The key is then
  * deleted only while an older waiter exists. A key at the front stays, as it would if only the response had been lost.
@@ -47,7 +48,10 @@ static struct entry *command_to_leave_unconfirmed(const struct lock_waiter *wait
         {.result = COMPARE_GREATER, .target = COMPARE_CREATE, .key = key, .number = waiter->requested},
         {.result = COMPARE_EQUAL, .target = COMPARE_VERSION, .key = key, .number = 1},
     };
-    if (waiter->step == WAITER_ENTER) return command_to_delete(waiter, conditions, 2);
+    if (waiter->step == WAITER_ENTER) {
+        conditions[0].result = COMPARE_EQUAL; /* the server fills in the put's revision */
+        return command_to_delete(waiter, conditions, 2);
+    }
     if (!api_has_store(waiter->stream.api)) return NULL;
 
     const struct store_record *older =

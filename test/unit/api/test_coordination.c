@@ -21,6 +21,7 @@ static struct fixture fixture;
 static struct fake_transport calls[CALLS];
 static struct fake_transport *const first = &calls[0], *const second = &calls[1], *const third = &calls[2],
                                     *const observer = &calls[3];
+static store_revision entered_at[CALLS];
 
 static int open_fixture(void **state)
 {
@@ -46,6 +47,12 @@ static struct kv_result execute(const struct awaited_request *awaited_request)
     if (awaited_request->wait == API_YIELD) return (struct kv_result){.error = ERR_OK};
     assert_int_equal(awaited_request->wait, API_READ);
     return (struct kv_result){.error = fixture.error, .revision = store_current_revision(fixture_store(&fixture))};
+}
+
+/* Applies the call's put, but doesn't deliver the result. */
+static void enter_unconfirmed(struct fake_transport *call)
+{
+    entered_at[call - calls] = execute(&call->requests[0]).revision;
 }
 
 /* Runs loop iterations until no call has a pending request. */
@@ -89,6 +96,8 @@ static void disconnect(struct fake_transport *call)
     call->stream = NULL;
     for (; call->first_request < call->request_count; call->first_request++) {
         struct awaited_request *awaited_request = &call->requests[call->first_request];
+        if (awaited_request->wait == API_PROPOSE && awaited_request->propose.follows_previous)
+            api_follow_revision(awaited_request, entered_at[call - calls]);
         if (call->first_request >= requested) execute(awaited_request);
         api_drop_awaited_request(awaited_request);
     }
@@ -465,7 +474,7 @@ TEST_WITH(test_disconnect_before_the_key_is_confirmed, open_fixture, close_fixtu
 {
     grant(1);
     call_with(first, "/v3lockpb.Lock/Lock", "door", 1, "");
-    execute(&first->requests[0]); /* the key is created, but the response comes too late */
+    enter_unconfirmed(first); /* the key is created, but the response comes too late */
     disconnect(first);
     assert_int_equal(keys(), 0);
 
@@ -473,7 +482,7 @@ TEST_WITH(test_disconnect_before_the_key_is_confirmed, open_fixture, close_fixtu
     lock(second, 1);
     assert_locked(second, "door/1");
     call_with(third, "/v3lockpb.Lock/Lock", "door", 1, "");
-    execute(&third->requests[0]);
+    enter_unconfirmed(third);
     disconnect(third);
     assert_int_equal(keys(), 1);
 }
@@ -497,7 +506,7 @@ TEST_WITH(test_another_call_owns_the_key, open_fixture, close_fixture)
     /* The same happens when the first call doesn't know whether it created the key. */
     grant(3);
     call_with(observer, "/v3lockpb.Lock/Lock", "door", 3, "");
-    execute(&observer->requests[0]);
+    enter_unconfirmed(observer);
     call_with(second, "/v3lockpb.Lock/Lock", "door", 3, "");
     struct kv_result entered = execute(&second->requests[0]);
     fake_transport_complete(second, &entered);
@@ -521,6 +530,20 @@ TEST_WITH(test_a_late_withdrawal_leaves_the_lock_to_its_holder, open_fixture, cl
     unlock("door/1");
     assert_locked(second, "door/2");
     apply(withdrawal);
+    assert_int_equal(keys(), 1);
+}
+
+/* A slow node learns the result of a put only after the client has given up, and has locked again on another node. */
+TEST_WITH(test_a_late_cleanup_leaves_a_later_key_alone, open_fixture, close_fixture)
+{
+    grant(1);
+    call_with(first, "/v3lockpb.Lock/Lock", "door", 1, "");
+    enter_unconfirmed(first);
+    unlock("door/1");
+    lock(second, 1);
+    assert_locked(second, "door/1");
+
+    disconnect(first);
     assert_int_equal(keys(), 1);
 }
 

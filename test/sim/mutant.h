@@ -149,6 +149,7 @@
     X(PROMOTED_BEFORE_RECOVERY_SAVED, "a node is promoted before its recovery is saved")                               \
     X(ACKNOWLEDGES_WITHOUT_FILES, "a member that has noticed that its files were deleted still counts for a commit")   \
     X(COPIES_REUSE_REVISIONS, "a cluster that starts from copied files continues with its old revision")               \
+    X(WOKEN_WAITER_TAKES_LOCK, "a waiter takes the lock when its predecessor leaves the queue")                        \
     X(WATCH_OUTLIVES_PERMISSION, "a watch continues after its permission was removed")
 
 #define MUTANT_ENUM(name, text) MUTANT_##name,

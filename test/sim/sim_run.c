@@ -878,8 +878,7 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
 static void log_in_as_root(struct run *run)
 {
     const char *password = SIM_USERS_ROOT_PASSWORD;
-    for (unsigned i = 0; i < run->holders.count; i++)
-        client_set_user(run->holders.holders[i].caller.client, "root", password);
+    sim_holders_set_user(&run->holders, "root", password);
     for (unsigned i = 0; i < run->watchers.count; i++)
         client_set_user(run->watchers.watchers[i].caller.client, "root", password);
     if (run->members.cluster != NULL) client_set_user(run->members.caller.client, "root", password);

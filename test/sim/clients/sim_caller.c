@@ -74,7 +74,11 @@ static void sim_caller_iteration_end(void *user)
 {
     struct sim_caller *caller = user;
     struct sim_go_client *go = caller->call.go;
-    loop_set_timer(&caller->loop.loop, go != NULL ? sim_go_client_process(go) : client_process(caller->client));
+    if (caller->poll != NULL) {
+        loop_set_timer(&caller->loop.loop, caller->poll(caller));
+    } else {
+        loop_set_timer(&caller->loop.loop, go != NULL ? sim_go_client_process(go) : client_process(caller->client));
+    }
 }
 
 static const struct loop_handler loop_handler = {.timer = sim_caller_timer, .iteration_end = sim_caller_iteration_end};

@@ -44,6 +44,9 @@ struct sim_caller {
     struct random random;
     struct sim_event plan;
     void (*due)(struct sim_caller *caller); /* called at the scheduled time */
+    /* If the owner sets it, it replaces the production client at the end of each loop iteration. Returns the deadline for
+       the next call. */
+    time_ns (*poll)(struct sim_caller *caller);
 };
 
 /* The struct must not move until it is freed. No other process may have the number `process`. */

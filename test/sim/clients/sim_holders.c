@@ -1,5 +1,7 @@
 #include "test/sim/clients/sim_holders.h"
 
+#include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -11,6 +13,10 @@
 #define LOCK_KEYS_MAX 3u
 /* The longest time that a lease is renewed, in TTLs. */
 #define TTLS_HELD_MAX 8u
+/* Share of the runs with holders in which they use REST. */
+#define REST_PER_MILLE 500u
+/* The name of a lock at /v1/locks is this prefix and its number. */
+#define QUEUE_PREFIX SIM_HOLDERS_PREFIX "queue"
 
 /* ---- invariants ---- */
 
@@ -24,27 +30,49 @@ static void check_lease_may_expire(struct sim_holder *holder, const char *how)
                          (double)now / 1e9, how, (double)holder->protected_until / 1e9);
 }
 
+/* Returns true if the holder was told that it has the lock, and its lease can't have expired. */
+static bool must_have_lock(const struct sim_holder *holder)
+{
+    return holder->has_lock && holder->all->world->now < holder->protected_until;
+}
+
 static void check_mutual_exclusion(const struct sim_holder *holder)
 {
     const struct sim_holders *all = holder->all;
-    time_ns now = all->world->now;
-    if (!holder->has_lock || holder->protected_until <= now) return;
+    if (!must_have_lock(holder)) return;
     for (unsigned i = 0; i < all->count; i++) {
         const struct sim_holder *other = &all->holders[i];
-        if (other == holder || !other->has_lock || other->lock != holder->lock || other->protected_until <= now)
-            continue;
+        if (other == holder || other->lock != holder->lock || !must_have_lock(other)) continue;
         sim_checker_violated(all->checker, "client-%u and client-%u hold lock %u at the same time",
                              holder->caller.process - SIM_NODES_MAX + 1, other->caller.process - SIM_NODES_MAX + 1,
                              holder->lock);
     }
 }
 
+static void lock_violated(const struct sim_holder *holder, const char *what)
+{
+    sim_checker_violated(holder->all->checker,
+                         "client-%u holds lock %u with lease %016" PRIx64 " and create revision %" PRId64 ", but %s",
+                         holder->caller.process - SIM_NODES_MAX + 1, holder->lock, holder->lease, holder->fence, what);
+}
+
+static void check_key_stays(const struct sim_holder *holder)
+{
+    if (must_have_lock(holder) && holder->removed >= holder->fence) lock_violated(holder, "its key was removed");
+}
+
 void sim_holders_check_change(struct sim_holders *holders, const struct sim_change *change)
 {
     if (!sim_change_deletes(change) || change->before.lease == 0) return;
+    bool is_in_queue = memcmp(change->key, QUEUE_PREFIX, strlen(QUEUE_PREFIX)) == 0;
     for (unsigned i = 0; i < holders->count; i++) {
-        if (holders->holders[i].lease == change->before.lease) {
-            check_lease_may_expire(&holders->holders[i], "its keys were deleted");
+        struct sim_holder *holder = &holders->holders[i];
+        if (holder->lease != change->before.lease) continue;
+        if (is_in_queue) {
+            holder->removed = change->before.create_revision;
+            check_key_stays(holder);
+        } else {
+            check_lease_may_expire(holder, "its keys were deleted");
         }
     }
 }
@@ -58,7 +86,16 @@ static void extend_guarantee(struct sim_holder *holder, time_ns since)
     check_mutual_exclusion(holder);
 }
 
-/* ---- renewals ---- */
+static void begin_lease(struct sim_holder *holder, uint64_t lease, int64_t ttl_s)
+{
+    holder->all->granted++;
+    holder->lease = lease;
+    holder->ttl_s = ttl_s;
+    holder->protected_until = 0;
+    extend_guarantee(holder, holder->sent_at);
+    uint64_t hold_max = TTLS_HELD_MAX * (uint64_t)ttl_s * TIME_NS_PER_S;
+    holder->ends_at = holder->all->world->now + (time_ns)random_below(&holder->caller.random, hold_max);
+}
 
 static void lost_lease(struct sim_holder *holder, const char *how)
 {
@@ -66,6 +103,187 @@ static void lost_lease(struct sim_holder *holder, const char *how)
     holder->lease = 0;
     holder->has_lock = false;
 }
+
+/* ---- REST ---- */
+
+__attribute__((format(printf, 5, 6))) static void
+rest_send(struct sim_holder *holder, sim_rest_done *done, time_ns timeout, const char *method, const char *format, ...)
+{
+    char path[96];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(path, sizeof path, format, arguments);
+    va_end(arguments);
+
+    holder->in_flight = true;
+    holder->sent_at = holder->all->world->now;
+    sim_world_note(holder->all->world, holder->caller.process, "%s %s", method, path);
+    sim_rest_send(&holder->requests, method, bytes_of_string(path), bytes_of(NULL, 0), timeout, done, holder);
+}
+
+/* Like outcome_of, below. */
+static enum sim_operation_outcome rest_outcome_of(const struct sim_holder *holder, const char *what,
+                                                  enum error expected, const struct sim_rest_response *response)
+{
+    enum sim_operation_outcome result;
+    int size = (int)(response->body.size < 200 ? response->body.size : 200);
+    const char *text = size > 0 ? (const char *)response->body.data : "";
+    if (!sim_outcome_of_error(response->error, &result) && response->error != expected &&
+        response->error != ERR_LEASE_NOT_FOUND) {
+        sim_checker_failed(holder->all->checker, SIM_FAILURE_OUTAGE, "a client got HTTP status %d for %s: %.*s",
+                           response->status, what, size, text);
+    }
+    sim_world_fold(holder->all->world, (uint64_t)result << 32 | (uint64_t)response->status);
+    sim_world_note(holder->all->world, holder->caller.process, "%s, lease %016" PRIx64 ": %s (%s)", what, holder->lease,
+                   error_code(response->error), response->endpoint->host);
+    return result;
+}
+
+/* Ends the request in flight. Returns true if the holder still has the lease with which it was sent. */
+static bool rest_finish(struct sim_holder *holder, const char *what, enum error expected,
+                        const struct sim_rest_response *response)
+{
+    holder->in_flight = false;
+    rest_outcome_of(holder, what, expected, response);
+    if (holder->lease != 0 && response->error == ERR_LEASE_NOT_FOUND) lost_lease(holder, what);
+    return holder->lease != 0;
+}
+
+/* Returns the number that follows `name` in the body, or 0. */
+static int64_t rest_number(const struct sim_rest_response *response, const char *name)
+{
+    int64_t number;
+    return sim_read_json_number(response->body, name, &number) ? number : 0;
+}
+
+static void on_rest_grant(void *user, const struct sim_rest_response *response)
+{
+    struct sim_holder *holder = user;
+    rest_finish(holder, "a lease", ERR_OK, response);
+    if (response->error != ERR_OK) return;
+
+    begin_lease(holder, (uint64_t)rest_number(response, "\"lease\":\""), rest_number(response, "\"ttl\":"));
+    holder->lock = (unsigned)random_below(&holder->caller.random, holder->all->lock_count);
+    holder->removed = 0;
+}
+
+static void on_rest_renewal(void *user, const struct sim_rest_response *response)
+{
+    struct sim_holder *holder = user;
+    rest_outcome_of(holder, "a renewal", ERR_OK, response);
+    if (holder->lease != holder->renewed_lease || holder->silent) return;
+
+    if (response->error == ERR_LEASE_NOT_FOUND) lost_lease(holder, "reported by a renewal");
+    if (response->error != ERR_OK) return;
+    if (rest_number(response, "\"ttl\":") != holder->ttl_s)
+        sim_checker_violated(holder->all->checker, "invalid response to a renewal of lease %016" PRIx64, holder->lease);
+    holder->all->renewed++;
+    extend_guarantee(holder, holder->renewals[0]);
+}
+
+static void rest_renew(struct sim_holder *holder)
+{
+    if (holder->keepalives.done != NULL) return;
+
+    char path[64];
+    snprintf(path, sizeof path, "/v1/leases/%" PRIu64 "/keepalive", holder->lease);
+    holder->renewed_lease = holder->lease;
+    holder->renewals[0] = holder->all->world->now;
+    sim_rest_send(&holder->keepalives, "POST", bytes_of_string(path), bytes_of(NULL, 0), TIMEOUT, on_rest_renewal,
+                  holder);
+}
+
+/* For a request whose response only tells whether the lease exists. */
+static void on_rest_lease_use(void *user, const struct sim_rest_response *response)
+{
+    rest_finish(user, "a use of the lease", ERR_OK, response);
+}
+
+static void rest_acquire(struct sim_holder *holder);
+
+static void on_rest_acquire(void *user, const struct sim_rest_response *response)
+{
+    struct sim_holder *holder = user;
+    struct sim_holders *all = holder->all;
+    if (!rest_finish(holder, "taking a lock", ERR_LOCK_HELD, response)) return;
+
+    store_revision fence = rest_number(response, "\"create_revision\":");
+    if (response->error == ERR_TIMEOUT) {
+        if (all->active && random_chance(&holder->caller.random, 800)) rest_acquire(holder);
+    } else if (holder->has_lock) {
+        if (response->error == ERR_LOCK_HELD || (response->error == ERR_OK && fence != holder->fence))
+            lock_violated(holder, "a repeated request got another result");
+    } else if (response->error == ERR_OK) {
+        all->locks_taken++;
+        holder->has_lock = true;
+        holder->fence = fence;
+        check_key_stays(holder); /* it may have been removed while the response was on its way */
+        check_mutual_exclusion(holder);
+        if (fence > all->fences[holder->lock]) {
+            all->fences[holder->lock] = fence;
+        } else if (must_have_lock(holder)) {
+            lock_violated(holder, "an earlier holder's revision wasn't lower");
+        }
+    }
+}
+
+static void rest_acquire(struct sim_holder *holder)
+{
+    static const char *const waits[] = {"", "&wait=0", "&wait=100ms", "&wait=1"};
+    struct random *random = &holder->caller.random;
+    const char *wait = waits[random_below(random, ARRAY_COUNT(waits))];
+    /* A client that hangs up early leaves a request behind, which races with its next ones. */
+    time_ns timeout = random_chance(random, 400) ? sim_up_to(random, TIMEOUT / 10) : TIMEOUT;
+    rest_send(holder, on_rest_acquire, timeout, "POST", "/v1/locks/" QUEUE_PREFIX "%u?lease=%" PRIu64 "%s",
+              holder->lock, holder->lease, wait);
+}
+
+static void on_rest_show(void *user, const struct sim_rest_response *response)
+{
+    struct sim_holder *holder = user;
+    if (!rest_finish(holder, "showing a lock", ERR_NOT_FOUND, response) || !must_have_lock(holder)) return;
+
+    bool is_own = (uint64_t)rest_number(response, "\"lease\":\"") == holder->lease &&
+                  rest_number(response, "\"create_revision\":") == holder->fence;
+    if (response->error == ERR_NOT_FOUND || (response->error == ERR_OK && !is_own))
+        lock_violated(holder, "a GET doesn't show that");
+}
+
+static void on_rest_release(void *user, const struct sim_rest_response *response)
+{
+    struct sim_holder *holder = user;
+    /* A release with an unknown outcome could still remove the lease's next key. */
+    if (rest_finish(holder, "releasing a lock", ERR_OK, response) && response->error != ERR_OK) holder->silent = true;
+}
+
+/* Sends some request with the holder's lease. A client that doesn't hold the lock releases it to leave the queue. */
+static void rest_use_lease(struct sim_holder *holder)
+{
+    uint64_t choice = random_below(&holder->caller.random, 10);
+    if (choice == 0) {
+        rest_send(holder, on_rest_lease_use, TIMEOUT, "GET", "/v1/leases/%" PRIu64, holder->lease);
+    } else if (choice == 1) {
+        rest_send(holder, on_rest_lease_use, TIMEOUT, "PUT", "/v1/data/" SIM_HOLDERS_PREFIX "%u?lease=%" PRIu64,
+                  holder->caller.process, holder->lease);
+    } else if (choice == 2) {
+        rest_send(holder, on_rest_show, TIMEOUT, "GET", "/v1/locks/" QUEUE_PREFIX "%u", holder->lock);
+    } else if (choice < (holder->has_lock ? 7 : 4)) {
+        holder->has_lock = false;
+        rest_send(holder, on_rest_release, TIMEOUT, "DELETE", "/v1/locks/" QUEUE_PREFIX "%u?lease=%" PRIu64,
+                  holder->lock, holder->lease);
+    } else {
+        rest_acquire(holder);
+    }
+}
+
+static time_ns rest_poll(struct sim_caller *caller)
+{
+    struct sim_holder *holder = CONTAINER_OF(caller, struct sim_holder, caller);
+    time_ns request = sim_rest_process(&holder->requests), renewal = sim_rest_process(&holder->keepalives);
+    return request < renewal ? request : renewal;
+}
+
+/* ---- renewals with the etcd API ---- */
 
 static void renewal_message(void *user, struct bytes message)
 {
@@ -110,6 +328,11 @@ static void stop_renewing(struct sim_holder *holder)
 
 static void renew(struct sim_holder *holder)
 {
+    if (holder->all->use_rest) {
+        rest_renew(holder);
+        return;
+    }
+
     struct client *client = holder->caller.client;
     /* Too many renewals have no response, so try another node. */
     if (holder->renewing != NULL && holder->next_renewal - holder->first_renewal == SIM_RENEWALS_MAX) {
@@ -138,7 +361,7 @@ static void renew(struct sim_holder *holder)
     buffer_free(&packed);
 }
 
-/* ---- requests ---- */
+/* ---- requests with the etcd API ---- */
 
 static void send_request(struct sim_holder *holder, enum client_method method, const ProtobufCMessage *request,
                          sim_call_done *done)
@@ -227,6 +450,11 @@ static void release_lease(struct sim_holder *holder)
     holder->silent = true;
     if (random_chance(&holder->caller.random, 600)) return;
     holder->protected_until = 0;
+    if (holder->all->use_rest) {
+        rest_send(holder, on_rest_lease_use, TIMEOUT, "DELETE", "/v1/leases/%" PRIu64, holder->lease);
+        return;
+    }
+
     Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     request.id = (int64_t)holder->lease;
     send_request(holder, ETCD_LEASE_REVOKE, &request.base, on_revoke_response);
@@ -237,13 +465,7 @@ static void on_grant_response(void *user, const ProtobufCMessage *message, const
     struct sim_holder *holder = user;
     const Etcdserverpb__LeaseGrantResponse *response = (const Etcdserverpb__LeaseGrantResponse *)message;
     if (outcome_of(holder, "a lease", ERR_OK, message, outcome) != SIM_DONE || response == NULL) return;
-    holder->all->granted++;
-    holder->lease = (uint64_t)response->id;
-    holder->ttl_s = response->ttl;
-    holder->protected_until = 0;
-    extend_guarantee(holder, holder->sent_at);
-    uint64_t hold_max = TTLS_HELD_MAX * (uint64_t)response->ttl * TIME_NS_PER_S;
-    holder->ends_at = holder->all->world->now + (time_ns)random_below(&holder->caller.random, hold_max);
+    begin_lease(holder, (uint64_t)response->id, response->ttl);
 }
 
 static void request_lease(struct sim_holder *holder)
@@ -257,7 +479,11 @@ static void request_lease(struct sim_holder *holder)
     /* Longer leases have their remaining time checkpointed. */
     request.ttl = random_chance(random, 300) ? (int64_t)random_between(random, 10, SIM_HOLDERS_TTL_MAX_S)
                                              : (int64_t)random_between(random, 1, 5);
-    send_request(holder, ETCD_LEASE_GRANT, &request.base, on_grant_response);
+    if (holder->all->use_rest) {
+        rest_send(holder, on_rest_grant, TIMEOUT, "POST", "/v1/leases?ttl=%" PRId64, request.ttl);
+    } else {
+        send_request(holder, ETCD_LEASE_GRANT, &request.base, on_grant_response);
+    }
 }
 
 /* ---- lifecycle ---- */
@@ -278,6 +504,9 @@ static void holder_step(struct sim_caller *caller)
         if (now >= holder->protected_until) request_lease(holder);
     } else if (now >= holder->ends_at) {
         release_lease(holder);
+    } else if (holder->all->use_rest) {
+        rest_use_lease(holder);
+        if (!holder->lazy) pause = TIME_NS_PER_S / 10;
     } else if (!holder->has_lock) {
         take_lock(holder);
     }
@@ -296,11 +525,19 @@ void sim_holders_init(struct sim_holders *holders, struct sim_world *world, stru
                       struct sim_checker *checker, unsigned process, unsigned count,
                       const struct client_endpoint *endpoints, uint32_t endpoint_count)
 {
-    *holders = (struct sim_holders){.world = world, .checker = checker, .count = count};
+    struct random random;
+    sim_world_random(world, "holders with REST", 0, &random);
+    *holders = (struct sim_holders){
+        .world = world, .checker = checker, .count = count, .use_rest = random_chance(&random, REST_PER_MILLE)};
     for (unsigned i = 0; i < count; i++) {
         struct sim_holder *holder = &holders->holders[i];
         holder->all = holders;
         sim_caller_init(&holder->caller, world, network, process + i, endpoints, endpoint_count, holder_step);
+        struct sim_caller *caller = &holder->caller;
+        uint32_t first = (uint32_t)random_below(&random, endpoint_count);
+        sim_rest_init(&holder->requests, caller->net, &caller->loop.loop, endpoints, endpoint_count, first);
+        sim_rest_init(&holder->keepalives, caller->net, &caller->loop.loop, endpoints, endpoint_count, first);
+        if (holders->use_rest) caller->poll = rest_poll;
     }
     holders->lock_count = count / 2 + 1;
 }
@@ -308,8 +545,19 @@ void sim_holders_init(struct sim_holders *holders, struct sim_world *world, stru
 void sim_holders_free(struct sim_holders *holders)
 {
     for (unsigned i = 0; i < holders->count; i++) {
+        sim_rest_free(&holders->holders[i].requests);
+        sim_rest_free(&holders->holders[i].keepalives);
         sim_caller_free(&holders->holders[i].caller);
         arena_free(&holders->holders[i].arena);
+    }
+}
+
+void sim_holders_set_user(struct sim_holders *holders, const char *name, const char *password)
+{
+    for (unsigned i = 0; i < holders->count; i++) {
+        client_set_user(holders->holders[i].caller.client, name, password);
+        sim_rest_set_user(&holders->holders[i].requests, name, password);
+        sim_rest_set_user(&holders->holders[i].keepalives, name, password);
     }
 }
 

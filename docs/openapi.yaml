@@ -415,7 +415,7 @@ paths:
       description: |
         This is the lock of `coracle lock`, `coracle elect` and etcd's clients. It needs permission to read and write the keys below `NAME/`. The lock is held until you release it, or until the lease expires. Keep renewing the lease while you wait, too.
 
-        A lease is one contender. So after a 5XX or a lost response, repeat the request at any member: if the lease has the lock, you get the same response again. If you don't want the lock any more, release it instead.
+        A lease is one contender. So after a 5XX or a lost response, repeat the request at any member: if the lease has the lock, you get the same response again. If you don't want the lock any more, revoke the lease instead, because the lost request may still take effect.
 
         The response is 409 if `wait` has passed, and the request then leaves the queue. So does a request whose client disconnects, unless a newer request has the same lease. The response is 404 if the lease is gone.
       parameters:
@@ -449,7 +449,7 @@ paths:
     delete:
       operationId: releaseLock
       summary: Releases a lock, or leaves its queue
-      description: Only the key of this lease is removed, so it never takes the lock from another holder. The lease stays.
+      description: Only the key of this lease is removed, so it never takes the lock from another holder. The lease stays. After a 5XX or a lost response, revoke the lease instead of using it for this lock again. The lost request may still take effect, and would release the lock again.
       parameters:
         - $ref: '#/components/parameters/contender'
       responses:

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "base/mem.h"
+#include "base/sort.h"
 #include "base/work.h"
 #include "kv/command.h"
 #include "store/store_leases.h"
@@ -45,26 +46,14 @@ static struct permissions_range permissions_range_of(struct bytes key, struct by
 
 /* ---- a user's effective permissions ---- */
 
-/* Adds the role's ranges that grant the `needed` permission to the sorted list. permissions_coalesce later joins ranges
-   that touch or overlap. */
-static void permissions_add_role(struct permissions *permissions, const struct role *role, enum permission_type needed)
+static int compare_permission_keys(const void *a, const void *b, const void *user)
 {
-    struct permissions_range *merged = mem_alloc((permissions->count + (size_t)role->count + 1) * sizeof merged[0]);
-    uint32_t count = 0, left = 0;
-    for (uint32_t i = 0; i < role->count; i++) {
-        const struct permission *permission = &role->permissions[i];
-        if (permission->type != PERMISSION_READ_WRITE && permission->type != needed) continue;
-        struct permissions_range range = permissions_range_of(permission->key, permission->range_end);
-        while (left < permissions->count && compare_bounds(&permissions->items[left].begin, &range.begin) <= 0) {
-            merged[count++] = permissions->items[left++];
-        }
-        merged[count++] = range;
-    }
-    while (left < permissions->count) merged[count++] = permissions->items[left++];
-    mem_free(permissions->items);
-    *permissions = (struct permissions){.items = merged, .count = count};
+    (void)user;
+    work_add(WORK_COMPARE);
+    return bytes_compare(((const struct permission *)a)->key, ((const struct permission *)b)->key);
 }
 
+/* Joins the ranges that touch or overlap. The list must be sorted by their beginnings, in any order of equal ones. */
 static void permissions_coalesce(struct permissions *permissions)
 {
     uint32_t count = 0;
@@ -83,12 +72,27 @@ static void permissions_coalesce(struct permissions *permissions)
 static void permissions_build(const struct users *users, const struct user *user, enum permission_type needed,
                               struct permissions *permissions)
 {
-    permissions->count = 0;
+    const void **granted = NULL;
+    uint32_t count = 0, capacity = 0;
     for (uint32_t i = 0; i < user->roles.count; i++) {
         const struct role *role = users_find_role(users, buffer_bytes(user->roles.items[i]));
-        if (role != NULL) permissions_add_role(permissions, role, needed);
-        if (role != NULL) work_add_key_visits(role->count + permissions->count);
+        for (uint32_t j = 0; role != NULL && j < role->count; j++) {
+            const struct permission *permission = &role->permissions[j];
+            work_add_key_visits(1);
+            if (permission->type == PERMISSION_READ_WRITE || permission->type == needed)
+                MEM_APPEND(granted, count, capacity, permission);
+        }
     }
+    /* The permissions of one role are already sorted. */
+    if (user->roles.count > 1) sort_pointers(granted, count, compare_permission_keys, NULL);
+
+    permissions->items = mem_realloc(permissions->items, (count + (size_t)1) * sizeof permissions->items[0]);
+    permissions->count = count;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct permission *permission = granted[i];
+        permissions->items[i] = permissions_range_of(permission->key, permission->range_end);
+    }
+    mem_free(granted);
     permissions_coalesce(permissions);
 }
 
@@ -239,22 +243,35 @@ static uint32_t lease_keys_in(const struct lease *lease, const struct permission
     return count;
 }
 
-/* Records a denial for the lease's first key that the permissions don't cover. */
-static void record_denied_lease(struct users *users, const struct caller *caller, const struct lease *lease,
-                                const struct permissions *permissions, enum permission_type needed)
+/* Returns true if the permissions cover all keys of the lease. The ranges are disjoint, so the numbers of keys in each
+   must add up. */
+static bool lease_is_covered_by_counts(const struct lease *lease, const struct permissions *permissions)
 {
-    const struct store_record **keys = mem_alloc(lease->key_count * sizeof keys[0]);
-    uint32_t i = 0;
-    lease_first_keys(lease, lease->key_count, keys);
-    while (permissions_cover(permissions, store_record_key(keys[i]), bytes_of(NULL, 0))) i++;
-    record_denied_range(users, caller, store_record_key(keys[i]), bytes_of(NULL, 0), needed);
-    work_add_key_visits(lease->key_count);
-    mem_free(keys);
+    uint32_t covered = 0;
+    for (uint32_t i = 0; i < permissions->count && covered < lease->key_count; i++) {
+        covered += lease_keys_in(lease, &permissions->items[i]);
+    }
+    work_add_key_visits(permissions->count);
+    return covered == lease->key_count;
 }
 
-/* Checks that the caller has the `needed` permission for every key of the lease. It counts the lease's keys in each
-   permitted range. The ranges are disjoint, so all keys are permitted if the counts add up to lease->key_count. This is
-   faster than checking each key: leases can be huge, but users rarely have many ranges. */
+/* Returns the lease's first key that the permissions don't cover, or NULL. */
+static const struct store_record *lease_find_denied_key(const struct lease *lease,
+                                                        const struct permissions *permissions)
+{
+    const struct store_record **keys = mem_alloc(lease->key_count * sizeof keys[0]);
+    lease_first_keys(lease, lease->key_count, keys);
+    const struct store_record *denied = NULL;
+    for (uint32_t i = 0; i < lease->key_count && denied == NULL; i++) {
+        if (!permissions_cover(permissions, store_record_key(keys[i]), bytes_of(NULL, 0))) denied = keys[i];
+    }
+    work_add_key_visits(lease->key_count);
+    mem_free(keys);
+    return denied;
+}
+
+/* Checks that the caller has the `needed` permission for every key of the lease. A lease can have many keys, and a user
+   many ranges, so this walks whichever are fewer. */
 static enum error authorize_lease(struct users *users, const struct caller *caller, const struct lease *lease,
                                   enum permission_type needed)
 {
@@ -264,13 +281,14 @@ static enum error authorize_lease(struct users *users, const struct caller *call
     bool is_unrestricted = user == NULL || user_is_admin(user) || lease == NULL || lease->key_count == 0;
     if (error == ERR_OK && !is_unrestricted) error = permissions_of(users, caller, needed, &permissions);
     if (error != ERR_OK || is_unrestricted) return error;
-    uint32_t covered = 0;
-    for (uint32_t i = 0; i < permissions->count && covered < lease->key_count; i++) {
-        covered += lease_keys_in(lease, &permissions->items[i]);
+
+    if (permissions->count < lease->key_count) {
+        if (lease_is_covered_by_counts(lease, permissions)) return ERR_OK;
+        if (caller->quiet) return ERR_DENIED;
     }
-    work_add_key_visits(permissions->count);
-    if (covered == lease->key_count) return ERR_OK;
-    if (!caller->quiet) record_denied_lease(users, caller, lease, permissions, needed);
+    const struct store_record *denied = lease_find_denied_key(lease, permissions);
+    if (denied == NULL) return ERR_OK;
+    if (!caller->quiet) record_denied_range(users, caller, store_record_key(denied), bytes_of(NULL, 0), needed);
     return ERR_DENIED;
 }
 

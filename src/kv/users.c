@@ -1,7 +1,40 @@
 #include "kv/users.h"
 
 #include "base/mem.h"
+#include "base/work.h"
 #include "store/store_request.h"
+
+/* The size that each user, role, permission and role grant adds toward USERS_BYTES_MAX, on top of its strings. This is
+   a constant and not a sizeof, because members of all releases must compute the same total. */
+#define ITEM_BYTES 128u
+
+/* ---- sizes, for users->accounted_bytes ---- */
+
+static size_t grant_accounted_bytes(struct bytes role)
+{
+    return ITEM_BYTES + role.size;
+}
+
+static size_t permission_accounted_bytes(const struct permission *permission)
+{
+    return ITEM_BYTES + permission->key.size + permission->range_end.size;
+}
+
+static size_t user_accounted_bytes(const struct user *user)
+{
+    size_t bytes = ITEM_BYTES + user->name.size + user->password.size;
+    work_add_key_visits(1 + user->roles.count);
+    for (uint32_t i = 0; i < user->roles.count; i++) bytes += grant_accounted_bytes(buffer_bytes(user->roles.items[i]));
+    return bytes;
+}
+
+static size_t role_accounted_bytes(const struct role *role)
+{
+    size_t bytes = ITEM_BYTES + role->name.size;
+    work_add_key_visits(1 + role->count);
+    for (uint32_t i = 0; i < role->count; i++) bytes += permission_accounted_bytes(&role->permissions[i]);
+    return bytes;
+}
 
 /* ---- names ---- */
 
@@ -11,6 +44,7 @@ static uint32_t users_name_position(const struct users_names *names, struct byte
     uint32_t low = 0, high = names->count;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
+        work_add(WORK_COMPARE);
         if (bytes_compare(buffer_bytes(names->items[middle]), name) < 0) {
             low = middle + 1;
         } else {
@@ -88,6 +122,7 @@ static void users_insert_user(struct users *users, struct user *user)
             (users->users.count - position) * sizeof users->by_id[0]);
     users->by_id[position] = user;
     users_insert_name(&users->users, &user->name);
+    users->accounted_bytes += user_accounted_bytes(user);
 }
 
 static struct buffer *users_copy_name(struct bytes name)
@@ -102,6 +137,12 @@ static void free_role_name(struct user *user, struct buffer *name)
     users_remove_name(&user->roles, name);
     buffer_free(name);
     mem_free(name);
+}
+
+static void users_remove_grant(struct users *users, struct user *user, struct buffer *role)
+{
+    users->accounted_bytes -= grant_accounted_bytes(buffer_bytes(role));
+    free_role_name(user, role);
 }
 
 static void users_free_user(struct user *user)
@@ -131,6 +172,12 @@ static void free_permission(const struct permission *permission)
     mem_free((void *)permission->range_end.data);
 }
 
+static void users_insert_role(struct users *users, struct role *role)
+{
+    users_insert_name(&users->roles, &role->name);
+    users->accounted_bytes += role_accounted_bytes(role);
+}
+
 static void users_free_role(struct role *role)
 {
     for (uint32_t i = 0; i < role->count; i++) free_permission(&role->permissions[i]);
@@ -139,15 +186,32 @@ static void users_free_role(struct role *role)
     mem_free(role);
 }
 
-/* Returns the index of the role's permission for exactly this range, or role->count if there is none. */
+/* Returns the index of the role's first permission whose key is above `key`. */
+static uint32_t role_position_above(const struct role *role, struct bytes key)
+{
+    uint32_t low = 0, high = role->count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        work_add(WORK_COMPARE);
+        if (bytes_compare(role->permissions[middle].key, key) <= 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+/* Returns the index of the role's first permission for exactly this range, or role->count if there is none. */
 static uint32_t find_permission(const struct role *role, const struct permission *permission)
 {
-    uint32_t i = 0;
-    while (i < role->count && !(bytes_equal(role->permissions[i].key, permission->key) &&
-                                bytes_equal(role->permissions[i].range_end, permission->range_end))) {
-        i++;
+    uint32_t found = role->count;
+    for (uint32_t i = role_position_above(role, permission->key);
+         i > 0 && bytes_equal(role->permissions[i - 1].key, permission->key); i--) {
+        work_add(WORK_COMPARE);
+        if (bytes_equal(role->permissions[i - 1].range_end, permission->range_end)) found = i - 1;
     }
-    return i;
+    return found;
 }
 
 const struct permission *role_find_permission(const struct role *role, const struct permission *range)
@@ -167,8 +231,7 @@ bool permission_is_valid(const struct permission *permission)
 static void users_insert_permission(struct role *role, const struct permission *permission)
 {
     MEM_GROW(role->permissions, role->count, role->capacity);
-    uint32_t position = role->count;
-    while (position > 0 && bytes_compare(role->permissions[position - 1].key, permission->key) > 0) position--;
+    uint32_t position = role_position_above(role, permission->key);
     memmove(role->permissions + position + 1, role->permissions + position,
             (role->count - position) * sizeof role->permissions[0]);
     role->permissions[position] = (struct permission){.type = permission->type,
@@ -267,30 +330,6 @@ static bool name_is_root(struct bytes name)
     return bytes_equal(name, bytes_of_string(USERS_ROOT));
 }
 
-/* The size that each user, role, permission and role grant adds toward USERS_BYTES_MAX, on top of its strings. This is
-   a constant and not a sizeof, because members of all releases must compute the same total. */
-#define ITEM_BYTES 128u
-
-/* Returns the total size of users and roles. It is recomputed on each call, which is affordable because they rarely
-   change. */
-static size_t users_accounted_bytes(const struct users *users)
-{
-    size_t bytes = 0;
-    for (uint32_t i = 0; i < users->users.count; i++) {
-        const struct user *user = CONTAINER_OF(users->users.items[i], struct user, name);
-        bytes += ITEM_BYTES + user->name.size + user->password.size;
-        for (uint32_t j = 0; j < user->roles.count; j++) bytes += ITEM_BYTES + user->roles.items[j]->size;
-    }
-    for (uint32_t i = 0; i < users->roles.count; i++) {
-        const struct role *role = CONTAINER_OF(users->roles.items[i], struct role, name);
-        bytes += ITEM_BYTES + role->name.size;
-        for (uint32_t j = 0; j < role->count; j++) {
-            bytes += ITEM_BYTES + role->permissions[j].key.size + role->permissions[j].range_end.size;
-        }
-    }
-    return bytes;
-}
-
 static bool users_change_grows(enum users_change_kind kind)
 {
     return kind == USER_ADD || kind == USER_GRANT || kind == ROLE_ADD || kind == ROLE_GRANT;
@@ -333,6 +372,7 @@ static enum error users_delete_user(struct users *users, struct user *user)
     if (users->enabled && name_is_root(buffer_bytes(&user->name))) return ERR_INVALID_AUTH_CHANGE;
     users_remove_id(users, user);
     users_remove_name(&users->users, &user->name);
+    users->accounted_bytes -= user_accounted_bytes(user);
     users_free_user(user);
     return ERR_OK;
 }
@@ -342,26 +382,30 @@ static enum error users_change_password(struct users *users, struct user *user, 
     users_remove_id(users, user);
     user->id = users->revision + 1;
     users->by_id[users->users.count - 1] = user;
-    if (!user->no_password) buffer_set(&user->password, hash);
+    if (user->no_password) return ERR_OK;
+    users->accounted_bytes += hash.size - user->password.size;
+    buffer_set(&user->password, hash);
     return ERR_OK;
 }
 
 /* Grants a role to the user. The role must exist, except for the root role. *changed is false if the user already has
    the role. */
-static enum error users_grant_role(const struct users *users, struct user *user, struct bytes role, bool *changed)
+static enum error users_grant_role(struct users *users, struct user *user, struct bytes role, bool *changed)
 {
     if (!name_is_root(role) && users_find_role(users, role) == NULL) return ERR_ROLE_NOT_FOUND;
     *changed = !user_has_role(user, role);
-    if (*changed) users_insert_name(&user->roles, users_copy_name(role));
+    if (!*changed) return ERR_OK;
+    users_insert_name(&user->roles, users_copy_name(role));
+    users->accounted_bytes += grant_accounted_bytes(role);
     return ERR_OK;
 }
 
-static enum error users_revoke_role(const struct users *users, struct user *user, struct bytes role)
+static enum error users_revoke_role(struct users *users, struct user *user, struct bytes role)
 {
     if (users->enabled && name_is_root(buffer_bytes(&user->name)) && name_is_root(role)) return ERR_INVALID_AUTH_CHANGE;
     struct buffer *name = users_find_name(&user->roles, role);
     if (name == NULL) return ERR_ROLE_NOT_GRANTED;
-    free_role_name(user, name);
+    users_remove_grant(users, user, name);
     return ERR_OK;
 }
 
@@ -371,7 +415,7 @@ static enum error users_add_role(struct users *users, struct bytes name)
     if (users_find_role(users, name) != NULL) return ERR_ROLE_EXISTS;
     struct role *role = mem_alloc_zero(sizeof *role);
     buffer_set(&role->name, name);
-    users_insert_name(&users->roles, &role->name);
+    users_insert_role(users, role);
     return ERR_OK;
 }
 
@@ -381,28 +425,31 @@ static enum error users_delete_role(struct users *users, struct role *role)
     for (uint32_t i = 0; i < users->users.count; i++) {
         struct user *user = CONTAINER_OF(users->users.items[i], struct user, name);
         struct buffer *granted = users_find_name(&user->roles, name);
-        if (granted != NULL) free_role_name(user, granted);
+        if (granted != NULL) users_remove_grant(users, user, granted);
     }
     users_remove_name(&users->roles, &role->name);
+    users->accounted_bytes -= role_accounted_bytes(role);
     users_free_role(role);
     return ERR_OK;
 }
 
-static enum error users_grant_permission(struct role *role, const struct permission *permission)
+static enum error users_grant_permission(struct users *users, struct role *role, const struct permission *permission)
 {
     uint32_t position = find_permission(role, permission);
     if (position < role->count) {
         role->permissions[position].type = permission->type;
     } else {
         users_insert_permission(role, permission);
+        users->accounted_bytes += permission_accounted_bytes(permission);
     }
     return ERR_OK;
 }
 
-static enum error users_revoke_permission(struct role *role, const struct permission *permission)
+static enum error users_revoke_permission(struct users *users, struct role *role, const struct permission *permission)
 {
     uint32_t position = find_permission(role, permission);
     if (position == role->count) return ERR_PERMISSION_NOT_GRANTED;
+    users->accounted_bytes -= permission_accounted_bytes(permission);
     free_permission(&role->permissions[position]);
     role->count--;
     memmove(role->permissions + position, role->permissions + position + 1,
@@ -428,8 +475,8 @@ static enum error users_change_role(struct users *users, const struct users_chan
     struct role *role = users_lookup_role(users, change->name);
     if (role == NULL) return ERR_ROLE_NOT_FOUND;
     if (change->kind == ROLE_DELETE) return users_delete_role(users, role);
-    return change->kind == ROLE_GRANT ? users_grant_permission(role, permission)
-                                      : users_revoke_permission(role, permission);
+    return change->kind == ROLE_GRANT ? users_grant_permission(users, role, permission)
+                                      : users_revoke_permission(users, role, permission);
 }
 
 static enum error users_enable_with_root(struct users *users, struct bytes hash)
@@ -452,7 +499,7 @@ static enum error users_enable_with_root(struct users *users, struct bytes hash)
 
 enum error users_change(struct users *users, const struct users_change *change)
 {
-    if (users_change_grows(change->kind) && users_accounted_bytes(users) >= USERS_BYTES_MAX) return ERR_QUOTA;
+    if (users_change_grows(change->kind) && users->accounted_bytes >= USERS_BYTES_MAX) return ERR_QUOTA;
     bool changed = true;
     enum error error;
     switch (change->kind) {
@@ -598,7 +645,7 @@ static bool users_decode_role(struct reader *reader, struct users *users)
     }
     valid = valid && !reader->failed && users_name_is_next(&users->roles, buffer_bytes(&role->name));
     if (valid) {
-        users_insert_name(&users->roles, &role->name);
+        users_insert_role(users, role);
     } else {
         users_free_role(role);
     }

@@ -148,6 +148,7 @@ struct users {
     struct users_names users, roles;
     struct user **by_id;
     uint32_t by_id_capacity;
+    size_t accounted_bytes; /* what counts toward USERS_BYTES_MAX */
     struct denial denial;
 };
 

@@ -6,6 +6,7 @@
 #include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
+#include "base/work.h"
 #include "kv/permissions.h"
 #include "kv/users.h"
 
@@ -237,6 +238,80 @@ TEST(test_ranges_by_chance)
 }
 
 /* ---- in a snapshot ---- */
+
+/* A member that has loaded a snapshot must reach the limit at the same change as one that has applied all changes. */
+TEST(test_the_running_size_equals_that_of_a_decoded_copy)
+{
+    static const enum users_change_kind kinds[] = {
+        USER_ADD,    USER_DELETE, USER_PASSWORD, USER_GRANT,  USER_GRANT,    USER_REVOKE,           ROLE_ADD,
+        ROLE_DELETE, ROLE_GRANT,  ROLE_GRANT,    ROLE_REVOKE, USERS_DISABLE, USERS_ENABLE_WITH_ROOT};
+    static const char *const words[] = {"a", "bb", "ccc", "root"};
+    struct random random;
+    random_seed(&random, 1);
+    struct users *users = users_new();
+    for (int i = 0; i < 5000; i++) {
+        struct bytes chosen[5];
+        for (size_t j = 0; j < ARRAY_COUNT(chosen); j++) chosen[j] = text(words[random_below(&random, 4)]);
+        struct users_change next = {.kind = kinds[random_below(&random, ARRAY_COUNT(kinds))],
+                                    .no_password = random_chance(&random, 200),
+                                    .name = chosen[0],
+                                    .role = chosen[1],
+                                    .secret = chosen[2],
+                                    .permission = {.key = chosen[3], .range_end = chosen[4]}};
+        users_change(users, &next);
+
+        struct buffer encoded = {0};
+        struct users *copy;
+        users_encode(users, &encoded);
+        assert_int_equal(users_decode(buffer_bytes(&encoded), &copy), ERR_OK);
+        assert_int_equal(users->accounted_bytes, copy->accounted_bytes);
+        users_free(copy);
+        buffer_free(&encoded);
+    }
+    users_free(users);
+}
+
+TEST(test_additions_end_at_the_size_limit)
+{
+    struct users *users = users_new();
+    static char name[1024 * 1024 - 128 + 1];
+    memset(name, 'n', sizeof name - 1);
+    for (int i = 0; i <= 16; i++) {
+        name[0] = (char)('a' + i);
+        assert_int_equal(change(users, ROLE_ADD, name, ""), i < 16 ? ERR_OK : ERR_QUOTA);
+    }
+    name[0] = 'a';
+    assert_int_equal(change(users, ROLE_DELETE, name, ""), ERR_OK);
+    assert_int_equal(change(users, USER_ADD, "ann", ""), ERR_OK);
+    users_free(users);
+}
+
+/* Adds users with a role each, and gives all of these roles to ann. Returns the work for that, and for her first read. */
+static uint64_t work_for_users(int count)
+{
+    struct users *users = with_ann();
+    uint64_t begun = work_done();
+    char name[16];
+    for (int i = 0; i < count; i++) {
+        snprintf(name, sizeof name, "%d", i * 7919 % count);
+        assert_int_equal(change(users, USER_ADD, name, ""), ERR_OK);
+        assert_int_equal(change(users, ROLE_ADD, name, ""), ERR_OK);
+        assert_int_equal(grant(users, name, PERMISSION_READ, text(name), text("")), ERR_OK);
+        assert_int_equal(grant(users, "staff", PERMISSION_WRITE, text(name), text("")), ERR_OK);
+        assert_int_equal(change(users, USER_GRANT, name, name), ERR_OK);
+        assert_int_equal(change(users, USER_GRANT, "ann", name), ERR_OK);
+    }
+    assert_int_equal(may_read(users, "ann", name, ""), ERR_OK);
+    assert_int_equal(may_read(users, "ann", "other", ""), ERR_DENIED);
+    users_free(users);
+    return work_done() - begun;
+}
+
+TEST(test_ten_times_the_users_and_roles_cost_about_ten_times_the_work)
+{
+    uint64_t few = work_for_users(500);
+    assert_in_range(work_for_users(5000), 10 * few, 15 * few);
+}
 
 TEST(test_encoding)
 {

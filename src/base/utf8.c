@@ -7,14 +7,6 @@
 #define HIGH_BITS 0x8080808080808080u
 #define CHARACTER_BYTES_MAX 4
 
-size_t utf8_character_bytes(struct bytes text)
-{
-    unsigned long point;
-    int size = UTF8_getc(text.data, text.size < CHARACTER_BYTES_MAX ? (int)text.size : CHARACTER_BYTES_MAX, &point);
-    /* OpenSSL rejects overlong forms and surrogates, but not everything above U+10FFFF. */
-    return size > 0 && point <= 0x10ffff ? (size_t)size : 0;
-}
-
 bool utf8_valid(struct bytes text)
 {
     size_t at = 0;

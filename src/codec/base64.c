@@ -48,8 +48,28 @@ bool base64_decode(struct bytes text, uint8_t *out)
     return decode_padded(text, false, out);
 }
 
+/* Decodes the standard alphabet with padding. */
+static bool append_decoded(struct bytes text, struct buffer *out)
+{
+    size_t size = base64_decoded_bytes(text);
+    if (size == SIZE_MAX) return false;
+    buffer_reserve(out, text.size + 1);
+    bool good = decode_padded(text, true, out->data + out->size);
+    buffer_truncate(out, out->size + (good ? size : 0));
+    return good;
+}
+
+static bool contains(struct bytes text, char character)
+{
+    return text.size > 0 && memchr(text.data, character, text.size) != NULL;
+}
+
 bool base64_decode_any(struct bytes text, struct buffer *out)
 {
+    bool is_standard = text.size % 4 == 0 && !contains(text, '-') && !contains(text, '_') && !contains(text, '\r') &&
+                       !contains(text, '\n');
+    if (is_standard) return append_decoded(text, out);
+
     struct buffer standard = {0};
     bool is_padded = text.size % 4 == 0, has_standard = false, has_url_safe = false, has_padding = false;
     buffer_reserve(&standard, text.size + 3);
@@ -62,11 +82,8 @@ bool base64_decode_any(struct bytes text, struct buffer *out)
     }
     while (!is_padded && standard.size % 4 != 0) standard.data[standard.size++] = '=';
 
-    size_t size = base64_decoded_bytes(buffer_bytes(&standard));
-    bool good = size != SIZE_MAX && !(has_standard && has_url_safe) && (is_padded || !has_padding);
-    buffer_reserve(out, standard.size + 1);
-    good = good && decode_padded(buffer_bytes(&standard), true, out->data + out->size);
-    buffer_truncate(out, out->size + (good ? size : 0));
+    bool good =
+        !(has_standard && has_url_safe) && (is_padded || !has_padding) && append_decoded(buffer_bytes(&standard), out);
     buffer_free(&standard);
     return good;
 }

@@ -2,115 +2,26 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/utf8.h"
 #include "base/work.h"
 #include "codec/base64.h"
 
 /* ---- writing ---- */
 
-#define EACH_BYTE 0x0101010101010101u
-#define HIGH_BITS 0x8080808080808080u
-
-/* Returns the length of the prefix that needs no escaping in a JSON string: ASCII other than control characters, quotes
-   and backslashes. */
-static size_t plain_bytes(const uint8_t *at, size_t size)
-{
-    size_t i = 0;
-    for (; size - i >= 8; i += 8) {
-        uint64_t word = get_u64(at + i);
-        uint64_t quote = word ^ EACH_BYTE * '"';
-        uint64_t backslash = word ^ EACH_BYTE * '\\';
-        /* Tests eight bytes at once: each subtraction sets the high bit of a byte that must be escaped. A borrow may
-           also set it in later bytes, but only the first hit is used. */
-        uint64_t hits = ((word - EACH_BYTE * 0x20) | (quote - EACH_BYTE) | (backslash - EACH_BYTE) | word) & HIGH_BITS;
-        if (hits != 0) return i + (size_t)__builtin_ctzll(hits) / 8;
-    }
-    for (; i < size; i++) {
-        if (at[i] < 0x20 || at[i] >= 0x80 || at[i] == '"' || at[i] == '\\') break;
-    }
-    return i;
-}
-
-/* Returns the letter after the backslash, or 0 if the byte has no short escape. */
-static char short_escape(uint8_t byte)
-{
-    static const char letters[128] = {
-        ['"'] = '"', ['\\'] = '\\', ['\b'] = 'b', ['\f'] = 'f', ['\n'] = 'n', ['\r'] = 'r', ['\t'] = 't'};
-    return letters[byte];
-}
-
-size_t json_string_bytes(struct bytes text)
-{
-    size_t bytes = 2;
-    size_t at = 0;
-    while (at < text.size) {
-        size_t run = plain_bytes(text.data + at, text.size - at);
-        bytes += run;
-        at += run;
-        if (at == text.size) break;
-        if (text.data[at] >= 0x80) {
-            size_t size = utf8_character_bytes(bytes_of(text.data + at, text.size - at));
-            if (size == 0) return 0;
-            bytes += size;
-            at += size;
-        } else {
-            bytes += short_escape(text.data[at]) != 0 ? 2 : 6;
-            at++;
-        }
-    }
-    return bytes;
-}
-
-/* A byte that isn't part of valid UTF-8 becomes U+FFFD if `is_lossy`. Otherwise it stops there, and returns false. */
-static bool append_string(struct buffer *out, struct bytes text, bool is_lossy)
-{
-    static const char hex[] = "0123456789abcdef";
-    buffer_reserve(out, text.size + 2);
-    buffer_append_byte(out, '"');
-    size_t at = 0;
-    while (at < text.size) {
-        size_t run = plain_bytes(text.data + at, text.size - at);
-        buffer_append(out, text.data + at, run);
-        at += run;
-        if (at == text.size) break;
-        uint8_t byte = text.data[at];
-        if (byte >= 0x80) {
-            size_t size = utf8_character_bytes(bytes_of(text.data + at, text.size - at));
-            if (size == 0 && !is_lossy) return false;
-            if (size > 0) {
-                buffer_append(out, text.data + at, size);
-            } else {
-                buffer_append_string(out, "\xef\xbf\xbd");
-                size = 1;
-            }
-            at += size;
-            continue;
-        }
-        char escape = short_escape(byte);
-        if (escape != 0) {
-            char two[2] = {'\\', escape};
-            buffer_append(out, two, sizeof two);
-        } else {
-            char six[6] = {'\\', 'u', '0', '0', hex[byte >> 4], hex[byte & 15]};
-            buffer_append(out, six, sizeof six);
-        }
-        at++;
-    }
-    buffer_append_byte(out, '"');
-    return true;
-}
-
 static void append_argument(struct buffer *out, const char *conversion, va_list *arguments)
 {
     if (strcmp(conversion, "%s") == 0) {
         const char *text = va_arg(*arguments, const char *);
-        if (text != NULL) append_string(out, bytes_of_string(text), true);
+        if (text != NULL) json_string_escape(out, bytes_of_string(text), true);
         if (text == NULL) buffer_append_string(out, "null");
     } else if (strcmp(conversion, "%.*s") == 0) {
         size_t size = (size_t)va_arg(*arguments, int);
-        append_string(out, bytes_of(va_arg(*arguments, const char *), size), true);
+        json_string_escape(out, bytes_of(va_arg(*arguments, const char *), size), true);
     } else if (strcmp(conversion, "%lu") == 0) { /* much faster than printf */
         buffer_append_decimal(out, va_arg(*arguments, unsigned long));
+    } else if (strcmp(conversion, "%ld") == 0) {
+        long number = va_arg(*arguments, long);
+        if (number < 0) buffer_append_byte(out, '-');
+        buffer_append_decimal(out, number < 0 ? -(uint64_t)number : (uint64_t)number);
     } else if (strcmp(conversion, "%hhd") == 0) {
         buffer_append_string(out, va_arg(*arguments, int) != 0 ? "true" : "false");
     } else if (strchr(conversion, 'g') != NULL) {
@@ -163,7 +74,7 @@ void json_append_data(struct buffer *out, const char *name, struct bytes data)
 {
     size_t begin = out->size;
     json_append_name(out, name, "");
-    if (append_string(out, data, false)) return;
+    if (json_string_escape(out, data, false)) return;
 
     buffer_truncate(out, begin);
     json_append_name(out, name, "_base64");
@@ -200,26 +111,45 @@ void json_parse_init(uint32_t seed)
 
 /* ---- the limits ---- */
 
-/* Returns the next byte outside a string, or 0 at the end. This scanner doesn't validate. It finds the same strings as
-   jansson up to the first syntax error, where jansson stops. */
-static uint8_t next_outside_strings(struct reader *reader)
+/* A string of this size is long enough that jansson, which takes about 25 ns for each byte, isn't given it. */
+#define LONG_STRING_BYTES 32u
+
+static bool is_followed_by_colon(const struct reader *reader)
+{
+    const uint8_t *at = reader->at;
+    while (at < reader->end && (*at == ' ' || *at == '\t' || *at == '\r' || *at == '\n')) at++;
+    return at < reader->end && *at == ':';
+}
+
+/* Returns the next byte outside a string, or 0 at the end. A whole string is returned as one quote. If it is long, and
+   isn't a member's name, *long_string is set to what is between its quotes; otherwise it is unchanged. This scanner
+   doesn't validate. It finds the same strings as jansson up to the first syntax error, where jansson stops. */
+static uint8_t next_outside_strings(struct reader *reader, struct bytes *long_string)
 {
     uint8_t byte = reader_u8(reader);
     if (byte != '"') return byte;
 
-    while (!reader->failed && (byte = reader_u8(reader)) != '"') {
-        if (byte == '\\') reader_u8(reader);
-    }
+    struct bytes content = reader_bytes(reader, json_string_end(bytes_of(reader->at, reader_left(reader))));
+    byte = reader_u8(reader);
+    if (content.size >= LONG_STRING_BYTES && !reader->failed && !is_followed_by_colon(reader)) *long_string = content;
     return byte;
 }
 
-/* Skips the first object or array and counts its values. Returns an error message if it exceeds a limit, else NULL. */
-static const char *check_json_limits(struct reader *reader, size_t *value_count)
+/* Skips the first object or array and counts its values. Returns an error message if it exceeds a limit, else NULL. If
+   `outline` isn't NULL, and the text has long strings, appends a copy of it in which they are replaced by a number. */
+static const char *check_json_limits(struct reader *reader, size_t *value_count, struct buffer *outline)
 {
+    const uint8_t *copied = reader->at;
     uint16_t name_counts[JSON_DEPTH_MAX];
     size_t depth = 0;
     while (!reader->failed) {
-        uint8_t byte = next_outside_strings(reader);
+        struct bytes long_string = {0};
+        uint8_t byte = next_outside_strings(reader, &long_string);
+        if (long_string.size > 0 && outline != NULL) {
+            buffer_append(outline, copied, (size_t)(long_string.data - 1 - copied));
+            buffer_append_string(outline, " 0 "); /* the spaces keep it from joining a neighbor */
+            copied = reader->at;
+        }
         *value_count += byte == '{' || byte == '[' || byte == ',';
         if (byte == '{' || byte == '[') {
             if (depth == JSON_DEPTH_MAX) return "the JSON is nested too deeply";
@@ -230,6 +160,7 @@ static const char *check_json_limits(struct reader *reader, size_t *value_count)
             return "an object has too many members";
         }
     }
+    if (outline != NULL && outline->size > 0) buffer_append(outline, copied, (size_t)(reader->at - copied));
     return NULL;
 }
 
@@ -238,11 +169,11 @@ size_t json_count_values(struct bytes text)
     struct reader reader = reader_of(text);
     size_t count = 0;
     work_add(text.size * WORK_JSON_BYTE);
-    while (!reader.failed && check_json_limits(&reader, &count) == NULL) continue;
+    while (!reader.failed && check_json_limits(&reader, &count, NULL) == NULL) continue;
     return count;
 }
 
-/* ---- exact numbers ---- */
+/* ---- exact numbers, and long strings ---- */
 
 static bool is_in_number(uint8_t byte)
 {
@@ -300,12 +231,30 @@ bool json_integer_of_text(struct bytes text, bool *negative, uint64_t *magnitude
     return is_number && to_integer(text, negative, magnitude);
 }
 
-/* Finds the next number in valid JSON text, and returns it as a new value without rounding it. */
-static json_t *next_exact_number(struct reader *reader)
+/* Returns NULL if the string is invalid. */
+static json_t *long_string_value(struct bytes escaped, size_t flags)
+{
+    work_add(escaped.size * WORK_JSON_BYTE);
+    if (json_verbatim_bytes(escaped) == escaped.size)
+        return json_stringn_nocheck((const char *)escaped.data, escaped.size);
+
+    struct buffer text = {0};
+    bool is_valid =
+        json_string_unescape(&text, escaped) && ((flags & JSON_ALLOW_NUL) || memchr(text.data, 0, text.size) == NULL);
+    json_t *value = is_valid ? json_stringn_nocheck((const char *)text.data, text.size) : NULL;
+    buffer_free(&text);
+    return value;
+}
+
+/* Finds the next number or long string in a text whose outline is valid, and returns it as a new value, without rounding
+   it. Returns NULL if the string is invalid. */
+static json_t *next_exact_value(struct reader *reader, size_t flags)
 {
     for (uint8_t byte = 0; byte != '-' && (byte < '0' || byte > '9');) {
-        byte = next_outside_strings(reader);
+        struct bytes long_string = {0};
+        byte = next_outside_strings(reader, &long_string);
         CHECK(!reader->failed);
+        if (long_string.size > 0) return long_string_value(long_string, flags);
     }
     const uint8_t *begin = reader->at - 1;
     while (reader->at < reader->end && is_in_number(*reader->at)) reader->at++;
@@ -324,17 +273,19 @@ static json_t *next_exact_number(struct reader *reader)
     return value;
 }
 
-/* Returns a new reference to `value`, with each number that jansson has rounded replaced by its exact value from
-   `text`. This works because the traversal visits the numbers in the order in which the text lists them. */
-static json_t *restore_exact_numbers(json_t *value, struct reader *text)
+/* Returns a new reference to `value`, with each number that jansson has seen replaced by the exact number or the long
+   string from `text`. This works because the traversal visits them in the order in which the text lists them. Returns
+   NULL if a string is invalid. */
+static json_t *restore_exact_values(json_t *value, struct reader *text, size_t flags)
 {
-    if (json_is_real(value)) return next_exact_number(text);
+    if (json_is_real(value)) return next_exact_value(text, flags);
 
     for (size_t i = 0; i < json_array_size(value); i++) {
-        json_array_set_new(value, i, restore_exact_numbers(json_array_get(value, i), text));
+        if (json_array_set_new(value, i, restore_exact_values(json_array_get(value, i), text, flags)) != 0) return NULL;
     }
     for (void *member = json_object_iter(value); member != NULL; member = json_object_iter_next(value, member)) {
-        json_object_iter_set_new(value, member, restore_exact_numbers(json_object_iter_value(member), text));
+        json_t *exact = restore_exact_values(json_object_iter_value(member), text, flags);
+        if (json_object_iter_set_new(value, member, exact) != 0) return NULL;
     }
     return json_incref(value);
 }
@@ -346,40 +297,50 @@ static void release_json_tree(void *tree)
     json_decref(tree);
 }
 
+/* Lets jansson parse the invalid text itself, so that the line and the column are right. */
+static void explain_invalid_json(struct bytes text, size_t flags, struct buffer *problem)
+{
+    json_error_t error = {0};
+    work_add(text.size * WORK_JSON_PARSE_BYTE);
+    json_decref(json_loadb((const char *)text.data, text.size, flags, &error));
+    enum json_error_code code = json_error_code(&error);
+    char *quote = strstr(error.text, " near '");
+    if (quote != NULL && code != json_error_duplicate_key) *quote = '\0';
+    const char *why = code == json_error_null_character ? "a string contains \\u0000" : error.text;
+    buffer_append_format(problem, "line %d, column %d: %s", error.line, error.column, why);
+}
+
 static json_t *parse_within_limits(struct bytes text, size_t flags, size_t values_max, size_t *used_bytes,
                                    struct arena *arena, struct buffer *problem)
 {
     if (text.size == 0) text = bytes_of_string(""); /* jansson rejects NULL as a wrong argument */
     struct reader reader = reader_of(text);
     size_t value_count = 0;
-    const char *rejection = check_json_limits(&reader, &value_count);
+    struct buffer outline = {0};
+    const char *rejection = check_json_limits(&reader, &value_count, &outline);
     if (used_bytes != NULL) text.size = *used_bytes = text.size - reader_left(&reader);
+    if (used_bytes == NULL && outline.size > 0) buffer_append(&outline, reader.at, reader_left(&reader));
     work_add(text.size * WORK_JSON_BYTE);
     if (value_count > values_max) rejection = "the JSON has too many values";
     /* Check for NUL bytes here, because jansson overlooks one that follows a number or a keyword. */
     if (memchr(text.data, 0, text.size) != NULL) rejection = "the JSON contains a NUL byte";
     if (rejection != NULL) {
         if (problem != NULL) buffer_append_string(problem, rejection);
+        buffer_free(&outline);
         return NULL;
     }
 
-    json_error_t error;
-    work_add(text.size * WORK_JSON_PARSE_BYTE + value_count * WORK_JSON_PARSE_VALUE);
+    struct bytes parsed = outline.size > 0 ? buffer_bytes(&outline) : text;
+    work_add(parsed.size * WORK_JSON_PARSE_BYTE + value_count * WORK_JSON_PARSE_VALUE);
     flags |= JSON_DECODE_ANY | JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL; /* else huge integers fail */
-    json_t *rounded = json_loadb((const char *)text.data, text.size, flags, &error);
-    if (rounded == NULL) {
-        enum json_error_code code = json_error_code(&error);
-        char *quote = strstr(error.text, " near '");
-        if (quote != NULL && code != json_error_duplicate_key) *quote = '\0';
-        const char *why = code == json_error_null_character ? "a string contains \\u0000" : error.text;
-        if (problem != NULL) buffer_append_format(problem, "line %d, column %d: %s", error.line, error.column, why);
-        return NULL;
-    }
+    json_t *rounded = json_loadb((const char *)parsed.data, parsed.size, flags, NULL);
+    buffer_free(&outline);
 
     reader = reader_of(text);
-    json_t *tree = restore_exact_numbers(rounded, &reader);
+    json_t *tree = rounded != NULL ? restore_exact_values(rounded, &reader, flags) : NULL;
     json_decref(rounded);
-    arena_adopt(arena, tree, release_json_tree);
+    if (tree != NULL) arena_adopt(arena, tree, release_json_tree);
+    if (tree == NULL && problem != NULL) explain_invalid_json(text, flags, problem);
     return tree;
 }
 
@@ -444,8 +405,15 @@ bool json_get_flag(const json_t *object, const char *name)
 /* Writes a JSON string, also escaping DEL and U+0080 to U+009F, which a terminal would treat as control codes. */
 static void append_terminal_safe_string(struct buffer *out, struct bytes text)
 {
+    bool may_have_controls =
+        text.size > 0 && (memchr(text.data, 0x7f, text.size) || memchr(text.data, 0xc2, text.size));
+    if (!may_have_controls) {
+        json_string_escape(out, text, true);
+        return;
+    }
+
     struct buffer quoted = {0};
-    append_string(&quoted, text, true);
+    json_string_escape(&quoted, text, true);
     for (const uint8_t *at = quoted.data; at < quoted.data + quoted.size; at++) {
         if (at[0] == 0x7f || (at[0] == 0xc2 && at[1] < 0xa0)) {
             at += at[0] == 0xc2;
@@ -463,17 +431,21 @@ void json_append_value(struct buffer *out, const json_t *value, const char *spac
         buffer_append_byte(out, json_is_object(value) ? '{' : '[');
         void *member = json_object_iter((json_t *)value);
         for (size_t i = 0; member != NULL || i < json_array_size(value); i++) {
-            if (i > 0) buffer_append_format(out, ",%s", space);
+            if (i > 0) {
+                buffer_append_byte(out, ',');
+                buffer_append_string(out, space);
+            }
             if (member != NULL) {
                 append_terminal_safe_string(out, bytes_of_string(json_object_iter_key(member)));
-                buffer_append_format(out, ":%s", space);
+                buffer_append_byte(out, ':');
+                buffer_append_string(out, space);
             }
             json_append_value(out, member != NULL ? json_object_iter_value(member) : json_array_get(value, i), space);
             member = json_object_iter_next((json_t *)value, member);
         }
         buffer_append_byte(out, json_is_object(value) ? '}' : ']');
     } else if (json_is_integer(value)) {
-        buffer_append_format(out, "%" JSON_INTEGER_FORMAT, json_integer_value(value));
+        json_append_format(out, "%ld", (long)json_integer_value(value));
     } else if (json_number_text(value) != NULL) {
         buffer_append_string(out, json_number_text(value));
     } else if (json_is_string(value)) {

@@ -9,7 +9,8 @@
  * integer that fits in int64_t is a JSON_INTEGER, even if it is written as 1.5e3. Any other number keeps its source
  * text; see json_number_text. There is no JSON_REAL. Numbers beyond the range of a double are rejected.
  *
- * Strings. A number that keeps its source text is a JSON_STRING, too. Use json_text and json_bytes, not json_is_string.
+ * Strings. Long strings are cut out before jansson sees the text, and are decoded in runs (json_string.h). A number that
+ * keeps its source text is a JSON_STRING, too. Use json_text and json_bytes, not json_is_string.
  */
 #ifndef CORACLE_CODEC_JSON_H
 #define CORACLE_CODEC_JSON_H
@@ -18,6 +19,7 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
+#include "codec/json_string.h"
 
 /* Maximum nesting depth. Each nested transaction takes three levels, and 128 nested transactions are allowed. */
 #define JSON_DEPTH_MAX 512u
@@ -68,10 +70,6 @@ bool json_get_flag(const json_t *object, const char *name);
 void json_append_value(struct buffer *out, const json_t *value, const char *space);
 
 /* ---- writing ---- */
-
-/* Returns the size of `text` as a JSON string with its quotes. Returns 0 if it isn't valid UTF-8, because JSON can't
-   represent it. */
-size_t json_string_bytes(struct bytes text);
 
 /*
  * Appends JSON from a template, in which ' stands for ". Only these printf conversions are supported:

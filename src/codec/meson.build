@@ -1,6 +1,7 @@
 codec_sources = files(
     'base64.c',
     'json.c',
+    'json_string.c',
     'protobuf_message.c',
     'transcode.c',
 )

@@ -42,15 +42,21 @@ static void append_significant_digits(struct bytes number, struct buffer *out)
     while (out->size > 0 && out->data[out->size - 1] == '0') out->size--;
 }
 
-/* No number changes. The doubles show that sign and magnitude are right, and a lone number must keep every digit. */
+/* We accept what jansson accepts, and no string or number changes. The doubles show that sign and magnitude are right, and a lone number must keep every digit. */
 static void check_numbers(struct bytes text)
 {
     struct arena arena = {0};
-    json_t *exact = json_parse_request(text, NULL, &arena, NULL);
+    struct buffer problem = {0};
+    json_t *exact = json_parse_request(text, NULL, &arena, &problem);
+    bool is_over_limits = exact == NULL && strncmp(buffer_string(&problem), "line ", strlen("line ")) != 0;
+    buffer_free(&problem);
+    if (is_over_limits) return;
+
+    json_t *rounded =
+        json_loadb(text.size > 0 ? (const char *)text.data : "", text.size,
+                   JSON_DECODE_ANY | JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL | JSON_REJECT_DUPLICATES, NULL);
+    CHECK((rounded != NULL) == (exact != NULL));
     if (exact == NULL) return;
-    json_t *rounded = json_loadb((const char *)text.data, text.size,
-                                 JSON_DECODE_ANY | JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, NULL);
-    CHECK(rounded != NULL);
     compare_trees(exact, rounded);
 
     if (json_is_real(rounded)) {

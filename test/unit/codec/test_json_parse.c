@@ -2,6 +2,7 @@
 
 #include "../unit.h"
 #include "base/mem.h"
+#include "base/random.h"
 #include "base/types.h"
 #include "base/work.h"
 
@@ -233,6 +234,53 @@ TEST(test_limits)
     for (size_t i = 0; i < 100; i++) buffer_append_string(&sequence, "{\"a\":[1,\",\"]}\n");
     assert_int_equal(json_count_values(buffer_bytes(&sequence)), 300);
     buffer_free(&sequence);
+}
+
+/* Long strings bypass jansson's lexer. Texts made of random pieces must get the same verdict and tree as from it. */
+TEST(test_long_strings_are_read_as_jansson_reads_them)
+{
+    static const char *const pieces[] = {
+        "plain text that makes a string long", "0123456789abcdef", "\xc3\xa9", "\xe2\x82\xac", "\xf0\x9f\x98\x80",
+        "\x7f", ":", "\\\"", "\\\\", "\\/", "\\b\\f\\n\\r\\t", "\\u00e9", "\\uFFFF", "\\ud83d\\uDE00", "\\u0000",
+        "\",\"", "\",7,\"",
+        /* The rest is rarely valid. */
+        "\"", "\\", "\\x", "\\u12", "\\u12g4", "\\ud83d", "\\ude00", "\\ud83d\\u0041", "\n", "\x1f", "\xc3", "\xc0\xaf",
+        "\xed\xa0\x80", "\xf4\x90\x80\x80", "\"1,\"", "\",1\"", "\",-\"", "\":\""};
+    enum { VALID_PIECES = 17 };
+    static const char *const frames[][2] = {{"[\"", "\"]"},        {"\"", "\" "},    {"{\"a\":[\"", "\"],\"b\":5}"},
+                                            {"{\"", "\" :\"x\"}"}, {"[\"", "\"] x"}, {"[\"", ""}};
+    struct random random;
+    random_seed(&random, 1);
+    struct buffer text = {0};
+    unsigned valid_count = 0;
+    for (unsigned round = 0; round < 20000; round++) {
+        const char *const *frame = frames[random_below(&random, ARRAY_COUNT(frames))];
+        buffer_set(&text, bytes_of_string(frame[0]));
+        for (uint64_t left = random_below(&random, 16); left > 0; left--) {
+            size_t choices = random_chance(&random, 100) ? ARRAY_COUNT(pieces) : VALID_PIECES;
+            buffer_append_string(&text, pieces[random_below(&random, choices)]);
+        }
+        buffer_append_string(&text, frame[1]);
+
+        struct arena arena = {0};
+        bool allows_nul = round % 2 == 0;
+        json_t *ours = allows_nul ? json_parse_request(buffer_bytes(&text), NULL, &arena, NULL)
+                                  : json_parse(buffer_bytes(&text), &arena, NULL);
+        json_t *theirs = json_loadb((const char *)text.data, text.size,
+                                    JSON_DECODE_ANY | JSON_REJECT_DUPLICATES | (allows_nul ? JSON_ALLOW_NUL : 0), NULL);
+        if (ours != theirs && !json_equal(ours, theirs)) fail_msg("%.*s", (int)text.size, (const char *)text.data);
+        valid_count += ours != NULL;
+        json_decref(theirs);
+        arena_free(&arena);
+    }
+    assert_in_range(valid_count, 5000, 15000);
+    assert_int_equal(live_count, 0);
+    buffer_free(&text);
+}
+
+TEST(test_an_error_after_a_long_string_has_its_real_column)
+{
+    ASSERT_PARSED("[\"0123456789012345678901234567890123456789\",]", "line 1, column 45: unexpected token");
 }
 
 /* Otherwise a body with many requests would take quadratic time. */

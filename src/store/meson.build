@@ -1,9 +1,11 @@
 store_sources = files(
     'backup_items.c',
     'change_history.c',
+    'count_cache.c',
     'key_index.c',
     'lease_table.c',
     'prefix_usage.c',
+    'range_count.c',
     'range_evaluation.c',
     'skip_index.c',
     'snapshot_item.c',

@@ -4,15 +4,13 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "store/prefix_usage.h"
 #include "store/store_internal.h"
 
 /* The number of records that are read from a cursor at a time. */
 #define BATCH_RECORDS 256u
-/* The number of keys in a range at an old revision is derived from the current number and the changes since that
-   revision. If there are more than this many changes, the range is scanned instead. */
-#define COUNT_CHANGES_MAX 8192u
-/* The maximum number of batches in one step of range_scan_prepare. */
-#define SCAN_STEP_BATCHES 32u
+/* One step of range_scan_prepare visits about 32 batches. */
+#define SCAN_STEP_WORK (32u * BATCH_RECORDS * WORK_KEY_VISIT)
 
 struct range_span range_span_of(struct bytes key, struct bytes range_end)
 {
@@ -41,21 +39,32 @@ static bool range_is_in_key_order(const struct range_request *request)
     return order == RANGE_ORDER_NONE || (order == RANGE_ASCENDING && request->target == RANGE_BY_KEY);
 }
 
+static bool range_is_in_reverse_key_order(const struct range_request *request)
+{
+    return request->order == RANGE_DESCENDING && request->target == RANGE_BY_KEY;
+}
+
 bool range_is_plain(const struct range_request *request)
 {
     return range_is_in_key_order(request) && !range_has_bounds(request);
 }
 
-/*
- * Returns true if the request's limit is applied before sorting. As in etcd 3.7, two conditions must hold:
- *
- * - The request has no revision filters.
- * - It asks for key order, or its order is RANGE_ORDER_NONE, even if it names a field to sort by.
- */
-static bool range_limits_before_sort(const struct range_request *request)
+static uint64_t range_limit(const struct range_request *request)
 {
-    bool in_key_order = request->order == RANGE_ORDER_NONE || range_is_in_key_order(request);
-    return in_key_order && !range_has_bounds(request);
+    return request->limit > 0 ? (uint64_t)request->limit : UINT64_MAX;
+}
+
+/* Returns the limit plus one; the extra record shows whether `more` must be set. */
+static uint64_t range_records_needed(const struct range_request *request)
+{
+    return request->limit > 0 ? (uint64_t)request->limit + 1 : UINT64_MAX;
+}
+
+/* Returns true if any key of the range may sort first. As in etcd 3.7, a request that names a field, but has neither an
+   order nor filters, is limited before it is sorted. */
+static bool range_sorts_all_keys(const struct range_request *request)
+{
+    return request->target != RANGE_BY_KEY && (request->order != RANGE_ORDER_NONE || range_has_bounds(request));
 }
 
 static bool range_filter_accepts(const struct range_request *request, const struct store_record *record)
@@ -99,34 +108,214 @@ static int range_compare_records(const void *a, const void *b, const void *user)
     return range_effective_order(request) == RANGE_DESCENDING ? -order : order;
 }
 
-/* Copies the record that sorts first to result->records[0], without sorting the rest. This speeds up requests with a
-   limit of 1, which clients often send while they wait for a lock. */
-static void range_select_first(const struct range_request *request, struct range_result *result)
+/*
+ * A sort with a limit keeps its best records in a binary heap, whose root is the one that sorts last. Most other records
+ * are dropped after one comparison with the root.
+ */
+
+static void range_heap_push(const struct range_request *request, const void **heap, size_t count, const void *record)
 {
-    for (size_t i = 1; i < result->record_count; i++) {
-        if (range_compare_records(result->records[i], result->records[0], request) < 0)
-            result->records[0] = result->records[i];
+    size_t at = count;
+    for (; at > 0 && range_compare_records(heap[(at - 1) / 2], record, request) < 0; at = (at - 1) / 2) {
+        heap[at] = heap[(at - 1) / 2];
+        work_add(WORK_COMPARE);
+    }
+    heap[at] = record;
+}
+
+static void range_heap_replace_root(const struct range_request *request, const void **heap, size_t count,
+                                    const void *record)
+{
+    size_t at = 0;
+    for (size_t child = 1; child < count; at = child, child = 2 * at + 1) {
+        if (child + 1 < count && range_compare_records(heap[child], heap[child + 1], request) < 0) child++;
+        work_add(2 * WORK_COMPARE);
+        if (range_compare_records(heap[child], record, request) < 0) break;
+        heap[at] = heap[child];
+    }
+    heap[at] = record;
+}
+
+/* ---- the phases of a scan ---- */
+
+/* Points the cursor at the keys before the previous segment. */
+static void range_scan_open_segment(struct range_scan *scan, const struct store *store, struct bytes end)
+{
+    struct bytes first = scan->span.first;
+    uint64_t live = store_count(store, first, end);
+    if (live > scan->segment_keys) {
+        struct key_totals skipped = {.keys = live - scan->segment_keys, .bytes = UINT64_MAX};
+        first = store_record_key(store_skip(store, first, skipped));
+        scan->segment_keys *= 2;
+    }
+    store_cursor_close(&scan->cursor);
+    store_cursor_open(&scan->cursor, first, end, scan->request.revision);
+    buffer_set(&scan->segment_first, first);
+}
+
+static void range_scan_start_reading(struct range_scan *scan)
+{
+    scan->at = 0;
+    if (scan->gathers) return;
+    store_cursor_close(&scan->cursor);
+    /* The number of records to read is known, so the cursor needs no end key. */
+    store_cursor_open(&scan->cursor, scan->span.first, bytes_of(NULL, 0), scan->request.revision);
+}
+
+static void range_scan_become_ready(struct range_scan *scan)
+{
+    scan->phase = RANGE_READY;
+    uint64_t limit = range_limit(&scan->request), found = scan->gathers ? scan->found.count : scan->count;
+    if (scan->request.count_only) found = 0;
+    scan->more = found > limit;
+    scan->record_count = scan->more ? limit : found;
+    range_scan_start_reading(scan);
+}
+
+static void range_scan_start_gathering(struct range_scan *scan, const struct store *store)
+{
+    if (!scan->gathers || scan->request.count_only) {
+        range_scan_become_ready(scan);
+        return;
+    }
+    scan->phase = RANGE_GATHERING;
+    if (range_is_in_reverse_key_order(&scan->request)) {
+        scan->segment_keys = range_records_needed(&scan->request);
+        range_scan_open_segment(scan, store, scan->span.end);
+    } else {
+        store_cursor_open(&scan->cursor, scan->span.first, scan->span.end, scan->request.revision);
     }
 }
 
-/* Sorts the result. Returns false if work_done() reaches `work_end` first. */
-static bool range_sort(const struct range_request *request, uint64_t work_end, struct range_result *result)
+/* The span must have an end, and the request's revision must be readable. */
+static void range_scan_start(struct range_scan *scan, const struct store *store)
 {
-    if (range_is_in_key_order(request) || result->record_count < 2) return true;
-    if (request->limit == 1 && request->target != RANGE_BY_VALUE) {
-        range_select_first(request, result);
-        return true;
+    const struct range_request *request = &scan->request;
+    if (range_span_is_empty(&scan->span)) {
+        range_scan_become_ready(scan);
+        return;
     }
-    struct sort_steps steps = {.array = (const void **)result->records,
-                               .scratch = mem_alloc(result->record_count * sizeof steps.scratch[0]),
-                               .count = result->record_count,
-                               .compare = range_compare_records,
-                               .user = request};
-    bool sorted = false;
-    while (!sorted && work_done() < work_end) sorted = sort_step(&steps);
-    result->records = (const struct store_record **)steps.array;
-    mem_free(steps.scratch);
-    return sorted;
+    if (!range_count_from_changes(store, &scan->span, request->revision, &scan->count)) {
+        scan->counts_gathered =
+            scan->gathers && !request->count_only && (request->limit <= 0 || range_sorts_all_keys(request));
+        if (!scan->counts_gathered) {
+            scan->phase = RANGE_COUNTING;
+            range_counter_open(&scan->counter, store, &scan->span, request->revision);
+            return;
+        }
+    }
+    range_scan_start_gathering(scan, store);
+}
+
+static void range_scan_count_step(struct range_scan *scan, const struct store *store)
+{
+    if (!range_counter_step(&scan->counter, store, &scan->span)) return;
+    scan->count = scan->counter.count;
+    range_scan_start_gathering(scan, store);
+}
+
+/* Appends the matching records of the next batch to scan->found, but at most `max`. */
+static void range_scan_read_batch(struct range_scan *scan, const struct store *store, uint64_t max)
+{
+    const struct store_record *batch[BATCH_RECORDS];
+    bool filters = range_has_bounds(&scan->request);
+    size_t count = store_cursor_next(store, &scan->cursor, batch, filters ? BATCH_RECORDS : MIN(max, BATCH_RECORDS));
+    if (scan->counts_gathered) scan->count += count;
+
+    struct sort_steps *found = &scan->found;
+    if (found->count + count > scan->capacity) {
+        scan->capacity = 2 * scan->capacity + count;
+        found->array = mem_realloc(found->array, scan->capacity * sizeof found->array[0]);
+    }
+    for (size_t i = 0, before = found->count; i < count && found->count - before < max; i++) {
+        if (!filters || range_filter_accepts(&scan->request, batch[i])) found->array[found->count++] = batch[i];
+    }
+}
+
+/* These functions each do a part of the gathering, and return true once it is complete. */
+
+static bool range_scan_gather_first(struct range_scan *scan, const struct store *store)
+{
+    uint64_t needed = range_records_needed(&scan->request);
+    range_scan_read_batch(scan, store, needed - scan->found.count);
+    return scan->cursor.done || scan->found.count == needed;
+}
+
+static bool range_scan_gather_last(struct range_scan *scan, const struct store *store)
+{
+    range_scan_read_batch(scan, store, UINT64_MAX);
+    if (!scan->cursor.done) return false;
+
+    struct sort_steps *found = &scan->found;
+    for (size_t left = scan->settled_count, right = found->count; left + 1 < right; left++, right--) {
+        const void *record = found->array[left];
+        found->array[left] = found->array[right - 1];
+        found->array[right - 1] = record;
+    }
+    scan->settled_count = found->count;
+
+    struct bytes reached = buffer_bytes(&scan->segment_first);
+    if (found->count >= range_records_needed(&scan->request) || bytes_equal(reached, scan->span.first)) return true;
+    range_scan_open_segment(scan, store, reached);
+    return false;
+}
+
+static bool range_scan_gather_best(struct range_scan *scan, const struct store *store, uint64_t work_end)
+{
+    const struct range_request *request = &scan->request;
+    struct sort_steps *found = &scan->found;
+    if (found->count == scan->settled_count) range_scan_read_batch(scan, store, UINT64_MAX);
+
+    /* A comparison of values can be expensive, so the rest of a batch may have to wait for the next step. */
+    while (found->count > scan->settled_count && work_done() < work_end) {
+        if (scan->settled_count < range_records_needed(request)) {
+            range_heap_push(request, found->array, scan->settled_count, found->array[scan->settled_count]);
+            scan->settled_count++;
+            continue;
+        }
+        const void *record = found->array[--found->count];
+        if (range_compare_records(record, found->array[0], request) < 0)
+            range_heap_replace_root(request, found->array, scan->settled_count, record);
+    }
+    return scan->cursor.done && found->count == scan->settled_count;
+}
+
+static void range_scan_gather_step(struct range_scan *scan, const struct store *store, uint64_t work_end)
+{
+    const struct range_request *request = &scan->request;
+    bool is_complete;
+    if (range_is_in_reverse_key_order(request)) {
+        is_complete = range_scan_gather_last(scan, store);
+    } else if (range_sorts_all_keys(request) && request->limit > 0) {
+        is_complete = range_scan_gather_best(scan, store, work_end);
+    } else {
+        is_complete = range_scan_gather_first(scan, store);
+    }
+    if (!is_complete) return;
+
+    if (request->target == RANGE_BY_KEY || scan->found.count < 2) {
+        range_scan_become_ready(scan);
+        return;
+    }
+    scan->phase = RANGE_SORTING;
+    scan->found.scratch = mem_alloc(scan->found.count * sizeof scan->found.scratch[0]);
+    scan->found.compare = range_compare_records;
+}
+
+/* Returns false if work_done() reaches `work_end` before the scan is ready. */
+static bool range_scan_advance(struct range_scan *scan, const struct store *store, uint64_t work_end)
+{
+    while (scan->phase != RANGE_READY && work_done() < work_end) {
+        if (scan->phase == RANGE_COUNTING) {
+            range_scan_count_step(scan, store);
+        } else if (scan->phase == RANGE_GATHERING) {
+            range_scan_gather_step(scan, store, work_end);
+        } else {
+            scan->found.user = &scan->request;
+            if (sort_step(&scan->found)) range_scan_become_ready(scan);
+        }
+    }
+    return scan->phase == RANGE_READY;
 }
 
 /* ---- collecting ---- */
@@ -154,89 +343,6 @@ enum error range_check_revision(const struct store *store, store_revision revisi
     return revision > 0 && revision < store_compacted_revision(store) ? ERR_COMPACTED : ERR_OK;
 }
 
-static bool range_span_contains(const struct range_span *span, struct bytes key)
-{
-    return bytes_compare(key, span->first) >= 0 && (span->end.size == 0 || bytes_compare(key, span->end) < 0);
-}
-
-uint64_t range_count_changes(const struct store *store, store_revision revision)
-{
-    if (revision <= 0) return 0;
-    uint64_t changes = store->history.end - history_after(&store->history, revision);
-    return changes > COUNT_CHANGES_MAX ? UINT64_MAX : changes;
-}
-
-/* Sets *created to the number of keys created in the span after `revision`, minus the number deleted. A negative result
-   wraps modulo 2^64. Returns false if there are too many changes to inspect. */
-static bool range_count_created_since(const struct store *store, const struct range_span *span, store_revision revision,
-                                      uint64_t *created)
-{
-    const struct history *history = &store->history;
-    uint64_t changes = range_count_changes(store, revision);
-    if (changes == UINT64_MAX) return false;
-    *created = 0;
-    for (uint64_t sequence = history->end - changes; sequence < history->end; sequence++) {
-        const struct store_record *record = history_record(history, sequence);
-        work_add_key_visits(1);
-        if (store_record_version(record) > 1 || !range_span_contains(span, store_record_key(record))) continue;
-        *created += store_record_is_tombstone(record) ? UINT64_MAX : 1; /* adds or subtracts 1 */
-    }
-    return true;
-}
-
-/* Counts the keys at a revision without a scan: the index's current count, minus the keys created since. Returns false
-   if there are too many changes to inspect. */
-static bool range_count_keys(const struct store *store, const struct range_span *span, store_revision revision,
-                             uint64_t *out)
-{
-    uint64_t created = 0;
-    if (revision > 0 && !range_count_created_since(store, span, revision, &created)) return false;
-    *out = store_count(store, span->first, span->end) - created;
-    return true;
-}
-
-static uint64_t range_limit(const struct range_request *request)
-{
-    return request->limit > 0 ? (uint64_t)request->limit : UINT64_MAX;
-}
-
-/* Returns how many matching records must be read. Normally that is the limit plus one; the extra record shows whether
-   `more` must be set. Returns UINT64_MAX if there is no limit, or if the records must be sorted or filtered before the
-   limit applies. */
-static uint64_t range_records_needed(const struct range_request *request)
-{
-    uint64_t limit = range_limit(request);
-    return range_limits_before_sort(request) && limit < UINT64_MAX ? limit + 1 : UINT64_MAX;
-}
-
-/* Scans the range and keeps up to `keep` records that pass the filters. If `count_all` is true, also counts all
-   records. Returns false if work_done() reaches `work_end` first. */
-static bool range_read_records(const struct store *store, const struct range_request *request,
-                               const struct range_span *span, uint64_t keep, bool count_all, uint64_t work_end,
-                               struct range_result *out)
-{
-    struct store_cursor cursor;
-    store_cursor_open(&cursor, span->first, span->end, request->revision);
-    size_t capacity = 0;
-    while (!cursor.done && (count_all || out->record_count < keep) && work_done() < work_end) {
-        const struct store_record *batch[BATCH_RECORDS];
-        size_t max = !count_all && keep - out->record_count < BATCH_RECORDS ? keep - out->record_count : BATCH_RECORDS;
-        size_t count = store_cursor_next(store, &cursor, batch, max);
-        if (count_all) out->count += count;
-        if (keep == 0) continue;
-        if (out->record_count + count > capacity) {
-            capacity = capacity == 0 ? count : 2 * capacity + count;
-            out->records = mem_realloc(out->records, capacity * sizeof out->records[0]);
-        }
-        for (size_t i = 0; i < count && out->record_count < keep; i++) {
-            if (range_filter_accepts(request, batch[i])) out->records[out->record_count++] = batch[i];
-        }
-    }
-    bool complete = cursor.done || (!count_all && out->record_count >= keep);
-    store_cursor_close(&cursor);
-    return complete;
-}
-
 enum error range_collect_limited(const struct store *store, const struct range_request *request, uint64_t work_max,
                                  struct range_result *out)
 {
@@ -245,27 +351,53 @@ enum error range_collect_limited(const struct store *store, const struct range_r
     struct range_span span = range_span_of(request->key, request->range_end);
     if (span.one) return range_collect_key(store, request, out);
     enum error error = range_check_revision(store, request->revision);
-    if (error != ERR_OK || range_span_is_empty(&span)) return error;
-    bool counted = range_count_keys(store, &span, request->revision, &out->count);
-    if (counted && request->count_only) return ERR_OK;
-    uint64_t keep = request->count_only ? 0 : range_records_needed(request);
-    uint64_t records_min = MIN(keep, out->count);
-    if (records_min > work_max / WORK_KEY_VISIT ||
-        !range_read_records(store, request, &span, keep, !counted, work_end, out) ||
-        !range_sort(request, work_end, out)) {
-        range_result_free(out);
-        return ERR_TOO_LARGE;
+    if (error != ERR_OK) return error;
+
+    struct range_scan scan = {.request = *request, .span = span, .gathers = true};
+    range_scan_start(&scan, store);
+    uint64_t visits_min = range_sorts_all_keys(request) ? scan.count : MIN(range_records_needed(request), scan.count);
+    bool may_fit = request->count_only || visits_min <= work_max / WORK_KEY_VISIT;
+    if (may_fit && range_scan_advance(&scan, store, work_end)) {
+        *out = (struct range_result){.records = (const struct store_record **)scan.found.array,
+                                     .record_count = scan.record_count,
+                                     .count = scan.count,
+                                     .more = scan.more};
+        scan.found.array = NULL;
+    } else {
+        error = ERR_TOO_LARGE;
     }
-    if (out->record_count > range_limit(request)) {
-        out->record_count = range_limit(request);
-        out->more = true;
-    }
-    return ERR_OK;
+    range_scan_end(&scan);
+    return error;
 }
 
 enum error range_collect(const struct store *store, const struct range_request *request, struct range_result *out)
 {
     return range_collect_limited(store, request, UINT64_MAX, out);
+}
+
+enum error range_collect_level(const struct store *store, const struct range_request *request,
+                               const struct range_level *level, uint64_t work_max, struct range_result *out)
+{
+    *out = (struct range_result){.records = NULL};
+    struct range_span span = range_span_of(request->key, request->range_end);
+    enum error error = range_check_revision(store, request->revision);
+    if (error != ERR_OK) return error;
+
+    struct store_cursor cursor;
+    store_cursor_open(&cursor, span.first, span.end, request->revision);
+    size_t capacity = 0;
+    for (uint64_t begun = work_done();
+         !cursor.done && out->record_count < range_limit(request) && work_done() - begun < work_max;) {
+        const struct store_record *record;
+        if (store_cursor_next(store, &cursor, &record, 1) == 0) continue;
+        MEM_APPEND(out->records, out->record_count, capacity, record);
+        struct bytes common = usage_child_prefix(store_record_key(record), level->prefix_bytes, level->separator);
+        if (common.size > 0) store_cursor_skip_prefix(&cursor, common);
+    }
+    out->count = out->record_count;
+    out->more = !cursor.done;
+    store_cursor_close(&cursor);
+    return out->more && out->record_count == 0 ? ERR_TOO_LARGE : ERR_OK;
 }
 
 void range_result_free(struct range_result *result)
@@ -276,108 +408,52 @@ void range_result_free(struct range_result *result)
 
 /* ---- incremental scans ---- */
 
-static void range_scan_start_reading(struct range_scan *scan)
-{
-    store_cursor_close(&scan->cursor);
-    /* The number of records to read is known, so the cursor needs no end key. */
-    store_cursor_open(&scan->cursor, scan->span.first, bytes_of(NULL, 0), scan->request.revision);
-    scan->at = 0;
-}
-
-static void range_scan_finish_preparing(struct range_scan *scan)
-{
-    scan->prepared = true;
-    uint64_t limit = range_limit(&scan->request), found = scan->gathers ? scan->sort.count : scan->count;
-    if (scan->request.count_only) found = 0;
-    scan->more = found > limit;
-    scan->record_count = scan->more ? limit : found;
-    range_scan_start_reading(scan);
-}
-
 void range_scan_begin(struct range_scan *scan, const struct store *store, const struct range_request *request)
 {
     *scan = (struct range_scan){.request = *request, .span = range_span_of(request->key, request->range_end)};
     if (request->revision <= 0) scan->request.revision = store_current_revision(store);
     CHECK(!store->in_transaction && range_check_revision(store, scan->request.revision) == ERR_OK);
-    store_cursor_open(&scan->cursor, scan->span.first, scan->span.end, scan->request.revision);
-    if (scan->span.one) {
-        struct range_result found = {.records = NULL};
-        CHECK(range_collect_key(store, &scan->request, &found) == ERR_OK);
-        scan->count = found.count;
-        scan->counted = scan->gathers = true;
-        if (found.record_count > 0) {
-            scan->sort = (struct sort_steps){.array = mem_alloc(sizeof scan->sort.array[0]), .count = 1};
-            scan->sort.array[0] = found.one;
-        }
-        scan->request.limit = 0; /* the limit doesn't apply to a single key */
-        range_scan_finish_preparing(scan);
+    scan->gathers = scan->span.one || !range_is_plain(request);
+    if (!scan->span.one) {
+        range_scan_start(scan, store);
         return;
     }
-    scan->cursor.done = range_span_is_empty(&scan->span);
-    scan->counted = scan->cursor.done || range_count_keys(store, &scan->span, scan->request.revision, &scan->count);
-    scan->gathers = !scan->request.count_only && !range_is_plain(request);
-    if (scan->counted && !scan->gathers) range_scan_finish_preparing(scan);
+
+    struct range_result found = {.records = NULL};
+    CHECK(range_collect_key(store, &scan->request, &found) == ERR_OK);
+    scan->count = found.count;
+    if (found.record_count > 0) {
+        scan->found = (struct sort_steps){.array = mem_alloc(sizeof scan->found.array[0]), .count = 1};
+        scan->found.array[0] = found.one;
+    }
+    range_scan_become_ready(scan);
 }
 
 void range_scan_begin_lease(struct range_scan *scan, const struct store *store, const struct lease *lease)
 {
     *scan = (struct range_scan){.request = {.revision = store_current_revision(store), .keys_only = true},
                                 .count = lease->key_count,
-                                .counted = true,
-                                .gathers = true,
-                                .capacity = lease->key_count,
-                                .cursor.done = true};
-    scan->sort.array = mem_alloc((lease->key_count + 1) * sizeof scan->sort.array[0]);
-    scan->sort.count = lease->key_count;
-    lease_first_keys(lease, lease->key_count, (const struct store_record **)scan->sort.array);
-}
-
-static void range_scan_gather(struct range_scan *scan, const struct store_record *const *records, size_t count)
-{
-    struct sort_steps *found = &scan->sort;
-    if (found->count + count > scan->capacity) {
-        scan->capacity = 2 * scan->capacity + count;
-        found->array = mem_realloc(found->array, scan->capacity * sizeof found->array[0]);
-    }
-    for (size_t i = 0; i < count && found->count < range_records_needed(&scan->request); i++) {
-        if (range_filter_accepts(&scan->request, records[i])) found->array[found->count++] = records[i];
-    }
+                                .gathers = true};
+    scan->found.array = mem_alloc((lease->key_count + 1) * sizeof scan->found.array[0]);
+    scan->found.count = lease->key_count;
+    lease_first_keys(lease, lease->key_count, (const struct store_record **)scan->found.array);
+    range_scan_become_ready(scan);
 }
 
 bool range_scan_prepare(struct range_scan *scan, const struct store *store)
 {
-    if (scan->prepared) return true;
-    struct sort_steps *found = &scan->sort;
-    uint64_t begun = work_done();
-    for (size_t i = 0; i < SCAN_STEP_BATCHES && !scan->cursor.done && work_done() - begun < WORK_STEP_MAX; i++) {
-        const struct store_record *batch[BATCH_RECORDS];
-        size_t count = store_cursor_next(store, &scan->cursor, batch, BATCH_RECORDS);
-        if (!scan->counted) scan->count += count;
-        if (scan->gathers) range_scan_gather(scan, batch, count);
-        if (scan->counted && found->count >= range_records_needed(&scan->request)) scan->cursor.done = true;
-    }
-    if (!scan->cursor.done) return false;
-    if (scan->gathers && !range_is_in_key_order(&scan->request)) {
-        if (found->scratch == NULL) {
-            found->scratch = mem_alloc((found->count + 1) * sizeof found->scratch[0]);
-            found->compare = range_compare_records;
-        }
-        found->user = &scan->request;
-        if (!sort_step(found)) return false;
-    }
-    range_scan_finish_preparing(scan);
-    return true;
+    return range_scan_advance(scan, store, work_done() + SCAN_STEP_WORK);
 }
 
 size_t range_scan_next(struct range_scan *scan, const struct store *store, const struct store_record **records,
                        size_t max)
 {
-    CHECK(scan->prepared && max > 0);
+    CHECK(scan->phase == RANGE_READY && max > 0);
     if (range_scan_done(scan)) return 0;
     uint64_t left = scan->record_count - scan->at;
     size_t count = MIN(left, max);
     if (scan->gathers) {
-        memcpy(records, scan->sort.array + scan->at, count * sizeof records[0]);
+        memcpy(records, scan->found.array + scan->at, count * sizeof records[0]);
         for (size_t i = 0; i < count; i++) __builtin_prefetch(records[i]); /* the records are scattered */
     } else {
         count = store_cursor_next(store, &scan->cursor, records, count);
@@ -389,19 +465,21 @@ size_t range_scan_next(struct range_scan *scan, const struct store *store, const
 
 bool range_scan_done(const struct range_scan *scan)
 {
-    return scan->prepared && scan->at == scan->record_count;
+    return scan->phase == RANGE_READY && scan->at == scan->record_count;
 }
 
 void range_scan_rewind(struct range_scan *scan)
 {
-    CHECK(scan->prepared);
+    CHECK(scan->phase == RANGE_READY);
     range_scan_start_reading(scan);
 }
 
 void range_scan_end(struct range_scan *scan)
 {
     store_cursor_close(&scan->cursor);
-    mem_free(scan->sort.array);
-    mem_free(scan->sort.scratch);
+    range_counter_close(&scan->counter);
+    buffer_free(&scan->segment_first);
+    mem_free(scan->found.array);
+    mem_free(scan->found.scratch);
     *scan = (struct range_scan){.count = 0};
 }

@@ -12,16 +12,11 @@
 
 #include "base/sort.h"
 #include "base/work.h"
+#include "store/range_count.h"
 #include "store/store.h"
 #include "store/store_leases.h"
 #include "store/store_request.h"
 
-/* A key range as the half-open interval [first, end) that the store's functions accept. An empty `end` means
-   unbounded. */
-struct range_span {
-    struct bytes first, end;
-    bool one; /* only the key `first` */
-};
 struct range_span range_span_of(struct bytes key, struct bytes range_end);
 /* Returns true if the end isn't above the first key, so that the range has no keys. */
 static inline bool range_span_is_empty(const struct range_span *span)
@@ -44,10 +39,6 @@ bool range_has_bounds(const struct range_request *request);
 /* Returns ERR_COMPACTED or ERR_FUTURE_REVISION if the revision can't be read. */
 enum error range_check_revision(const struct store *store, store_revision revision);
 
-/* Counting the keys of a range at `revision` requires inspecting every change made after that revision. Returns the
-   number of those changes, or UINT64_MAX if there are so many that the range is scanned instead. */
-uint64_t range_count_changes(const struct store *store, store_revision revision);
-
 /* Returns true if the request is *plain*: in key order and unfiltered, so that its response can be streamed from a
    cursor. */
 bool range_is_plain(const struct range_request *request);
@@ -56,8 +47,8 @@ bool range_is_plain(const struct range_request *request);
  * Evaluates a range request. A revision of 0 or less reads the current state, including the open transaction's changes.
  * The caller frees *out with range_result_free. Errors, which leave *out empty: ERR_COMPACTED, ERR_FUTURE_REVISION.
  *
- * Counting the keys takes O(log n). An unfiltered request in key order takes O(log n + limit). At an old revision,
- * counting also visits each later change. If there are thousands of those, it visits each key of the range instead.
+ * An unfiltered request in ascending or descending key order takes O(log n + limit). A sort by another field visits
+ * each key, and takes O(n log limit). range_count.h has the cost of counting at an old revision.
  */
 enum error range_collect(const struct store *store, const struct range_request *request, struct range_result *out);
 /* Like range_collect, but fails with ERR_TOO_LARGE after about `work_max` units of work (base/work.h). This bounds how
@@ -66,6 +57,16 @@ enum error range_collect_limited(const struct store *store, const struct range_r
                                  struct range_result *out);
 void range_result_free(struct range_result *result);
 
+/* One level of a tree: keys that are equal up to the first `separator` after `prefix_bytes` have a *common prefix*. */
+struct range_level {
+    struct bytes separator;
+    uint64_t prefix_bytes;
+};
+/* Like range_collect_limited for a plain request with a range_end, but returns only the first key of each common prefix.
+   It may return fewer keys than the limit, and set `more`. `count` is the number of returned keys. */
+enum error range_collect_level(const struct store *store, const struct range_request *request,
+                               const struct range_level *level, uint64_t work_max, struct range_result *out);
+
 /* ---- incremental scans ---- */
 
 /*
@@ -73,18 +74,29 @@ void range_result_free(struct range_result *result);
  * steps, so the caller must pin the scan's revision (store_pin) from range_scan_begin to range_scan_end. Once
  * range_scan_prepare has returned true, the result can be read any number of times.
  *
- * An unfiltered request in key order needs constant memory. Any other request needs two pointers per matching record.
+ * An unfiltered request in key order needs constant memory. Any other request needs two pointers for each record of
+ * the result.
  */
+enum range_phase { RANGE_COUNTING, RANGE_GATHERING, RANGE_SORTING, RANGE_READY };
 struct range_scan {
     struct range_request request; /* its revision is always above 0 */
     struct range_span span;
     uint64_t count;        /* as in range_result; valid once prepared */
     uint64_t record_count; /* records that will be read; valid once prepared */
     bool more;
-    bool counted, gathers, prepared;
+
+    enum range_phase phase;
+    bool gathers;         /* the records are collected in `found`; otherwise they are read from the cursor */
+    bool counts_gathered; /* every key is visited anyway, so there is no phase for counting */
+    struct range_counter counter;
     struct store_cursor cursor;
-    struct sort_steps sort; /* if `gathers` is set, the matching records are collected and sorted here */
+    struct sort_steps found;
     size_t capacity;
+    /* The first records of `found`, which are already in order, or a heap if the request sorts by another field. */
+    size_t settled_count;
+    /* A cursor moves only forward, so descending keys are read in segments from the end, each twice as long. */
+    struct buffer segment_first;
+    uint64_t segment_keys;
     uint64_t at; /* number of records read so far */
 };
 

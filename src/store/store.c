@@ -12,6 +12,8 @@
 /* store_cursor_next visits at most this many keys for each record requested. The limit is needed because a key that
    doesn't exist at the cursor's revision takes time to visit, but yields no record. */
 #define CURSOR_KEYS_PER_RECORD 8u
+/* The cost of finding a key in the index. */
+#define CURSOR_SEEK_VISITS 4u
 /* A cursor compares each key with the end of its range. This many bytes of that cost as much as a key visit. */
 #define END_BYTES_PER_VISIT 1024u
 /* The cost of lazily deleting a leaf, in key visits (base/work.h). */
@@ -130,6 +132,18 @@ struct store_record *store_version_at(const struct store *store, struct store_re
     return record;
 }
 
+store_revision store_first_change_from(const struct store *store, struct bytes key, store_revision revision)
+{
+    const struct store_record *record = skip_index_above(&store->skip_index, key, revision - 1);
+    if (record == NULL) record = index_find(&store->index, key);
+    store_revision next = INT64_MAX;
+    for (; record != NULL && record->mod_revision >= revision; record = store_record_previous(record)) {
+        work_add_key_visits(1);
+        next = record->mod_revision;
+    }
+    return next;
+}
+
 /* Creates a tombstone that store_delete_leaf deferred. The store's totals aren't updated, because store_delete_leaf has
    already counted the tombstone. */
 static struct store_record *store_create_tombstone(struct leaf_deletion *deletion, struct store_record *record)
@@ -226,6 +240,7 @@ void store_free(struct store *store)
     history_free(&store->history);
     lease_table_free(&store->leases);
     value_compressor_free(&store->compressor);
+    count_cache_free(store->counts);
     mem_free(store->pins);
     mem_free(store);
 }
@@ -482,6 +497,14 @@ void store_cursor_close(struct store_cursor *cursor)
     buffer_free(&cursor->next);
     buffer_free(&cursor->end);
     cursor->done = true;
+}
+
+void store_cursor_skip_prefix(struct store_cursor *cursor, struct bytes prefix)
+{
+    work_add_key_visits(CURSOR_SEEK_VISITS);
+    buffer_clear(&cursor->next);
+    range_append_prefix_end(prefix, &cursor->next);
+    if (range_is_endless(buffer_bytes(&cursor->next))) cursor->done = true;
 }
 
 size_t store_cursor_next(const struct store *store, struct store_cursor *cursor, const struct store_record **records,

@@ -107,6 +107,8 @@ struct store_cursor {
 };
 void store_cursor_open(struct store_cursor *cursor, struct bytes key, struct bytes end, store_revision revision);
 void store_cursor_close(struct store_cursor *cursor);
+/* Moves the cursor past all keys that begin with `prefix`, which must be a prefix of the record that it returned last. */
+void store_cursor_skip_prefix(struct store_cursor *cursor, struct bytes prefix);
 /* Stores up to `max` (at least 1) records in `records`, and returns their number. The records are borrowed until the
    store changes. Sets cursor->done at the end of the range. Each call visits at most 8 × `max` keys, including deleted
    ones, so it may return fewer than `max` records, even 0, before the end. At the current revision, deleted keys are

@@ -5,6 +5,7 @@
 #define CORACLE_STORE_STORE_INTERNAL_H
 
 #include "store/change_history.h"
+#include "store/count_cache.h"
 #include "store/key_index.h"
 #include "store/lease_table.h"
 #include "store/skip_index.h"
@@ -38,6 +39,7 @@ struct store {
     uint64_t put_count, delete_count; /* since the store was created */
     store_revision *pins;             /* indexed by handle; each is at most `revision`, or STORE_PIN_NONE if unused */
     uint32_t pin_capacity;
+    struct count_cache *counts; /* NULL until one is remembered */
     /* The progress of store_free_step. */
     enum { STORE_IN_USE, STORE_CREATING_TOMBSTONES, STORE_DROPPING_RECORDS } free_phase;
     struct index_path free_path;    /* the next key */
@@ -65,5 +67,9 @@ struct store_record *store_record_new(struct store *store, struct bytes key, str
    may be NULL, and follows the links to older versions. The revision must be readable. If it is 0 or less, `record`
    itself is returned. Uses the skip index if the key has many versions. */
 struct store_record *store_version_at(const struct store *store, struct store_record *record, store_revision revision);
+
+/* Returns the revision of the key's first change at or after `revision`, which must not be below the compacted one.
+   Returns INT64_MAX if there is none. */
+store_revision store_first_change_from(const struct store *store, struct bytes key, store_revision revision);
 
 #endif

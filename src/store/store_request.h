@@ -44,6 +44,13 @@ enum range_target {
     RANGE_BY_VALUE = 4,
 };
 
+/* A key range as the half-open interval [first, end) that the store's functions accept. An empty `end` means
+   unbounded. */
+struct range_span {
+    struct bytes first, end;
+    bool one; /* only the key `first` */
+};
+
 struct range_request {
     struct bytes key, range_end;
     store_revision revision; /* 0 for the current revision */

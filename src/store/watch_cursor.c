@@ -393,6 +393,25 @@ static void watch_merge_cursor(struct watch_registry *registry, struct watch_cur
     watch_cursor_free(registry, next);
 }
 
+/* Returns the first revision from the cursor's on in which one of the batch's targets may have changed. For a few single
+   keys, their own versions tell that, so that the changes of all other keys needn't be read. */
+static store_revision watch_first_relevant_revision(const struct watch_registry *registry,
+                                                    const struct watch_cursor *cursor)
+{
+    const struct few_targets *few = &registry->targets;
+    if (few->count > FEW_TARGETS) return cursor->revision;
+
+    store_revision first = registry->live_revision + 1;
+    for (size_t i = 0; i < few->count; i++) {
+        if (few->targets[i]->is_range) return cursor->revision;
+        struct bytes key, range_end;
+        watch_target_range(few->targets[i], &key, &range_end);
+        store_revision next = store_first_change_from(registry->store, key, cursor->revision);
+        first = MIN(first, next);
+    }
+    return first;
+}
+
 void watch_gather_catch_up(struct watch_registry *registry, struct watch_cursor *cursor)
 {
     watch_cursor_unlink(registry, cursor);
@@ -403,11 +422,14 @@ void watch_gather_catch_up(struct watch_registry *registry, struct watch_cursor 
     struct watch_cursor *next = watch_cursor_from(registry, cursor->revision + 1);
 
     const struct history *history = &registry->store->history;
-    if (cursor->sequence == SEQUENCE_UNKNOWN) cursor->sequence = history_after(history, cursor->revision - 1);
+    store_revision first = watch_first_relevant_revision(registry, cursor);
+    if (next && next->revision < first) first = next->revision; /* its watchers join there */
+    if (cursor->sequence == SEQUENCE_UNKNOWN || first > cursor->revision)
+        cursor->sequence = history_after(history, first - 1);
     registry->batch_sequence = cursor->sequence;
-    /* The loop below overwrites this value unless the history is empty. In that case the batch ends at revision 1, the
-       only revision that has no change. */
-    registry->batch_revision = 1;
+    /* The loop below overwrites this value unless there is nothing to read. If the history is empty, the batch ends at
+       revision 1, the only revision that has no change. */
+    registry->batch_revision = MAX(first - 1, 1);
     for (;;) {
         store_revision revision = watch_peek_revision(registry);
         bool is_full = watch_batch_is_full(&registry->batch) || registry->batch_sequence - cursor->sequence >=

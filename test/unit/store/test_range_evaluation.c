@@ -280,7 +280,8 @@ TEST(ranges_too_large_to_collect)
         {{.limit = 1000}, ERR_TOO_LARGE},
         {{.limit = 500}, ERR_OK},
         {{.count_only = true}, ERR_OK},
-        {{.limit = 500, .order = RANGE_DESCENDING}, ERR_TOO_LARGE},
+        {{.limit = 500, .order = RANGE_DESCENDING}, ERR_OK},
+        {{.limit = 500, .order = RANGE_DESCENDING, .target = RANGE_BY_MOD}, ERR_TOO_LARGE},
         {{.limit = 500, .mod_min = 3}, ERR_TOO_LARGE},
         {{.limit = 500, .revision = 2}, ERR_OK},
         {{.limit = 500, .revision = 3}, ERR_OK},
@@ -392,6 +393,148 @@ TEST(a_scan_sees_one_revision)
         store_verify(store);
         store_free(store);
     }
+}
+
+/* ---- cost ---- */
+
+enum { PAGED_KEYS = 40000, PAGE_KEYS = 100 };
+
+static struct bytes paged_key(char key[static 16], int number)
+{
+    return bytes_of(key, (size_t)snprintf(key, 16, "%06d", number));
+}
+
+/* Revision 2 has the even numbers. Later, every third of them is deleted, and the odd ones are created. */
+static struct store *paged_store(void)
+{
+    struct store *store = store_new();
+    char key[16];
+    store_begin(store);
+    for (int i = 0; i < PAGED_KEYS; i++) store_put(store, paged_key(key, 2 * i), TEXT("v"), 0, NULL);
+    store_end(store);
+    store_begin(store);
+    for (int i = 0; i < PAGED_KEYS; i++) {
+        if (i % 3 == 0) store_delete(store, paged_key(key, 2 * i), NULL);
+        store_put(store, paged_key(key, 2 * i + 1), TEXT("v"), 0, NULL);
+    }
+    store_end(store);
+    return store;
+}
+
+/* Reads the page of revision 2 that follows `done` keys. */
+static void check_page(const struct store *store, enum range_order order, int done)
+{
+    char bound[16], key[16];
+    struct range_request request = {ALL, .revision = 2, .limit = PAGE_KEYS, .order = order};
+    bool descends = order == RANGE_DESCENDING;
+    if (descends) request.range_end = paged_key(bound, 2 * (PAGED_KEYS - done));
+    if (!descends) request.key = paged_key(bound, 2 * done);
+
+    struct range_result result;
+    assert_int_equal(range_collect(store, &request, &result), ERR_OK);
+    assert_int_equal(result.count, PAGED_KEYS - done);
+    assert_int_equal(result.record_count, PAGE_KEYS);
+    assert_int_equal(result.more, done + PAGE_KEYS < PAGED_KEYS);
+    for (int i = 0; i < PAGE_KEYS; i++) {
+        int number = descends ? PAGED_KEYS - 1 - done - i : done + i;
+        assert_true(bytes_equal(store_record_key(result.records[i]), paged_key(key, 2 * number)));
+    }
+    range_result_free(&result);
+}
+
+/* One pass costs up to 5 visits for each key, with the later keys and versions. Each of two clients needs three passes.
+   Counting the rest of the range for each page would take 200. */
+TEST(paging_at_an_old_revision_visits_each_key_a_few_times)
+{
+    struct store *store = paged_store();
+    for (int all_deleted = 0; all_deleted <= 1; all_deleted++) {
+        uint64_t begun = work_done();
+        for (int done = 0; done < PAGED_KEYS; done += PAGE_KEYS) {
+            check_page(store, RANGE_ORDER_NONE, done);
+            check_page(store, RANGE_ASCENDING, (done + PAGED_KEYS / 2) % PAGED_KEYS); /* another client */
+        }
+        assert_in_range((work_done() - begun) / WORK_KEY_VISIT, 2 * PAGED_KEYS, 40 * PAGED_KEYS);
+
+        store_begin(store);
+        store_delete_range(store, TEXT("0"), bytes_of(NULL, 0));
+        store_end(store);
+    }
+    store_free(store);
+}
+
+TEST(so_does_paging_backward)
+{
+    struct store *store = paged_store();
+    uint64_t begun = work_done();
+    for (int done = 0; done < PAGED_KEYS; done += PAGE_KEYS) check_page(store, RANGE_DESCENDING, done);
+    assert_in_range((work_done() - begun) / WORK_KEY_VISIT, PAGED_KEYS, 16 * PAGED_KEYS);
+    store_free(store);
+}
+
+/* Whichever counts are remembered, each result is that of a full count. */
+TEST(remembered_counts_are_right_for_any_range)
+{
+    struct store *store = paged_store();
+    struct random random;
+    random_seed(&random, 1);
+    for (int i = 0; i < 300; i++) {
+        char first[16], end[16];
+        int from = 500 * (int)random_below(&random, 8), to = PAGED_KEYS - 500 * (int)random_below(&random, 8);
+        struct range_request request = {ALL, .revision = 1 + (int64_t)random_below(&random, 2), .count_only = true};
+        if (from > 0) request.key = paged_key(first, 2 * from);
+        if (to < PAGED_KEYS) request.range_end = paged_key(end, 2 * to);
+        struct range_result result;
+        assert_int_equal(range_collect(store, &request, &result), ERR_OK);
+        assert_int_equal(result.count, request.revision == 2 ? to - from : 0);
+        range_result_free(&result);
+    }
+    store_free(store);
+}
+
+TEST(a_sort_keeps_only_as_many_keys_as_its_limit)
+{
+    struct store *store = paged_store();
+    struct range_request request = {ALL, .limit = 10, .order = RANGE_ASCENDING, .target = RANGE_BY_MOD};
+    struct range_scan scan;
+    uint64_t begun = work_done();
+    range_scan_begin(&scan, store, &request);
+    while (!range_scan_prepare(&scan, store)) continue;
+    assert_in_range(scan.capacity, 10, 1000);
+    assert_in_range((work_done() - begun) / WORK_KEY_VISIT, scan.count, scan.count * 11 / 10);
+    range_scan_end(&scan);
+    store_free(store);
+}
+
+TEST(the_last_key_needs_no_sort)
+{
+    struct store *store = paged_store();
+    struct range_request request = {ALL, .limit = 1, .order = RANGE_DESCENDING};
+    struct range_result result;
+    char key[16];
+    assert_int_equal(range_collect_limited(store, &request, 200 * WORK_KEY_VISIT, &result), ERR_OK);
+    assert_true(bytes_equal(store_record_key(result.records[0]), paged_key(key, 2 * PAGED_KEYS - 1)));
+    range_result_free(&result);
+    store_free(store);
+}
+
+TEST(a_level_has_the_first_key_of_each_common_prefix)
+{
+    struct store *store = store_new();
+    static const char *const keys[] = {"r/0", "r/a/1", "r/a/2", "r/b", "r/c/1/1", "r/c/2", "s/1"};
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) put_alone(store, keys[i], "");
+    struct range_request request = {.key = TEXT("r/"), .range_end = TEXT("r0"), .keys_only = true};
+    struct range_level level = {.separator = TEXT("/"), .prefix_bytes = 2};
+    static const size_t expected[] = {0, 1, 3, 4};
+    for (request.limit = 1; request.limit <= 5; request.limit++) {
+        struct range_result result;
+        assert_int_equal(range_collect_level(store, &request, &level, UINT64_MAX, &result), ERR_OK);
+        assert_int_equal(result.record_count, request.limit < 4 ? request.limit : 4);
+        assert_true(request.limit == 4 || result.more == (request.limit < 4)); /* `more` may lead to an empty page */
+        for (size_t i = 0; i < result.record_count; i++)
+            assert_true(bytes_equal(store_record_key(result.records[i]), TEXT(keys[expected[i]])));
+        range_result_free(&result);
+    }
+    store_free(store);
 }
 
 /* ---- compared with a list of all versions ---- */

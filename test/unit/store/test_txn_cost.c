@@ -104,6 +104,8 @@ TEST(sorted_values_count_for_what_is_compared)
     struct store *store = store_of_many_keys(10000);
     struct txn_op op = GET_ALL(.target = RANGE_BY_VALUE, .order = RANGE_ASCENDING, .limit = 1, .keys_only = true);
     struct txn txn = {.success = &op, .success_count = 1};
+    assert_false(exceeds_limits(store, &txn)); /* one comparison for each key */
+    op.range.limit = MANY_KEYS / 2;
     uint64_t begun = work_done();
     assert_true(exceeds_limits(store, &txn));
     assert_true(work_done() - begun < 2 * TXN_WORK_MAX);

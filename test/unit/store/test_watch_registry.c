@@ -681,6 +681,25 @@ TEST_WITH(lagging_watchers_share_a_budget, begin, end)
     watch_remove(registry, b);
 }
 
+TEST_WITH(a_watcher_of_one_key_skips_the_changes_of_other_keys, begin, end)
+{
+    enum { OTHERS = 20000 };
+    for (uint32_t i = 0; i < 3 * OTHERS; i++) put(i == OTHERS || i == 2 * OTHERS ? "rare" : "busy", "x");
+    struct watcher *watcher = watch_of(&owner, TEXT("rare"), TEXT(""), 2, 0);
+    uint64_t begun = work_done();
+    watch_iteration_begin(registry);
+    expect(watcher, "+rare=x@20002");
+    expect(watcher, "+rare=x@40002");
+    expect_nothing();
+    assert_false(watch_has_work(registry));
+    assert_in_range((work_done() - begun) / WORK_KEY_VISIT, 2, OTHERS / 10);
+
+    put("rare", "y");
+    watch_iteration_begin(registry);
+    expect(watcher, "+rare=y@60002");
+    watch_remove(registry, watcher);
+}
+
 TEST_WITH(lagging_watchers_share_one_cursor, begin, end)
 {
     enum { RECORDS = 3000, WATCHERS = 1000 };

@@ -163,6 +163,11 @@ class KeysTest(CommandLine):
         self.assertEqual(self.run_ok("get", "r/", "--separator=/", "--limit=2").splitlines(), level[:2])
         self.assertEqual(len(self.run_ok("get", "r/e/", "--separator=/").splitlines()), 70)
         self.assertIn("r/", self.run_ok("get", "", "--separator=/").splitlines())
+        # A node sends one key for each common prefix, so the command doesn't need a request for each.
+        requests = lambda: sum(count for name, count in self.nodes.nodes[0].metrics().items() if re.match('grpc_server_started.*"Range"', name))  # noqa: E731
+        before = requests()
+        self.assertEqual(self.run_ok("get", "r/e/", "--separator=/").splitlines(), sorted(f"r/e/{number}/" for number in range(70)))
+        self.assertIn(requests() - before, (1, 2))
         rows = [json.loads(line) for line in self.run_ok("get", "r/", "--separator=/", "--json").splitlines()]
         self.assertEqual(rows[:3], [{"k": "r/0", "revision": 4}, {"k": "r/b/", "folder": True}, {"k": "r/c", "revision": 7}])
         self.run_failing(2, "--separator", "get", "r/", "--separator=/", "--count-only")

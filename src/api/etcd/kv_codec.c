@@ -395,6 +395,28 @@ enum etcd_error etcd_read_range(struct bytes message, struct range_request *out)
     return decode_range(message, out) ? validate_range(out) : ETCD_ERROR_MALFORMED;
 }
 
+enum { RANGE_FIELD_SEPARATOR = 10001, RANGE_FIELD_PREFIX_BYTES = 10002 };
+
+void etcd_append_range_level(struct buffer *request, const struct range_level *level)
+{
+    protobuf_append_bytes(request, RANGE_FIELD_SEPARATOR, level->separator);
+    protobuf_append_number(request, RANGE_FIELD_PREFIX_BYTES, level->prefix_bytes);
+}
+
+bool etcd_read_range_level(struct bytes message, struct range_level *out)
+{
+    *out = (struct range_level){.prefix_bytes = 0};
+    struct protobuf_reader reader = protobuf_reader_of(message);
+    struct protobuf_field field;
+    while (protobuf_next(&reader, &field)) {
+        uint32_t number = protobuf_field_number(&field);
+        enum protobuf_wire_type type = protobuf_field_type(&field);
+        if (number == RANGE_FIELD_SEPARATOR && type == PROTOBUF_BYTES) out->separator = field.bytes;
+        if (number == RANGE_FIELD_PREFIX_BYTES && type == PROTOBUF_VARINT) out->prefix_bytes = field.value;
+    }
+    return out->separator.size > 0;
+}
+
 enum etcd_error etcd_read_put(struct bytes message, struct put_request *out)
 {
     return decode_put(message, out) ? validate_put(out) : ETCD_ERROR_MALFORMED;

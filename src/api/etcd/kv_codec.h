@@ -12,6 +12,7 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 #include "kv/kv.h"
+#include "store/range_evaluation.h"
 #include "store/store_request.h"
 
 struct etcd_header {
@@ -62,6 +63,11 @@ void etcd_append_watch_response(struct buffer *out, struct bytes header, int64_t
 #define ETCD_TXN_OPS_MAX_HIGH UINT16_MAX
 
 enum etcd_error etcd_read_range(struct bytes message, struct range_request *out);
+/* A RangeRequest with keys_only may have two fields of Coracle's own, which allow a node to omit all but the first key of
+   each common prefix. An etcd ignores them, so the client must skip such keys, too. Reading returns false if the valid
+   request names no separator. */
+void etcd_append_range_level(struct buffer *request, const struct range_level *level);
+bool etcd_read_range_level(struct bytes message, struct range_level *out);
 enum etcd_error etcd_read_put(struct bytes message, struct put_request *out);
 enum etcd_error etcd_read_delete(struct bytes message, struct delete_request *out);
 /* `ops_max` is api_host.txn_ops_max. `total_max` limits the compares and operations of all levels together. */

@@ -72,7 +72,18 @@ static bool is_expensive_txn(const struct etcd_call *call, const struct txn *txn
 
 /* ---- range ---- */
 
-static void respond_to_range(struct etcd_call *call, const struct range_request *request)
+static enum error collect_inline(const struct store *store, struct bytes message, const struct range_request *request,
+                                 struct range_result *out)
+{
+    struct range_level level;
+    if (request->keys_only && !request->count_only && request->range_end.size > 0 && range_is_plain(request) &&
+        etcd_read_range_level(message, &level))
+        return range_collect_level(store, request, &level, ETCD_INLINE_WORK_MAX, out);
+    return range_collect_limited(store, request, ETCD_INLINE_WORK_MAX, out);
+}
+
+/* `request` is decoded from `message`. */
+static void respond_to_range(struct etcd_call *call, struct bytes message, const struct range_request *request)
 {
     struct api *api = call->api;
     struct range_result found;
@@ -80,7 +91,7 @@ static void respond_to_range(struct etcd_call *call, const struct range_request 
     const struct store *store = kv_store(api->kv);
     enum error error =
         permissions_check_read(kv_users(api->kv), &call->awaited_request.caller, request->key, request->range_end);
-    if (error == ERR_OK) error = range_collect_limited(store, request, ETCD_INLINE_WORK_MAX, &found);
+    if (error == ERR_OK) error = collect_inline(store, message, request, &found);
     if (error == ERR_TOO_LARGE) {
         call->too_large = true;
         return;
@@ -105,7 +116,7 @@ static enum api_wait range_begin(struct etcd_call *call)
     load_describe_range(call->awaited_request.caller.load, &request);
     if (!request.serializable && etcd_rejects_as_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
     if (request.serializable && etcd_may_read_locally(api, request.revision)) {
-        respond_to_range(call, &request);
+        respond_to_range(call, call->received, &request);
         return call->too_large ? API_STREAM : API_DONE;
     }
     etcd_keep_message(call);
@@ -123,7 +134,7 @@ static void range_finish(struct etcd_call *call, const struct kv_result *result)
     (void)result;
     struct range_request request;
     CHECK(etcd_read_range(buffer_bytes(&call->message), &request) == ETCD_ERROR_NONE);
-    respond_to_range(call, &request);
+    respond_to_range(call, buffer_bytes(&call->message), &request);
 }
 
 /* ---- put, delete ---- */

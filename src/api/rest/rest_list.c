@@ -123,42 +123,39 @@ static void stop_before(struct list_page *page, const struct list_query *list, s
     buffer_set(stop, page->last);
 }
 
-/* Appends the items in the range [first, end). If it meets a folder (common prefix), it appends the folder, advances
-   `first` past the folder's keys, and returns true. Returns false at the end of the range or of the page. */
-static bool append_items(const struct store *store, const struct list_query *list, store_revision revision,
-                         struct buffer *first, struct bytes end, struct list_page *page)
+/* Appends the items in the range [first, end), until the page ends. */
+static void append_items(const struct store *store, const struct list_query *list, store_revision revision,
+                         struct bytes first, struct bytes end, struct list_page *page)
 {
-    struct range_span span = range_span_of(buffer_bytes(first), end);
+    struct range_span span = range_span_of(first, end);
     struct store_cursor cursor;
     store_cursor_open(&cursor, span.first, span.end, revision);
     /* With a separator, read one key at a time. The keys that follow a folder's first key are probably in the same
        folder, and would be skipped. */
     size_t batch = list->separator.size > 0 ? 1 : BATCH_RECORDS;
-    bool meets_folder = false;
-    while (!cursor.done && !page->is_full && !meets_folder && page->search_work < REST_SEARCH_WORK_MAX) {
+    while (!cursor.done && !page->is_full && page->search_work < REST_SEARCH_WORK_MAX) {
         const struct store_record *records[BATCH_RECORDS];
         uint64_t begun = work_done();
         size_t found = store_cursor_next(store, &cursor, records, batch);
         page->search_work += work_done() - begun;
-        for (size_t i = 0; i < found && !meets_folder; i++) {
+        for (size_t i = 0; i < found; i++) {
             page->is_full = page->count == list->limit || page->body->size - page->begin > REST_PAGE_BYTES_MAX;
             if (page->is_full) break;
             if (page->count++ > 0) json_append_format(page->body, ",");
             begun = work_done();
             struct bytes folder = folder_of(list, store_record_key(records[i]));
             page->search_work += work_done() - begun;
-            meets_folder = folder.size > 0;
-            page->last = meets_folder ? folder : store_record_key(records[i]);
-            if (meets_folder) {
+            page->last = folder.size > 0 ? folder : store_record_key(records[i]);
+            if (folder.size > 0) {
+                store_cursor_skip_prefix(&cursor, folder);
                 append_folder(folder, page->body);
             } else {
                 rest_write_record(records[i], list->keys_only, page->body);
             }
         }
     }
-    if (!cursor.done && !page->is_full && !meets_folder) stop_before(page, list, buffer_bytes(&cursor.next));
+    if (!cursor.done && !page->is_full) stop_before(page, list, buffer_bytes(&cursor.next));
     store_cursor_close(&cursor);
-    return meets_folder && first_key_after(list, page->last, first);
 }
 
 /* Returns the number of items. */
@@ -175,7 +172,7 @@ static uint64_t list_append_page(const struct store *store, const struct list_qu
         buffer_append(&first, prefix.data, prefix.size);
     }
     struct list_page page = {.body = body, .begin = body->size};
-    while (more) more = append_items(store, list, revision, &first, buffer_bytes(&end), &page);
+    if (more) append_items(store, list, revision, buffer_bytes(&first), buffer_bytes(&end), &page);
     json_append_format(body, "]");
     if (page.is_full || page.stop.size > 0) {
         list_append_next(body, list, revision, page.is_full ? page.last : buffer_bytes(&page.stop));

@@ -1,7 +1,9 @@
 /* get.c - `coracle get`: prints keys and values, from the cluster, an archive or a snapshot. */
 #include <inttypes.h>
+#include <sys/param.h>
 #include <unistd.h>
 
+#include "api/etcd/kv_codec.h"
 #include "backup/key_pages.h"
 #include "cli/call.h"
 #include "cli/cli.h"
@@ -10,15 +12,15 @@
 #include "cli/keys/key_requests.h"
 #include "cli/terminal.h"
 #include "codec/json.h"
+#include "store/prefix_usage.h"
 #include "store/store_request.h"
 
 #define PAGE_KEYS 2000
 /* Pages are small, because in a pod this command shares the member's memory limit. */
 #define PAGE_BYTES (512u * 1024)
-/* With --separator, keys that continue past a separator are listed once, as a common prefix (like a directory). This is
-   the page size of the request after such a prefix. It is small because the next key is likely to start another common
-   prefix, and the rest of the page is then discarded. */
-#define PAGE_KEYS_AFTER_PREFIX 32
+/* With --separator, pages begin with this size. They grow only while they bring new names: an etcd sends all keys below
+   a common prefix, which are discarded. */
+#define LEVEL_PAGE_KEYS_MIN 32
 
 static struct get_options get_options;
 static const char *separator, *at_time;
@@ -110,13 +112,6 @@ static void get_at_once(struct call_run *run, const struct key_style *style, con
     if (response != NULL) run->exit_code = print_get(run, style, request, response);
 }
 
-/* Returns the length of `key` up to and including the first separator after `prefix_bytes`, or 0 if there is none. */
-static size_t common_prefix_bytes(struct bytes key, size_t prefix_bytes)
-{
-    const uint8_t *at = memmem(key.data + prefix_bytes, key.size - prefix_bytes, separator, strlen(separator));
-    return at != NULL ? (size_t)(at - key.data) + strlen(separator) : 0;
-}
-
 static void print_common_prefix(const struct key_style *style, struct bytes name, struct buffer *out)
 {
     if (style->json) {
@@ -129,49 +124,68 @@ static void print_common_prefix(const struct key_style *style, struct bytes name
     }
 }
 
-/*
- * Implements --separator: prints the keys and common prefixes directly under the requested prefix, like a directory
- * listing. The etcd v3 API has no such query. So after each common prefix, a new request starts past the end of that
- * prefix, and most of the keys under it are never transferred.
- */
+/* Prints the page's keys and common prefixes, at most `max` of them, and returns their number. Sets *next to the first
+   key after them, or clears it if there can be none. */
+static int64_t print_level_page(const struct key_style *style, const Etcdserverpb__RangeResponse *page,
+                                size_t prefix_bytes, int64_t max, struct buffer *next)
+{
+    struct buffer out = {0};
+    struct bytes common = {0};
+    int64_t count = 0;
+    for (size_t i = 0; i < page->n_kvs && count < max; i++) {
+        struct bytes previous = common;
+        common = usage_child_prefix(proto_bytes(page->kvs[i]->key), prefix_bytes, bytes_of_string(separator));
+        if (common.size == 0) {
+            key_print(style, page->kvs[i], &out);
+        } else if (bytes_equal(common, previous)) {
+            continue;
+        } else {
+            print_common_prefix(style, common, &out);
+        }
+        count++;
+    }
+    cli_print_and_free(&out);
+
+    buffer_clear(next);
+    if (common.size > 0) {
+        range_append_prefix_end(common, next);
+        if (range_is_endless(buffer_bytes(next))) buffer_clear(next);
+    } else if (page->n_kvs > 0) {
+        buffer_set(next, proto_bytes(page->kvs[page->n_kvs - 1]->key));
+        buffer_append_byte(next, 0);
+    }
+    return count;
+}
+
+/* Implements --separator: prints the keys and common prefixes directly under the requested prefix, like a directory
+   listing. A page starts past the end of the previous page's last common prefix. */
 static void get_tree_level(struct call_run *run, const struct key_style *style, Etcdserverpb__RangeRequest *request)
 {
     enum client_method method = request->serializable ? ETCD_RANGE_SERIALIZABLE : ETCD_RANGE;
     int64_t left = request->limit > 0 ? request->limit : INT64_MAX;
     size_t prefix_bytes = request->key.data[0] != 0 ? request->key.len : 0;
-    struct buffer next = {0}, out = {0};
-    request->limit = PAGE_KEYS_AFTER_PREFIX;
+    struct buffer next = {0}, level = {0};
+    etcd_append_range_level(&level, &(struct range_level){bytes_of_string(separator), prefix_bytes});
+    request->limit = LEVEL_PAGE_KEYS_MIN;
     request->keys_only = true;
-    for (bool more = true; more;) {
-        const Etcdserverpb__RangeResponse *response =
-            archived != NULL ? archive_state_range(archived, request) : call_request(run, method, &request->base);
-        if (response == NULL) break;
-        if (request->revision == 0) request->revision = response->header->revision;
-        size_t common = 0;
-        struct bytes last = {0};
-        for (size_t i = 0; i < response->n_kvs && common == 0 && left > 0; i++, left--) {
-            last = proto_bytes(response->kvs[i]->key);
-            common = common_prefix_bytes(last, prefix_bytes);
-            if (common > 0) print_common_prefix(style, bytes_of(last.data, common), &out);
-            if (common == 0) key_print(style, response->kvs[i], &out);
+    for (;;) {
+        const Etcdserverpb__RangeResponse *page =
+            archived != NULL ? archive_state_range(archived, request)
+                             : session_call_extended(run->session, method, &request->base, buffer_bytes(&level), 0);
+        if (page == NULL) {
+            run->exit_code = call_fail(run);
+            break;
         }
-        cli_print(buffer_bytes(&out));
-        buffer_clear(&out);
-        more = left > 0 && last.size > 0 && (common > 0 || response->more);
-        if (!more) break;
-        buffer_clear(&next);
-        if (common > 0) {
-            range_append_prefix_end(bytes_of(last.data, common), &next);
-            more = !range_is_endless(buffer_bytes(&next)); /* if the prefix has no upper bound, no key can follow it */
-        } else {
-            buffer_append(&next, last.data, last.size);
-            buffer_append_byte(&next, 0);
-        }
+        if (request->revision == 0) request->revision = page->header->revision;
+
+        int64_t count = print_level_page(style, page, prefix_bytes, left, &next);
+        left -= count;
+        if (left == 0 || next.size == 0 || !page->more) break;
         request->key = proto_binary(buffer_bytes(&next));
-        request->limit = common > 0 ? PAGE_KEYS_AFTER_PREFIX : PAGE_KEYS;
+        request->limit = MIN(MAX(8 * count, LEVEL_PAGE_KEYS_MIN), PAGE_KEYS);
     }
     buffer_free(&next);
-    buffer_free(&out);
+    buffer_free(&level);
 }
 
 /* Rejects flags that can't be combined with --separator. */

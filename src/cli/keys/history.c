@@ -29,11 +29,24 @@ static void append_history_key(const json_t *change, struct buffer *out)
         return;
     }
 
-    struct buffer quoted = {0};
-    json_append_value(&quoted, key, "");
-    struct bytes shown = memchr(quoted.data, '\\', quoted.size) == NULL ? json_bytes(key) : buffer_bytes(&quoted);
-    buffer_append(out, shown.data, shown.size);
-    buffer_free(&quoted);
+    size_t begin = out->size;
+    json_append_value(out, key, "");
+    if (memchr(out->data + begin, '\\', out->size - begin) != NULL) return;
+    buffer_truncate(out, begin);
+    buffer_append(out, json_bytes(key).data, json_bytes(key).size);
+}
+
+/* Neighboring changes mostly have the same time, and converting it costs as much as the rest of a row. */
+static const char *history_row_time(const json_t *change)
+{
+    static char given[CALENDAR_TEXT_BYTES], local[CALENDAR_TEXT_BYTES];
+    static const char *shown;
+    const char *time = json_get_text(change, "time");
+    if (strcmp(time, given) != 0) {
+        snprintf(given, sizeof given, "%s", time);
+        shown = history_time_text(change, "time", local);
+    }
+    return shown != NULL ? shown : "unknown";
 }
 
 #define COLUMNS "%9s  %-25s  %-6s  %8s  %-16s  "
@@ -43,16 +56,14 @@ static void append_history_key(const json_t *change, struct buffer *out)
 /* `who` is NULL if the table has no WHO column. */
 static void append_history_row(const json_t *change, const char *who, struct buffer *out)
 {
-    char revision[24], time[CALENDAR_TEXT_BYTES], size[24] = "", lease[24] = "";
+    char revision[24], size[24] = "", lease[24] = "";
     snprintf(revision, sizeof revision, "%" PRId64, json_get_integer(change, "revision"));
     if (json_object_get(change, "size") != NULL)
         snprintf(size, sizeof size, "%" PRId64, json_get_integer(change, "size"));
     if (json_object_get(change, "lease") != NULL) {
         snprintf(lease, sizeof lease, "%016llx", strtoull(json_get_text(change, "lease"), NULL, 10));
     }
-    const char *when = history_time_text(change, "time", time);
-    buffer_append_format(out, COLUMNS, revision, when != NULL ? when : "unknown", json_get_text(change, "op"), size,
-                         lease);
+    buffer_append_format(out, COLUMNS, revision, history_row_time(change), json_get_text(change, "op"), size, lease);
     if (who != NULL) buffer_append_format(out, WHO_COLUMN, who);
     append_history_key(change, out);
 }

@@ -10,23 +10,28 @@ import ssl
 import subprocess
 import time
 
-TICKS = os.sysconf("SC_CLK_TCK")
+_ports_returned = set()
 
 
 def free_ports(count):
-    sockets = [socket.socket() for _ in range(count)]
-    for s in sockets:
-        s.bind(("127.0.0.1", 0))
-    ports = [s.getsockname()[1] for s in sockets]
-    for s in sockets:
-        s.close()
+    """Returns no port twice, because a cluster may get its ports before an earlier one listens."""
+    ports = []
+    while len(ports) < count:
+        with socket.create_server(("127.0.0.1", 0)) as probe:
+            port = probe.getsockname()[1]
+        if port not in _ports_returned:
+            _ports_returned.add(port)
+            ports.append(port)
     return ports
 
 
+def cpu_nanoseconds(pid):
+    """Returns the user and system time of all threads of the process, including those that have exited."""
+    return time.clock_gettime_ns(~pid << 3 | 2)  # the ID that clock_getcpuclockid(3) returns
+
+
 def cpu_seconds(pid):
-    with open(f"/proc/{pid}/stat") as f:
-        fields = f.read().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / TICKS
+    return cpu_nanoseconds(pid) / 1e9
 
 
 def thread_nanoseconds(pid):
@@ -38,10 +43,6 @@ def thread_nanoseconds(pid):
         with open(f"/proc/{pid}/task/{task}/schedstat") as f:
             kinds[kind] = kinds.get(kind, 0) + int(f.read().split()[0])
     return kinds
-
-
-def cpu_nanoseconds(pid):
-    return sum(thread_nanoseconds(pid).values())
 
 
 def wait_until_idle(pids):
@@ -147,7 +148,6 @@ class Coracle:
         self.tls = certificates and certificates.context()
         self.scheme = "https" if certificates else "http"
         self.flags = []
-        self.api, self.rpc = free_ports(2 * size)[:size], None
         ports = free_ports(2 * size)
         self.api, self.rpc = ports[:size], ports[size:]
         self.processes = [None] * size
@@ -259,17 +259,20 @@ class Etcd(Coracle):
     put_script = "etcd_put.lua"
     get_script = "etcd_get.lua"
 
+    def peer_url(self, i):
+        return f"{self.scheme}://127.0.0.1:{self.rpc[i]}"
+
+    def identity_flags(self, i):
+        """Returns the flags that etcd shares with `etcdutl snapshot restore`."""
+        cluster = ",".join(f"n{j}={self.peer_url(j)}" for j in range(self.size))
+        return [f"--name=n{i}", f"--data-dir={self.directory}/n{i}", f"--initial-advertise-peer-urls={self.peer_url(i)}", f"--initial-cluster={cluster}"]
+
+    def member_flags(self, i):
+        return [*self.identity_flags(i), f"--listen-client-urls={self.url(i)}", f"--advertise-client-urls={self.url(i)}",
+                f"--listen-peer-urls={self.peer_url(i)}", "--quota-backend-bytes=8589934592", "--log-level=error", *self.tls_flags(i)]
+
     def start(self, i, state="new"):
-        cluster = ",".join(f"n{j}={self.scheme}://127.0.0.1:{self.rpc[j]}" for j in range(self.size))
-        self.launch(
-            i,
-            [self.binary, "--name", f"n{i}", "--data-dir", f"{self.directory}/n{i}",
-             "--listen-client-urls", self.url(i),
-             "--advertise-client-urls", self.url(i),
-             "--listen-peer-urls", f"{self.scheme}://127.0.0.1:{self.rpc[i]}",
-             "--initial-advertise-peer-urls", f"{self.scheme}://127.0.0.1:{self.rpc[i]}",
-             "--initial-cluster", cluster, "--initial-cluster-state", state, "--quota-backend-bytes", "8589934592", "--log-level", "error",
-             *self.tls_flags(i)])
+        self.launch(i, [self.binary, *self.member_flags(i), f"--initial-cluster-state={state}"])
 
     def wait_ready(self):
         wait_for(lambda: self.try_put(0, "ready", "1"), 30, "etcd's leader")

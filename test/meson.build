@@ -44,7 +44,7 @@ if unit_tests
     python_tests = {
         'unit/layers': ['cycles', 'dependencies', 'imports', 'includes', 'link_maps', 'planted_bugs', 'scripts', 'symbols'],
         'compat/porcupine': ['porcupine'],
-        'compat/etcd': ['archive', 'beside', 'differential', 'drop_in', 'edit_and_env', 'empty_arguments', 'etcdctl', 'export', 'fleet', 'import', 'input', 'metrics', 'migration', 'move_script', 'odd_clients', 'replay', 'robustness', 'snapshot_as_archive', 'suite', 'users', 'wire'],
+        'compat/etcd': ['archive', 'beside', 'differential', 'drop_in', 'edit_and_env', 'empty_arguments', 'etcdctl', 'export', 'fleet', 'import', 'input', 'metrics', 'migration', 'move_script', 'odd_clients', 'replay', 'robustness', 'snapshot_as_archive', 'suite', 'survey', 'users', 'wire'],
         'compat/etcd-releases': ['newest', 'replay'],
         'explore': ['bounds', 'mutants'],
         'compat/grpc': ['grpc'],

@@ -44,7 +44,7 @@ NIGHTLY_TESTS = (
     # Tests that start very many processes.
     "compat/etcd/archive", "compat/etcd/beside", "compat/etcd/etcdctl", "e2e/archive_safety", "e2e/audit", "e2e/config", "e2e/drill",
     "e2e/guides_data", "e2e/hostile_server", "e2e/k8s", "e2e/long_command_pairs", "e2e/members", "e2e/mirror", "e2e/obstacles", "e2e/removal",
-    "e2e/second_site", "e2e/witness", "compat/etcd/snapshot_as_archive",
+    "e2e/second_site", "e2e/witness", "compat/etcd/snapshot_as_archive", "compat/etcd/survey",
 )
 # These take even longer, and run only if they are named.
 LONGEST_TESTS = r"compat/(apps/(?!.*/quick$)|etcd/robustness|(clients-built|etcd-releases|kubernetes|s3-servers)/)|machines/|packaging/(fresh|release)/"

@@ -130,17 +130,15 @@ class Certificates:
     def client_flags(self):
         return [f"--cacert={self.directory}/ca.crt", f"--cert={self.directory}/root.crt", f"--key={self.directory}/root.key"]
 
-    def context(self, protocol="http/1.1"):
+    def context(self):
         context = ssl.create_default_context(cafile=f"{self.directory}/ca.crt")
-        context.set_alpn_protocols([protocol])
+        context.set_alpn_protocols(["http/1.1"])
         context.load_cert_chain(f"{self.directory}/root.crt", f"{self.directory}/root.key")
         return context
 
 
 class Coracle:
     name = "coracle"
-    put_script = "coracle_put.lua"
-    get_script = "coracle_get.lua"
 
     def __init__(self, directory, size, binary, certificates=None):
         self.directory, self.size, self.binary = directory, size, binary
@@ -256,8 +254,6 @@ class Coracle:
 
 class Etcd(Coracle):
     name = "etcd"
-    put_script = "etcd_put.lua"
-    get_script = "etcd_get.lua"
 
     def peer_url(self, i):
         return f"{self.scheme}://127.0.0.1:{self.rpc[i]}"

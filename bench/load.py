@@ -4,36 +4,20 @@ import json
 import multiprocessing
 import os
 import random
-import re
 import socket
 import ssl
+import string
 import subprocess
 import threading
 import time
 
 from bench.clusters import connect
-from support import http2
 
 KEYS = 1_000_000
 VALUE_BYTES = 256
 OUTSTANDING_64 = ["--connections=16", "--outstanding=4"]  # arguments of `coracle bench`
 OUTSTANDING_1000 = ["--connections=100", "--outstanding=10"]
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-
-
-def wrk(url, script, connections, seconds, threads):
-    out = subprocess.run(["wrk", f"-t{threads}", f"-c{connections}", f"-d{seconds}s", "--latency",
-                          "-s", f"bench/wrk/{script}", url], cwd=ROOT, capture_output=True, text=True, check=True).stdout
-    if "Non-2xx" in out and script.endswith("put.lua"):
-        raise SystemExit(f"bench/run.py: requests failed\n{out}")
-    scale = {"us": 1e-3, "ms": 1, "s": 1e3}
-
-    def latency(percent):
-        number, unit = re.search(rf"{percent}%\s+([\d.]+)(us|ms|s)", out).groups()
-        return float(number) * scale[unit]
-    return {"per_second": float(re.search(r"Requests/sec:\s+([\d.]+)", out).group(1)),
-            "count": int(re.search(r"(\d+) requests in", out).group(1)),
-            "p50_ms": latency(50), "p99_ms": latency(99)}
 
 
 def bench_command(binary, endpoints, seconds, *arguments):
@@ -48,8 +32,7 @@ def coracle_bench(binary, endpoints, seconds, *arguments):
         raise SystemExit(f"bench/run.py: coracle bench failed\n{out.stdout}{out.stderr}")
     results = [json.loads(line) for line in out.stdout.splitlines()]
     result = next(r for r in results if r["operation"] not in ("fill", "verify"))
-    return {"per_second": result["per_second"], "count": result["count"], "client_us": result["client_cpu_us"],
-            "nodes_us": list(result["node_cpu_us"].values()), "watchers": result.get("watchers"),
+    return {"per_second": result["per_second"], "count": result["count"],
             "p50_ms": result["latency_us"]["p50"] / 1000, "p99_ms": result["latency_us"]["p99"] / 1000}
 
 
@@ -59,31 +42,7 @@ def fill_over_grpc(binary, port, keys):
                     f"--keys={keys}", f"--value-size={VALUE_BYTES}", f"--endpoints=127.0.0.1:{port}"], check=True, capture_output=True)
 
 
-def grpc_call(s, path, message):
-    """Sends the first call on a new connection, and returns the size of the response. The response is discarded without being
-    parsed, so the client costs little compared with the server."""
-    connection, total = http2.Connection(s, http2.WINDOW_BYTES_MAX), 0
-    connection.send_call(path, message, {"te": "trailers"})
-    for frame in connection.frames():
-        total += len(frame.payload) if frame.kind == http2.DATA else 0
-        if frame.ends_stream():
-            return total
-        if frame.kind in (http2.RST_STREAM, http2.GOAWAY):
-            break
-    raise SystemExit(f"bench/run.py: {path} was reset by the server")
-
-
-def make_text():
-    alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
-    state, out = 12345, []
-    for _ in range(65536):
-        # Computes the numbers like bench/wrk/common.lua, in double precision.
-        state = int(float(state) * 1103515245.0 + 12345.0) % 2147483648
-        out.append(alphabet[state // 65536 % 64])
-    return "".join(out)
-
-
-TEXT = make_text()
+TEXT = "".join(random.Random(0).choices(string.ascii_letters + string.digits + "-_", k=65536))  # `fill` cuts its values from it
 
 
 def value_is_right(number, value):
@@ -93,26 +52,8 @@ def value_is_right(number, value):
     return value[18:] == TEXT[offset - 1:offset - 1 + VALUE_BYTES - 18]
 
 
-def verify(cluster, samples=2000):
-    """Reads random keys through every member. Each value must belong to its key, and all members must agree."""
-    found = 0
-    for _ in range(samples):
-        number = random.randrange(KEYS)
-        key = f"key-{number:012d}"
-        values = {cluster.get(i, key) for i in range(cluster.size)}
-        if len(values) != 1:
-            raise SystemExit(f"bench/run.py: {cluster.name}: members differ on {key}")
-        value = values.pop()
-        if value is None:
-            continue
-        if not value_is_right(number, value):
-            raise SystemExit(f"bench/run.py: {cluster.name}: wrong value of {key}: {value!r}")
-        found += 1
-    return found
-
-
 def fill(port, keys=KEYS, connections=32, batch=32):
-    """Writes each key once, pipelined, with the same contents as the wrk scripts."""
+    """Writes each key once, with pipelined REST requests."""
     def worker(which):
         generator = random.Random(which)
         s = socket.create_connection(("127.0.0.1", port))

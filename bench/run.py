@@ -2,10 +2,10 @@
 
     ./dev bench [--quick] [--json FILE] [SECTION ...]
 
-Sections: throughput, grpc, watch, latency, memory, resident, restart, ranges, failover, replace, cables, far, idle, first, witness, steady, archive, tls.
+Sections: grpc, memory, resident, restart, failover, replace, cables, far, first, witness, steady, archive, flood.
 Without names, all of these run. The sections quotas, archive-etcd, archive-large, large, charts, kubernetes, kubernetes-30g, kubernetes-join and
 kubernetes-reads run only if they are named. The last six need Go. The section charts rewrites the charts in docs/images, and charts.json beside them.
-Environment: CORACLE_BINARY, BENCH_FLOOR (programs), ETCD_BINARY (etcd; without it, puts, gets, watches and latency measure only
+Environment: CORACLE_BINARY, BENCH_FLOOR (programs), ETCD_BINARY (etcd; without it, grpc, resident, replace and flood measure only
 Coracle, and charts, large, kubernetes and kubernetes-reads build the etcd of test/compat/etcd/go.mod), CORACLE_KUBERNETES_BIN (a directory with
 kube-apiserver; without it, kubernetes-reads builds one). Everything runs on loopback, in a directory that is removed at the end.
 The sections cables, far and kubernetes-reads need root, for network namespaces, and so does a memory limit, for cgroups.
@@ -26,24 +26,19 @@ from bench.large import large
 from bench.sections import Bench
 
 SECTIONS = {
-    "throughput": Bench.throughput,
     "grpc": Bench.grpc,
-    "watch": Bench.watch,
-    "latency": Bench.latency,
     "memory": Bench.memory_and_restart,
     "resident": Bench.resident,
     "restart": Bench.restart,
-    "ranges": Bench.ranges,
     "failover": Bench.failover,
     "replace": Bench.replace,
     "cables": Bench.cables,
     "far": Bench.far,
-    "idle": Bench.idle,
     "first": Bench.first,
     "witness": Bench.witness,
     "steady": Bench.steady,
     "archive": Bench.archive,
-    "tls": Bench.tls,
+    "flood": Bench.flood,
 }
 NAMED_ONLY = {
     "quotas": Bench.quotas,
@@ -65,7 +60,8 @@ def machine():
 
 
 def main():
-    parser = argparse.ArgumentParser(description="Measures Coracle, and etcd beside it. For slow members, see ./dev bench faults --help.")
+    parser = argparse.ArgumentParser(description="Measures Coracle, and etcd beside it. For the cost of each feature, see ./dev bench survey --help. "
+                                     "For slow members, see ./dev bench faults --help.")
     parser.add_argument("sections", nargs="*", choices=[[], *SECTIONS, *NAMED_ONLY], metavar="SECTION",
                         help="sections to run; all by default: " + ", ".join(SECTIONS) + "; only by name: " + ", ".join(NAMED_ONLY))
     parser.add_argument("--quick", action="store_true", help="shorter runs, for a rough result")

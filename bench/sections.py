@@ -39,12 +39,8 @@ from bench.load import (
     coracle_bench,
     fill,
     fill_over_grpc,
-    grpc_call,
     value_is_right,
-    verify,
-    wrk,
 )
-from support import protobuf
 
 
 class Bench:
@@ -81,62 +77,24 @@ class Bench:
         out = subprocess.run([self.floor_binary, self.directory], capture_output=True, text=True, check=True).stdout
         return tuple(float(x) for x in out.split())
 
-    def measure(self, cluster, script, connections, seconds, threads):
-        return self.measure_load(cluster, lambda leader: wrk(cluster.url(leader), script, connections, seconds, threads))
-
-    def measure_load(self, cluster, load):
+    def measure_grpc(self, cluster, seconds, arguments, offset=0):
+        """Sends the load to the leader, or to the member `offset` positions after it."""
         leader = cluster.leader()
+        endpoints = ",".join(f"127.0.0.1:{cluster.api[(leader + offset + i) % cluster.size]}" for i in range(cluster.size))
         pids = [p.pid for p in cluster.processes]
         wait_until_idle(pids)
         before = [cpu_seconds(p) for p in pids]
-        result = load(leader)
+        result = coracle_bench(self.binary, endpoints, seconds, *cluster.client_flags(), *arguments)
         used = [(cpu_seconds(p) - b) * 1e6 / result["count"] for p, b in zip(pids, before)]
         result["leader_us"] = used.pop(leader)
         result["followers_us"] = used
         return result
-
-    def measure_grpc(self, cluster, seconds, arguments, offset=0):
-        """Sends the load to the leader, or to the member `offset` positions after it."""
-        first = cluster.leader() + offset
-        endpoints = ",".join(f"127.0.0.1:{cluster.api[(first + i) % cluster.size]}" for i in range(cluster.size))
-        return self.measure_load(cluster, lambda _: coracle_bench(self.binary, endpoints, seconds, *cluster.client_flags(), *arguments))
 
     def show(self, what, name, result):
         followers = ", ".join(f"{x:.1f}" for x in result["followers_us"])
         total = result["leader_us"] + sum(result["followers_us"])
         self.say(f"| {what} | {name} | {result['per_second']:,.0f} | {result['p50_ms']:.2f}, {result['p99_ms']:.2f} | "
                  f"{total:.1f} = {result['leader_us']:.1f} + {followers} |")
-
-    def throughput(self):
-        """Measures puts and gets, in rounds that alternate between Coracle and etcd."""
-        seconds = 3 if self.options.quick else 10
-        rounds = 1 if self.options.quick else 3
-        kinds = [Coracle] + ([Etcd] if self.etcd_binary else [])
-        clusters = [self.cluster(kind, 3, "throughput-" + kind.name) for kind in kinds]
-        self.say("\n| load, 64 connections | store | requests/s | p50, p99 ms | CPU µs a request: all = leader + followers |")
-        self.say("| --- | --- | --- | --- | --- |")
-        for what, field in (("put", "put_script"), ("linearizable get", "get_script")):
-            samples = {kind.name: [] for kind in kinds}
-            for _ in range(rounds):
-                for cluster in clusters:
-                    # Only one store runs at a time. The other one is stopped and keeps its data.
-                    cluster.start_all()
-                    if what != "put" and not getattr(cluster, "filled", False):
-                        cluster.filled = True
-                        if cluster.name == "coracle":
-                            fill(cluster.api[cluster.leader()])
-                    result = self.measure(cluster, getattr(cluster, field), 64, seconds, 2)
-                    samples[cluster.name].append(result)
-                    self.show(what, cluster.name, result)
-                    if what == "put":
-                        result["verified"] = verify(cluster, 200)
-                    cluster.stop()
-            medians = {n: statistics.median(r["per_second"] for r in rs) for n, rs in samples.items()}
-            line = f"{what}: median {medians['coracle']:,.0f}/s"
-            if "etcd" in medians:
-                line += f", etcd {medians['etcd']:,.0f}/s: {medians['coracle'] / medians['etcd']:.1f} times"
-            self.results[what] = {"samples": samples, "medians": medians}
-            self.say(f"\n{line}\n")
 
     def grpc(self):
         """Measures the etcd API, with the same load generator for both stores, in alternating rounds."""
@@ -185,71 +143,6 @@ class Bench:
         coracle_bench(self.binary, endpoints, 1 if self.options.quick else 5, "--op=put", *OUTSTANDING_1000, "--verify")
         self.say(f"{KEYS:,} keys read and checked after a run of puts: all as written\n")
         cluster.stop()
-
-    def watch(self):
-        """Measures watchers on a one-member cluster of each store, in alternating rounds."""
-        seconds, rounds, many = (2, 1, 10_000) if self.options.quick else (5, 3, 100_000)
-        kinds = [Coracle] + ([Etcd] if self.etcd_binary else [])
-        one = ["--watchers=1", "--connections=1", "--outstanding=64", "--rate=500"]
-        crowd = [f"--watchers={many}", "--connections=10", "--outstanding=6"]
-        loads = [
-            ("1 watcher, 500 puts/s", one, None),
-            ("1,000 watchers that all see each put, 60 puts in flight",
-             ["--watchers=1000", "--keys=1", "--connections=10", "--outstanding=6"], None),
-            (f"{many:,} watchers of a key each, 500 puts/s", [*crowd, "--rate=500"], None),
-            (f"1 watcher, 500 puts/s, while {many:,} others connect and catch up with an event each", one, [*crowd, "--fill", "--rate=1"]),
-        ]
-        self.say("\n| watchers | store | events/s | p50, p99 ms | CPU µs an event | s until all are created, caught up | MB more |")
-        self.say("| --- | --- | --- | --- | --- | --- | --- |")
-        for n, (what, arguments, others) in enumerate(loads):
-            samples = {kind.name: [] for kind in kinds}
-            for round_number in range(rounds):
-                for kind in kinds:
-                    cluster = self.cluster(kind, 1, f"watch-{kind.name}-{n}-{round_number}")
-                    cluster.start_all()
-                    result = self.measure_watchers(cluster, seconds, arguments, others)
-                    samples[kind.name].append(result)
-                    self.show_watchers(what, kind.name, result)
-                    cluster.stop()
-            self.results["watch: " + what] = samples
-
-    def show_watchers(self, what, name, result):
-        """Prints one row. `coracle bench` reports null for a node's CPU time or memory if it can't read them from the metrics."""
-        watchers = result["watchers"]
-        cpu_us, (memory_bytes,) = result["nodes_us"][0], watchers["node_bytes"].values()
-        cpu = "unknown" if cpu_us is None else f"{cpu_us:.2f}"
-        memory = "unknown" if memory_bytes is None else f"{memory_bytes / 1e6:.1f}"
-        self.say(f"| {what} | {name} | {result['per_second']:,.0f} | {result['p50_ms']:.2f}, {result['p99_ms']:.2f} | "
-                 f"{cpu} | {watchers['made_seconds']:.1f}, {watchers['past_seconds']:.1f} | {memory} |")
-
-    def measure_watchers(self, cluster, seconds, arguments, others):
-        """Measures watchers. `others` are the arguments for additional watchers that run concurrently. If given, the result reports
-        the number, timing and memory of those."""
-        endpoints = f"127.0.0.1:{cluster.api[0]}"
-        arguments = ["--op=watch", "--value-size=16", *arguments]
-        if others is None:
-            return coracle_bench(self.binary, endpoints, seconds, *arguments)
-        command = bench_command(self.binary, endpoints, 1, "--op=watch", "--value-size=16", *others)
-        with subprocess.Popen(command, text=True, stdout=subprocess.PIPE) as process:
-            process.stdout.readline()  # now the keys of the watchers exist
-            result = coracle_bench(self.binary, endpoints, seconds, *arguments)
-            result["watchers"] = json.loads(process.stdout.readline())["watchers"]
-        return result
-
-    def latency(self):
-        cluster = self.cluster(Coracle, 3, "latency")
-        cluster.start_all()
-        seconds = 3 if self.options.quick else 8
-        rows = []
-        for _ in range(1 if self.options.quick else 3):
-            sync, trip, _ = self.floor()
-            result = self.measure(cluster, cluster.put_script, 1, seconds, 1)
-            bound = sync + 2 * trip
-            rows.append(result["p50_ms"] * 1000 / bound)
-            self.say(f"one connection: put p50 {result['p50_ms'] * 1000:.0f} µs, p99 {result['p99_ms'] * 1000:.0f} µs; sync with "
-                     f"three writers {sync:.0f} µs + 2 round trips of {trip:.0f} µs = {bound:.0f} µs: {rows[-1]:.2f} times")
-        cluster.stop()
-        self.results["latency"] = {"times_the_floor": rows}
 
     def memory_and_restart(self):
         cluster = self.cluster(Coracle, 1, "one")
@@ -414,42 +307,6 @@ class Bench:
         measure("set /x/*/", lambda i: set_quota("/x/*/", keys_each, i))
         measure("list", lambda _: call(200, "GET", "/v1/quotas"))
         cluster.stop()
-
-    def ranges(self):
-        """Measures ranges over all keys (the best of several), and how long a put waits meanwhile."""
-        cluster = self.cluster(Coracle, 1, "ranges")
-        cluster.start_all()
-        keys = 100_000 if self.options.quick else KEYS
-        fill(cluster.api[0], keys)
-        self.measure_ranges(cluster.api[0], cluster.pids()[0], keys)
-        cluster.stop()
-
-    def measure_ranges(self, port, pid, keys):
-        everything = protobuf.field(1, b"\0") + protobuf.field(2, b"\0")
-        variants = {"their count": protobuf.field(9, 1), "100 of them": protobuf.field(3, 100), "all without values": protobuf.field(8, 1),
-                "all with values": b"", "all, the newest first": protobuf.field(5, 2) + protobuf.field(6, 3)}
-        self.say(f"\n| of {keys:,} keys | MB | ms | the server's CPU, ms | resident MB more | puts beside it: median, longest, ms |")
-        self.say("| --- | --- | --- | --- | --- | --- |")
-        rows = []
-        for what, more in {"nothing": None, **variants}.items():
-            before, times, cpu, size = resident_bytes(pid), [], [], 0
-            puts = subprocess.Popen([self.binary, "bench", "--op=put", "--connections=1", "--keys=1000", "--duration=4", "--quiet", "--json", "--keep",
-                                     f"--endpoints=127.0.0.1:{port}"], stdout=subprocess.PIPE)
-            time.sleep(0.5)
-            if more is None:
-                puts.wait()
-            while puts.poll() is None or len(times) < 3 and more is not None:
-                began, used = time.monotonic(), cpu_nanoseconds(pid)
-                with socket.create_connection(("127.0.0.1", port)) as s:
-                    size = grpc_call(s, "/etcdserverpb.KV/Range", everything + more)
-                times.append(time.monotonic() - began)
-                cpu.append(cpu_nanoseconds(pid) - used)
-            put = {name: microseconds / 1000 for name, microseconds in json.loads(puts.stdout.read())["latency_us"].items()}
-            rows.append({"what": what, "bytes": size, "seconds": times, "cpu_ns": cpu, "put_ms": put,
-                         "resident_more": resident_bytes(pid) - before})
-            self.say(f"| {what} | {size / 1e6:.1f} | {min(times, default=0) * 1000:.1f} | {min(cpu, default=0) / 1e6:.1f} | "
-                     f"{rows[-1]['resident_more'] / 1e6:.1f} | {put['p50']:.1f}, {put['max']:.0f} |")
-        self.results["ranges"] = rows
 
     def read_all(self, cluster, keys):
         s = socket.create_connection(("127.0.0.1", cluster.api[0]))
@@ -634,22 +491,6 @@ class Bench:
                 measure("write at the leader until a watcher at the learner has it", write_and_watch)
                 watch.close()
 
-    def idle(self):
-        cluster = self.cluster(Coracle, 3, "idle")
-        cluster.start_all()
-        time.sleep(3)
-        seconds = 10 if self.options.quick else 40
-        before = [cpu_nanoseconds(p) for p in cluster.pids()]
-        time.sleep(seconds)
-        shares = [(cpu_nanoseconds(p) - b) / seconds / 1e9 * 100 for p, b in zip(cluster.pids(), before)]
-        resident = [resident_bytes(p) / 1e6 for p in cluster.pids()]
-        leader = cluster.leader()
-        self.say(f"idle, heartbeat 100 ms: leader {shares[leader]:.3f} % of a core, followers "
-                 + ", ".join(f"{s:.3f} %" for i, s in enumerate(shares) if i != leader)
-                 + "; resident " + ", ".join(f"{r:.1f}" for r in resident) + " MB")
-        self.results["idle"] = {"percent": shares, "resident_mb": resident}
-        cluster.stop()
-
     def first(self):
         times = []
         for n in range(3 if self.options.quick else 10):
@@ -740,65 +581,21 @@ class Bench:
                      f"(half of the rounds from {low:+.1f} to {high:+.1f})")
         cluster.stop()
 
-    def tls(self):
-        """Measures the cost of encryption for both stores, with the same certificates. All clusters run, but only one has load at
-        a time."""
-        rounds = 1 if self.options.quick else 5
+    def flood(self):
+        """Measures puts on existing TLS connections, before and during a flood of handshakes. Prints the medians of all rounds."""
         certificates = Certificates(os.path.join(self.directory, "certs"), self.binary)
-        costs, floods = {}, {}
-
-        def record(cluster, measured):
-            for what, cost in measured.items():
-                costs.setdefault(what, {}).setdefault(f"{cluster.name} {cluster.scheme}", []).append(cost)
-        clusters = self.start_with_and_without(certificates, 3)
-        for _ in range(rounds):
-            for operation, name in (("put", "put"), ("get", "linearizable range")):
-                for outstanding, arguments in (("64", OUTSTANDING_64), ("1,000", OUTSTANDING_1000)):
-                    for cluster in clusters:
-                        # Uses few keys, so that each key exists when it is read.
-                        result = self.measure_grpc(cluster, 1 if self.options.quick else 2, [f"--op={operation}", "--keys=1000", *arguments])
-                        record(cluster, {f"{name}, {outstanding} outstanding: CPU µs": result["leader_us"] + sum(result["followers_us"])})
-        for cluster in clusters:
-            cluster.stop()
-        clusters = self.start_with_and_without(certificates, 1)
-        for cluster in clusters:
-            record(cluster, self.connection_costs(cluster))
-        for cluster in rounds * [cluster for cluster in clusters if cluster.tls]:
-            floods.setdefault(cluster.name, []).append(self.flood(cluster))
-        for cluster in clusters:
-            cluster.stop()
-        self.results["tls"] = {"costs": costs, "floods": floods}
-        self.show_tls(costs, floods)
-
-    def start_with_and_without(self, certificates, size):
-        clusters = [self.cluster(kind, size, f"tls-{kind.name}-{size}-{'with' if used else 'without'}", certificates=used)
-                    for kind in [Coracle] + ([Etcd] if self.etcd_binary else []) for used in (None, certificates)]
-        for cluster in clusters:
+        self.say("\n| 80 puts/s with TLS | p50, p99 ms before | during a flood of handshakes | handshakes/s |")
+        self.say("| --- | --- | --- | --- |")
+        for kind in [Coracle] + ([Etcd] if self.etcd_binary else []):
+            cluster = self.cluster(kind, 1, "flood-" + kind.name, certificates=certificates)
             cluster.start_all()
-        return clusters
+            rounds = self.results["flood " + kind.name] = [self.flood_round(cluster) for _ in range(1 if self.options.quick else 5)]
+            cluster.stop()
+            p50, p99, flood_p50, flood_p99, handshakes = map(statistics.median, zip(*rounds))
+            self.say(f"| {kind.name} | {p50:.1f}, {p99:.1f} | {flood_p50:.1f}, {flood_p99:.1f} | {handshakes:,.0f} |")
 
-    def connection_costs(self, cluster):
-        """Measures gRPC clients that connect one after another, send one request, and stay connected. The first ones aren't
-        counted, because they include the node's one-time costs."""
-        pid, warm, count = cluster.pids()[0], 50, 100 if self.options.quick else 400
-        tls = cluster.tls and cluster.certificates.context("h2")
-        connections = []
-        for number in range(warm + count):
-            if number == warm:
-                cpu, memory = cpu_nanoseconds(pid), resident_bytes(pid)
-            s = socket.create_connection(("127.0.0.1", cluster.api[0]))
-            s = tls.wrap_socket(s, server_hostname="127.0.0.1") if tls else s
-            connections.append(s)
-            grpc_call(s, "/etcdserverpb.KV/Range", protobuf.field(1, b"ready"))
-        costs = {"new connection: CPU µs": (cpu_nanoseconds(pid) - cpu) / 1000 / count,
-                 "idle connection: KiB": (resident_bytes(pid) - memory) / 1024 / count}
-        for s in connections:
-            s.close()
-        return costs
-
-    def flood(self, cluster):
-        """Measures puts on existing connections, before and during a flood of handshakes: median and p99 in ms, then handshakes a
-        second."""
+    def flood_round(self, cluster):
+        """Returns the median and p99 in ms before the flood, the same during it, and the handshakes a second."""
         seconds, flood = 1 if self.options.quick else 3, HandshakeFlood(cluster)
         with SteadyPuts(cluster, 0, 0.05) as load:
             time.sleep(seconds)
@@ -808,24 +605,3 @@ class Bench:
                 ended = time.monotonic()
         latencies = [load.percentile(percent, *span) for span in ((0, began), (began, ended)) for percent in (50, 99)]
         return [*latencies, flood.count.value / (ended - began)]
-
-    def show_tls(self, costs, floods):
-        """Prints the medians of all rounds."""
-        self.say("\n| without TLS, with it | " + " | ".join(floods) + (" | etcd to coracle, both with it |" if "etcd" in floods else " |"))
-        self.say("| --- |" + " --- |" * (2 * len(floods) - 1))
-        for what, samples in costs.items():
-            medians = {variant: statistics.median(rounds) for variant, rounds in samples.items()}
-            cells = []
-            for name in floods:
-                plain, secured = medians[f"{name} http"], medians[f"{name} https"]
-                ratio = f": {secured / plain:.2f} ×" if plain > 0 else ""  # 0 if no new pages were needed
-                cells.append(f"{plain:,.1f}, {secured:,.1f}{ratio}")
-            if "etcd" in floods:
-                ours = medians["coracle https"]
-                cells.append(f"{medians['etcd https'] / ours:.1f} ×" if ours > 0 else "")
-            self.say(f"| {what} | {' | '.join(cells)} |")
-        self.say("\n| 80 puts/s with TLS | p50, p99 ms before | during a flood of handshakes | handshakes/s |")
-        self.say("| --- | --- | --- | --- |")
-        for name, rounds in floods.items():
-            p50, p99, flood_p50, flood_p99, handshakes = map(statistics.median, zip(*rounds))
-            self.say(f"| {name} | {p50:.1f}, {p99:.1f} | {flood_p50:.1f}, {flood_p99:.1f} | {handshakes:,.0f} |")

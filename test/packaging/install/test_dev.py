@@ -271,7 +271,7 @@ class PackageNamesTest(unittest.TestCase):
     def test_no_name_has_a_version(self):
         """Such as libclang-rt-14-dev or python3.11. A digit that is part of the name, as in libuv1-dev, is the same in every Debian."""
         packages = bare.packages_of_all_commands()
-        self.assertLessEqual({"libclang-rt-dev", "wrk", "chromium"}, set(packages))
+        self.assertLessEqual({"libclang-rt-dev", "zstd", "chromium"}, set(packages))
         self.assertEqual([name for name in packages if re.search(r"-\d+(-dev|-jdk.*)?$|\d\.\d|t64$", name)], [])
 
     def test_each_name_is_valid(self):

@@ -590,6 +590,7 @@ enum error wal_batch_decode(const struct wal_batch_location *location, const uin
                             struct entry ***entries, uint32_t *entry_count, uint64_t *bad_offset)
 {
     struct buffer content = {0};
+    buffer_reserve(&content, size);
     struct wal_block_header first = {.count = 1};
     enum error error = ERR_OK;
     for (uint32_t i = 0; i < first.count && error == ERR_OK; i++) {

@@ -129,6 +129,14 @@ struct wal_write {
     size_t buffer_bytes;
 };
 
+/* The batch in which a read last stopped because of its bytes_max. A lagging peer gets a batch of 4 MiB in messages of
+   512 KiB, and each would otherwise read, verify and decompress the entire batch again. These entries can't become
+   stale: a segment number is never reused, and no offset in a segment is written twice. */
+struct wal_kept_batch {
+    uint64_t file_number, offset;
+    struct wal_batch decoded; /* has no entries if no batch is kept */
+};
+
 struct wal {
     struct wal_config config;
     struct wal_callbacks callbacks;
@@ -172,6 +180,7 @@ struct wal {
     void *reset_user;
 
     LIST_HEAD(, wal_read) reads;
+    struct wal_kept_batch kept;
 };
 
 /* ---- wal_segments.c ---- */

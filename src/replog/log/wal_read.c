@@ -56,9 +56,8 @@ struct read_batch {
     uint64_t offset;
     size_t bytes;
     char *path;
-    /* Results, set by the writer thread: */
-    struct entry **entries;
-    uint32_t entry_count;
+    /* Results, set by the writer thread, unless `decoded` comes from wal->kept: */
+    struct wal_batch decoded;
     enum error error;
     /* The file couldn't be opened. That doesn't imply corruption: the process may be out of file descriptors. */
     bool unopened;
@@ -83,8 +82,7 @@ struct wal_read {
 static void wal_read_free(struct wal_read *read)
 {
     for (uint32_t i = 0; i < read->batch_count; i++) {
-        for (uint32_t j = 0; j < read->batches[i].entry_count; j++) entry_unref(read->batches[i].entries[j]);
-        mem_free(read->batches[i].entries);
+        wal_batch_free(&read->batches[i].decoded);
         mem_free(read->batches[i].path);
     }
     mem_free(read->batches);
@@ -111,7 +109,8 @@ static enum error read_batch(struct wal_read *read, struct read_batch *batch, st
     if (error == ERR_OK) {
         struct wal_batch_location location = {
             .log_id = read->log_id, .file = batch->file, .offset = batch->offset, .batch_number = first.batch_number};
-        error = wal_batch_decode(&location, data, got, &batch->entries, &batch->entry_count, &batch->bad_offset);
+        error = wal_batch_decode(&location, data, got, &batch->decoded.entries, &batch->decoded.entry_count,
+                                 &batch->bad_offset);
     }
     mem_free(data);
     return error;
@@ -124,13 +123,14 @@ static void wal_read_run(struct disk_job *job, struct disk *disk)
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < read->batch_count && (bytes == 0 || bytes < read->bytes_max); i++) {
         struct read_batch *batch = &read->batches[i];
-        batch->error = read_batch(read, batch, disk);
+        if (batch->decoded.entry_count == 0) batch->error = read_batch(read, batch, disk);
         if (batch->error != ERR_OK) {
             if (batch->error != ERR_CORRUPT_FILE) disk_outcome_set(&read->outcome, batch->error, disk);
             return;
         }
-        for (uint32_t j = 0; j < batch->entry_count; j++) {
-            if (entry_index(batch->entries[j]) >= read->first_index) bytes += batch->entries[j]->record_bytes;
+        for (uint32_t j = 0; j < batch->decoded.entry_count; j++) {
+            const struct entry *entry = batch->decoded.entries[j];
+            if (entry_index(entry) >= read->first_index) bytes += entry->record_bytes;
         }
     }
 }
@@ -144,6 +144,23 @@ static bool batch_is_unmoved(const struct wal *wal, const struct read_batch *bat
            (uint64_t)batch_at(wal, *position)->offset_units * WAL_BATCH_ALIGNMENT == batch->offset;
 }
 
+/* Moves the batch's entries to wal->kept. */
+static void keep_batch(struct wal *wal, struct read_batch *batch)
+{
+    wal_batch_free(&wal->kept.decoded);
+    wal->kept =
+        (struct wal_kept_batch){.file_number = batch->file.number, .offset = batch->offset, .decoded = batch->decoded};
+    batch->decoded = (struct wal_batch){0};
+}
+
+/* Moves the entries of wal->kept to the batch, if they are its entries. */
+static void take_kept_batch(struct wal *wal, struct read_batch *batch)
+{
+    if (wal->kept.file_number != batch->file.number || wal->kept.offset != batch->offset) return;
+    batch->decoded = wal->kept.decoded;
+    wal->kept = (struct wal_kept_batch){0};
+}
+
 static void wal_read_done(struct disk_job *job)
 {
     struct wal_read *read = CONTAINER_OF(job, struct wal_read, job);
@@ -151,11 +168,12 @@ static void wal_read_done(struct disk_job *job)
     LIST_REMOVE(read, in_wal);
 
     uint32_t capacity = 0;
-    for (uint32_t i = 0; i < read->batch_count; i++) capacity += read->batches[i].entry_count;
+    for (uint32_t i = 0; i < read->batch_count; i++) capacity += read->batches[i].decoded.entry_count;
     struct entry **entries = mem_alloc(((size_t)capacity + 1) * sizeof *entries);
     uint32_t count = 0;
     uint64_t bytes = 0;
     raft_index index = read->first_index;
+    struct read_batch *unfinished = NULL;
     for (uint32_t i = 0; i < read->batch_count; i++) {
         struct read_batch *batch = &read->batches[i];
         struct batch_position position;
@@ -170,10 +188,11 @@ static void wal_read_done(struct disk_job *job)
             break;
         }
         raft_index last = min_u64(batch_last(wal, position), read->last_index);
-        for (uint32_t j = 0; j < batch->entry_count && index <= last; j++) {
-            struct entry *entry = batch->entries[j];
+        for (uint32_t j = 0; j < batch->decoded.entry_count && index <= last; j++) {
+            struct entry *entry = batch->decoded.entries[j];
             if (entry_index(entry) != index) continue;
             if (count > 0 && bytes + entry->record_bytes > read->bytes_max) {
+                unfinished = batch;
                 last = 0; /* bytes_max is reached */
                 break;
             }
@@ -184,6 +203,7 @@ static void wal_read_done(struct disk_job *job)
         if (index <= last || last == 0) break;
     }
     read->done(read->user, read->request_id, entries, count);
+    if (unfinished != NULL) keep_batch(wal, unfinished);
     mem_free(entries);
     wal_read_free(read);
 }
@@ -216,6 +236,7 @@ void wal_read(struct wal *wal, raft_index first_index, raft_index last_index, ui
             .bytes = (size_t)ref->size_units * WAL_BATCH_ALIGNMENT,
         };
         batch->path = wal_segment_path(wal, batch->file);
+        take_kept_batch(wal, batch);
         bytes += batch->bytes;
         more = advance_to_next_batch(wal, &position);
     }
@@ -232,4 +253,5 @@ void wal_reads_free(struct wal *wal)
         LIST_REMOVE(read, in_wal);
         wal_read_free(read);
     }
+    wal_batch_free(&wal->kept.decoded);
 }

@@ -804,6 +804,8 @@ raft_index wal_oldest_segment_end(const struct wal *wal)
 raft_index wal_remove_before(struct wal *wal, raft_index index, uint64_t tail_bytes)
 {
     if (wal->resetting) return 0;
+    wal_batch_free(&wal->kept.decoded); /* its reader may never ask for the rest */
+
     uint64_t used = 0;
     for (uint32_t i = 0; i < wal->segment_count; i++) used += wal->segments[i].used_bytes;
     uint32_t count = 0;

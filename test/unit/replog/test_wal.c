@@ -171,6 +171,44 @@ TEST(test_reads_back)
     wal_fixture_free(&fixture);
 }
 
+static void count_read_bytes(void *user, unsigned node, const char *path, uint64_t offset, uint8_t *data, size_t size)
+{
+    (void)node, (void)path, (void)offset, (void)data;
+    *(uint64_t *)user += size;
+}
+
+TEST(test_small_reads_of_large_batches_read_each_byte_once)
+{
+    start(64 * MIB);
+    uint64_t stored_bytes = wal_written_bytes(fixture.manager), read_bytes = 0;
+    for (unsigned i = 0; i < 3; i++) wal_fixture_append(&fixture, 50, 4000);
+    stored_bytes = wal_written_bytes(fixture.manager) - stored_bytes;
+    fixture.disk_fixture.disk.hooks = &(struct sim_disk_hooks){.reading = count_read_bytes};
+    fixture.disk_fixture.disk.hooks_user = &read_bytes;
+
+    for (raft_index next = 1; next <= 150; next += fixture.read_entries)
+        assert_in_range(wal_fixture_read(&fixture, next, 150, 30000), 1, 7);
+    assert_int_equal(read_bytes, stored_bytes);
+    wal_fixture_free(&fixture);
+}
+
+/* The fixture compares each entry that is read with its model of the log. */
+TEST(test_a_partly_read_batch_yields_no_replaced_entries)
+{
+    start(64 * MIB);
+    wal_fixture_append(&fixture, 20, 1000);
+    assert_int_equal(wal_fixture_read(&fixture, 1, 20, 1), 1);
+    fixture.term++;
+    wal_fixture_write(&fixture, 10, 5, 1000);
+    assert_int_equal(wal_fixture_read(&fixture, 2, 20, UINT64_MAX), 14);
+
+    assert_int_equal(wal_fixture_read(&fixture, 1, 20, 1), 1);
+    fixture.term++;
+    wal_fixture_write(&fixture, 0, 20, 1000);
+    assert_int_equal(wal_fixture_read(&fixture, 2, 20, UINT64_MAX), 19);
+    wal_fixture_free(&fixture);
+}
+
 TEST(test_removes_what_a_snapshot_covers)
 {
     start(64 * KIB);

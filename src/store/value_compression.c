@@ -16,6 +16,13 @@
    once the base's other users are gone. */
 #define BASE_TO_VALUE_RATIO_MAX 2u
 
+/* A long value is sampled before it is compressed. LZ4 finds fewer matches in a sample than in the entire value, so a
+   sample need not reach GAIN_MIN_WITHOUT_BASE: text that halves has samples of about 0.6 times their size. */
+#define SAMPLE_BYTES (8u * 1024)
+#define SAMPLE_INTERVAL_BYTES (64u * 1024)
+#define SAMPLED_VALUE_BYTES_MIN (2 * SAMPLE_INTERVAL_BYTES)
+#define SAMPLE_BLOCK_BYTES_MAX (SAMPLE_BYTES * 3 / 4)
+
 /* From the LZ4 Block Format Description. */
 #define BLOCK_MATCH_BYTES_MIN 4u
 #define BLOCK_LAST_LITERAL_BYTES_MIN 5u
@@ -46,9 +53,21 @@ void value_base_set_successor(struct value_base *base, struct value_base *succes
     successor->predecessor = base;
 }
 
+/* Without samples, LZ4 would get through more than half of a value that doesn't shrink before it gives up. */
+static bool any_sample_shrinks(struct bytes value)
+{
+    char block[SAMPLE_BLOCK_BYTES_MAX];
+    for (size_t offset = 0; offset + SAMPLE_BYTES <= value.size; offset += SAMPLE_INTERVAL_BYTES) {
+        if (LZ4_compress_default((const char *)value.data + offset, block, SAMPLE_BYTES, sizeof block) > 0) return true;
+    }
+    return false;
+}
+
 bool value_may_compress(struct bytes value)
 {
-    return value.size >= VALUE_COMPRESSED_MIN && value.size <= VALUE_COMPRESSED_MAX && !bytes_look_random(value);
+    if (value.size < VALUE_COMPRESSED_MIN || value.size > VALUE_COMPRESSED_MAX || bytes_look_random(value))
+        return false;
+    return value.size < SAMPLED_VALUE_BYTES_MIN || any_sample_shrinks(value);
 }
 
 static size_t gain_min(const struct value_base *base)

@@ -69,7 +69,8 @@ struct compressed_value {
     struct bytes block; /* empty if the value equals the base */
 };
 
-/* Returns true if the value has a size that is compressed, and doesn't look random. */
+/* Returns true if the value has a size that is compressed, and doesn't look random. A long value must also have a
+   sample that shrinks. */
 bool value_may_compress(struct bytes value);
 
 /* Keeps LZ4's index of the base that was used last, because indexing is a third of a compression. Starts zeroed. A base

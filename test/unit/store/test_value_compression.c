@@ -183,6 +183,21 @@ TEST(small_random_and_huge_values_stay_as_they_are)
     store_free(store);
 }
 
+TEST(a_long_value_is_tried_if_any_part_of_it_shrinks)
+{
+    static uint8_t value[1000000];
+    const size_t part_bytes = sizeof value / 10;
+    for (size_t offset = 0; offset < sizeof value; offset += part_bytes)
+        memcpy(value + offset, object(offset, 0, part_bytes).data, part_bytes);
+    assert_false(value_may_compress(bytes_of(value, sizeof value)));
+
+    for (size_t offset = 0; offset < sizeof value; offset += part_bytes) {
+        memset(value + offset, ' ', part_bytes);
+        assert_true(value_may_compress(bytes_of(value, sizeof value)));
+        memcpy(value + offset, object(offset, 0, part_bytes).data, part_bytes);
+    }
+}
+
 TEST(a_base_is_not_shared_across_parent_prefixes)
 {
     const char *keys[] = {"/a/secret", "/a/secret/below", "/a0", "/b/guess", "alice", "bob"};

@@ -31,6 +31,11 @@ _Static_assert(NAME_NUMBER_BYTES + 1 + FILE_NAME_DIGITS + sizeof NAME_SUFFIX == 
 #define COMPRESSED_HEADER_BYTES (WAL_BATCH_HEADER_BYTES + 4u)
 /* Smaller records are no reason to compress a batch: they cost little I/O, and their rate is limited by the CPU. */
 #define COMPRESSIBLE_RECORD_BYTES_MIN 1024u
+/* LZ4 refers back only this far, so a longer record gains nothing from its neighbors. Ordinary text then shrinks to
+   about half, which isn't worth a fifth of the CPU time of its put. A transaction of similar values shrinks far more,
+   and much faster. */
+#define LONG_RECORD_BYTES (64u * 1024)
+#define LONG_RECORD_GAIN_MIN 4u
 
 /* ---- Tags and end markers ---- */
 
@@ -409,15 +414,29 @@ void wal_batch_encode(const struct wal_batch_location *location, raft_index comm
     content_finish(&writer, location, entries[entry_count - 1], record_bytes, out);
 }
 
+static bool long_record_starts_repetitive(const struct entry *entry)
+{
+    char block[LONG_RECORD_BYTES / LONG_RECORD_GAIN_MIN];
+    return LZ4_compress_default((const char *)entry->record, block, LONG_RECORD_BYTES, sizeof block) > 0;
+}
+
 bool wal_batch_looks_compressible(struct entry *const *entries, uint32_t entry_count)
 {
-    size_t record_bytes = 0, promising_bytes = 0;
+    size_t record_bytes = 0, promising_bytes = 0, long_bytes = 0;
+    const struct entry *last_long = NULL;
     for (uint32_t i = 0; i < entry_count; i++) {
         size_t size = entries[i]->record_bytes;
         record_bytes += size;
-        if (size >= COMPRESSIBLE_RECORD_BYTES_MIN && !bytes_look_random(entry_payload_bytes(entries[i])))
+        if (size < COMPRESSIBLE_RECORD_BYTES_MIN || bytes_look_random(entry_payload_bytes(entries[i]))) continue;
+        if (size <= LONG_RECORD_BYTES) {
             promising_bytes += size;
+        } else {
+            long_bytes += size;
+            last_long = entries[i];
+        }
     }
+    if (last_long != NULL && long_record_starts_repetitive(last_long)) promising_bytes += long_bytes;
+
     bool can_shrink = wal_batch_file_bytes(record_bytes) > WAL_BATCH_ALIGNMENT;
     return can_shrink && record_bytes <= WAL_BATCH_RECORD_BYTES_TARGET && promising_bytes >= record_bytes / 2;
 }

@@ -10,7 +10,7 @@
 #define MIB (1024u * 1024)
 #define ENTRIES_MAX 64u
 
-enum payload_kind { SIMILAR_TEXT, RANDOM_BYTES, RANDOM_TEXT };
+enum payload_kind { SIMILAR_TEXT, RANDOM_BYTES, RANDOM_TEXT, REPEATED_TEXT };
 
 /* The first batch of a segment. */
 struct batch {
@@ -23,7 +23,8 @@ struct batch {
 
 static const struct wal_batch_location location = {LOG_ID, {1, 1}, WAL_SEGMENT_HEADER_BYTES, 1};
 
-/* SIMILAR_TEXT differs from the same text in other entries in every 50th byte, on average. */
+/* SIMILAR_TEXT differs from the same text in other entries in every 50th byte, on average. REPEATED_TEXT
+   repeats itself every 5,000 bytes. */
 static void add_entries(struct batch *batch, uint32_t count, size_t payload_bytes, enum payload_kind kind)
 {
     for (uint32_t i = 0; i < count; i++) {
@@ -32,6 +33,7 @@ static void add_entries(struct batch *batch, uint32_t count, size_t payload_byte
         random_seed(&own, 1 + batch->count);
         struct entry *entry = entry_new(ENTRY_COMMAND, payload_bytes);
         for (size_t at = 0; at < payload_bytes; at++) {
+            if (kind == REPEATED_TEXT && at % 5000 == 0) random_seed(&own, 1);
             uint64_t shared = random_u64(&common);
             uint64_t value = kind == SIMILAR_TEXT && random_below(&own, 50) > 0 ? shared : random_u64(&own);
             entry_payload(entry)[at] = (uint8_t)(kind == RANDOM_BYTES ? value : ' ' + value % 64);
@@ -111,7 +113,16 @@ TEST(test_only_large_text_is_tried)
     assert_false(looks_compressible(1, 3000, SIMILAR_TEXT, 0)); /* no batch is smaller on disk than this one */
     assert_false(looks_compressible(5, 10000, RANDOM_BYTES, 0));
     assert_false(looks_compressible(2, 10000, SIMILAR_TEXT, 3));
-    assert_false(looks_compressible(1, WAL_BATCH_RECORD_BYTES_TARGET, SIMILAR_TEXT, 0));
+    assert_false(looks_compressible(1, WAL_BATCH_RECORD_BYTES_TARGET, REPEATED_TEXT, 0));
+}
+
+TEST(test_long_records_are_tried_only_if_they_repeat_themselves)
+{
+    assert_true(looks_compressible(3, 63 * KIB, SIMILAR_TEXT, 0));
+    assert_false(looks_compressible(3, 64 * KIB, SIMILAR_TEXT, 0));
+    assert_true(looks_compressible(3, 64 * KIB, REPEATED_TEXT, 0));
+    assert_true(looks_compressible(1, MIB, REPEATED_TEXT, 0));
+    assert_false(looks_compressible(2, 100 * KIB, REPEATED_TEXT, 3));
 }
 
 TEST(test_similar_entries_shrink_and_come_back)

@@ -2,6 +2,7 @@ store_sources = files(
     'backup_items.c',
     'change_history.c',
     'count_cache.c',
+    'item_sequence.c',
     'key_index.c',
     'lease_table.c',
     'prefix_usage.c',

@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "store/backup_items.h"
+#include "store/item_sequence.h"
 #include "store/store_internal.h"
 
 /* One call of store_snapshot_next visits at most KEYS_MIN + target_bytes / TARGET_BYTES_PER_KEY keys. Limiting only its
@@ -167,8 +168,7 @@ struct loaded_base {
 
 struct store_loader {
     struct store *store;
-    store_revision revision;
-    store_revision compacted_revision;
+    struct item_sequence items;
     struct store_record *last; /* The last record loaded, or NULL. A key's versions are loaded newest first. */
     uint64_t slots;            /* number of loaded records that need a history slot */
     struct hash_table bases;   /* of struct loaded_base */
@@ -182,8 +182,7 @@ struct store_loader *store_loader_new(struct store *store, store_revision revisi
     struct store_loader *loader = mem_alloc(sizeof *loader);
     *loader = (struct store_loader){
         .store = store,
-        .revision = revision,
-        .compacted_revision = compacted_revision,
+        .items = {.revision = revision, .compacted_revision = compacted_revision},
         .failed = revision < 1 || compacted_revision < 0 || compacted_revision > revision,
     };
     return loader;
@@ -247,61 +246,23 @@ static struct store_record *loader_compressed_record(struct store_loader *loader
     return store_adopt_record(loader->store, record);
 }
 
-/* Returns true if this record is allowed to be its key's oldest version in the snapshot. The record must then be the
-   key's first version, or its previous version must have been compacted. */
-static bool loader_chain_may_end(const struct store_loader *loader, const struct store_record *record)
-{
-    return record->mod_revision <= loader->compacted_revision || store_record_version(record) == 1;
-}
-
-static bool record_may_supersede(const struct store_record *newer, const struct store_record *older)
-{
-    if (!store_record_is_older(older, newer)) return false;
-    if (store_record_is_tombstone(newer)) return !store_record_is_tombstone(older);
-    if (store_record_is_tombstone(older)) return store_record_version(newer) == 1;
-    return store_record_version(newer) - 1 == store_record_version(older) &&
-           store_record_create_revision(newer) == store_record_create_revision(older);
-}
-
-/* Validates an item on its own, without regard to its neighbors. */
-static bool loader_item_is_valid(const struct store_loader *loader, const struct snapshot_item *item)
-{
-    if (item->mod_revision < 2 || item->mod_revision > loader->revision) return false;
-    if (item->is_deletion) return item->mod_revision >= loader->compacted_revision;
-    if (item->version < 1 || item->create_revision < 2) return false;
-    return item->version == 1 ? item->create_revision == item->mod_revision
-                              : item->create_revision <= item->mod_revision;
-}
-
 /* Adds an item to the index, or to the previous item's version chain. Returns false if it is invalid or out of
    order. */
 static bool loader_add_item(struct store_loader *loader, const struct snapshot_item *item)
 {
     struct store *store = loader->store;
     struct store_record *last = loader->last;
-    if (!loader_item_is_valid(loader, item) || (item->same_key && last == NULL)) return false;
-    struct bytes key = item->same_key ? store_record_key(last) : item->key;
-    if (key.size < 1 || key.size > STORE_KEY_BYTES_MAX) return false;
-    if (!item->same_key && last != NULL) {
-        if (!loader_chain_may_end(loader, last) || bytes_compare(store_record_key(last), key) >= 0) return false;
-    }
-    struct store_record_numbers numbers = {.create_revision = item->create_revision,
-                                           .mod_revision = item->mod_revision,
-                                           .version = item->version,
-                                           .lease = item->lease,
-                                           .sub_revision = item->sub_revision};
+    struct bytes last_key = last != NULL ? store_record_key(last) : bytes_of(NULL, 0);
+    if (!item_sequence_add(&loader->items, last_key, item)) return false;
+
+    struct bytes key = item->same_key ? last_key : item->key;
+    const struct store_record_numbers *numbers = &loader->items.last;
     const struct store_record *similar = last;
     struct store_record *record = item->is_compressed && store->compresses
-                                      ? loader_compressed_record(loader, key, item, &numbers)
-                                      : store_record_new(store, key, item->value, &numbers, &similar, 1);
+                                      ? loader_compressed_record(loader, key, item, numbers)
+                                      : store_record_new(store, key, item->value, numbers, &similar, 1);
     if (item->same_key) {
-        /* Reject a version that compaction would have removed: one that was written before the compacted revision, and
-           superseded at or before that revision. */
-        bool is_retained =
-            last->mod_revision > loader->compacted_revision || record->mod_revision >= loader->compacted_revision;
-        /* Link the record before validating it, so that store_free frees it after an error. */
         store_record_set_previous(last, record);
-        if (!is_retained || !record_may_supersede(last, record)) return false;
     } else {
         index_append(&store->index, record);
         if (!item->is_deletion) {
@@ -309,7 +270,7 @@ static bool loader_add_item(struct store_loader *loader, const struct snapshot_i
         }
         lease_table_key_changed(&store->leases, NULL, record);
     }
-    if (record->mod_revision >= loader->compacted_revision) loader->slots++;
+    if (record->mod_revision >= loader->items.compacted_revision) loader->slots++;
     loader->last = record;
     return true;
 }
@@ -400,8 +361,8 @@ static bool loader_fill_history(struct store *store, store_revision first, const
 static bool loader_build_history(struct store_loader *loader, store_revision first)
 {
     struct store *store = loader->store;
-    if (loader->revision < first) return loader->slots == 0;
-    uint64_t revisions = (uint64_t)(loader->revision - first) + 1;
+    if (loader->items.revision < first) return loader->slots == 0;
+    uint64_t revisions = (uint64_t)(loader->items.revision - first) + 1;
     /* Every revision has at least one change. This check also bounds the allocation below for corrupt input. */
     if (revisions > loader->slots) return false;
     uint64_t *ends = mem_alloc_zero((revisions + 1) * sizeof ends[0]);
@@ -423,11 +384,10 @@ enum error store_loader_finish(struct store_loader *loader)
     struct store *store = loader->store;
     /* The history starts at the compacted revision, or at 2 if nothing was compacted: revision 1 is the empty store and
        has no change. */
-    store_revision first = loader->compacted_revision > 1 ? loader->compacted_revision : 2;
-    bool valid = !loader->failed && (!loader->last || loader_chain_may_end(loader, loader->last)) &&
-                 loader_build_history(loader, first);
+    store_revision first = loader->items.compacted_revision > 1 ? loader->items.compacted_revision : 2;
+    bool valid = !loader->failed && item_sequence_may_end(&loader->items) && loader_build_history(loader, first);
     if (valid) {
-        store_raise_revisions(store, loader->revision, loader->compacted_revision);
+        store_raise_revisions(store, loader->items.revision, loader->items.compacted_revision);
         history_compact(&store->history, store->compacted_revision);
         store->released = store->history.compacted;
     }

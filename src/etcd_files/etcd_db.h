@@ -34,18 +34,13 @@
 /*
  * Imports an etcd backup, or the `db` file of a stopped etcd member, from memory. Passes its content to `consume` as
  * snapshot chunks: all uncompacted versions of the keys with their revisions, and the leases, users, roles and alarms.
- * Keys and leases are first loaded into a scratch store, to validate them. The snapshot id is derived from the file's
+ * It validates them by the rules of a store, so a node can load the result. The snapshot id is derived from the file's
  * SHA-256.
  *
  * Errors: ERR_CORRUPT_FILE, ERR_BAD_VERSION or ERR_TOO_LARGE, described in `text`; ERR_IO if `consume` returned false.
  */
 enum error etcd_db_read(struct bytes file, snapshot_chunk_consumer *consume, void *user,
                         char text[static ERROR_TEXT_BYTES]);
-
-/* Like etcd_db_read, but without the scratch store for keys, which would hold a second copy of them. `consume` must
-   validate the keys by loading them into a store. */
-enum error etcd_db_read_unvalidated(struct bytes file, snapshot_chunk_consumer *consume, void *user,
-                                    char text[static ERROR_TEXT_BYTES]);
 
 /* What the imported snapshot doesn't show, but the replay of etcd's WAL depends on. */
 struct etcd_db_facts {

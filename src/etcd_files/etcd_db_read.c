@@ -7,10 +7,11 @@
 #include "base/digest.h"
 #include "base/hex.h"
 #include "base/mem.h"
-#include "base/sort.h"
 #include "etcd_files/bolt.h"
 #include "etcd_files/etcd_db.h"
 #include "etcd_files/etcd_wal.h"
+#include "etcd_files/key_sort.h"
+#include "etcd_files/key_value.h"
 #include "kv/alarms.h"
 #include "kv/content_scrub.h"
 #include "kv/kv.h"
@@ -19,9 +20,10 @@
 #include "proto/binary.h"
 #include "proto/etcd_files.pb-c.h"
 #include "replog/core/dedup.h"
+#include "store/item_sequence.h"
+#include "store/key_index.h"
 #include "store/range_evaluation.h"
 #include "store/store_leases.h"
-#include "store/store_snapshot.h"
 
 /* The size of a key in the bucket "key": revision, '_', sub revision. A tombstone has an additional 't'. */
 #define REVISION_BYTES 17u
@@ -30,15 +32,10 @@
    sub revisions (see etcd_db_importer.gaps). An import fails if there are more gaps than this. */
 #define GAPS_MAX (1u << 20)
 
-/* One version of a key, reduced to the fields needed for sorting. The value stays in etcd's file until the version is
-   written to the imported snapshot. */
-struct imported_version {
-    const uint8_t *element;
-    store_revision mod_revision;
-    uint32_t sub_revision;
-    uint32_t key_bytes;
-    uint8_t key[];
-};
+/* In key order, the versions are scattered over the file. So this many bytes of each are prefetched, this many versions
+   before it is read. */
+#define PREFETCH_BYTES 256u
+#define PREFETCH_DISTANCE 8u
 
 struct etcd_db_importer {
     struct bolt bolt;
@@ -50,17 +47,24 @@ struct etcd_db_importer {
     uint64_t chunk_count;
     struct buffer payload; /* the payload of the next chunk */
 
-    /* A scratch store. Keys and leases are loaded into it before they are passed to `consume`, which verifies that a
-       node will be able to load the imported snapshot. */
-    struct store *store;
-    struct store_loader *loader; /* NULL unless validates_keys is set */
-    bool validates_keys;
+    struct store *leases; /* a store without keys */
 
     struct arena unpacked; /* holds the last unpacked message */
 
-    const void **versions; /* struct imported_version, in version_arena */
+    /* The versions of the keys. Each item is a bolt_item.element, since the values stay in etcd's file until they are
+       emitted. The keys are copied, because the sort reads them repeatedly, and the file may not fit into memory. */
+    struct keyed_item *versions;
     size_t version_count, version_capacity;
-    struct arena version_arena;
+    struct arena keys;
+
+    /* The last change that was read. It starts as the compaction revision, or as 1 if nothing was compacted. */
+    store_revision last_revision;
+    uint32_t last_sub_revision;
+    bool lacks_change; /* reported only at the end, since a corrupt page that follows is the better explanation */
+
+    /* These validate what is emitted, so that a node will be able to load the imported snapshot. */
+    struct item_sequence emitted;
+    struct buffer emitted_key;
 
     /* The sub revisions that are missing from revision R, where R is the revision at which etcd last compacted. That
        compaction can drop the tombstones written at R. Coracle's store requires contiguous sub revisions, so a
@@ -119,182 +123,7 @@ static const void *import_unpack(struct etcd_db_importer *importer, const Protob
     return etcd_record_unpack(type, message, &importer->unpacked);
 }
 
-/* ---- emitting chunks ---- */
-
-static enum error import_emit_chunk(struct etcd_db_importer *importer, uint8_t type, struct bytes payload)
-{
-    struct snapshot_chunk chunk = {.type = type, .payload = payload, .offset = importer->chunk_count++};
-    return importer->consume(importer->user, importer->header, &chunk) ? ERR_OK : ERR_IO;
-}
-
-static enum error import_emit_payload(struct etcd_db_importer *importer, uint8_t type)
-{
-    enum error error =
-        importer->payload.size == 0 ? ERR_OK : import_emit_chunk(importer, type, buffer_bytes(&importer->payload));
-    buffer_clear(&importer->payload);
-    return error;
-}
-
-/* ---- versions of keys ---- */
-
-/* Decodes one version of a key from the bucket "key". Returns false if the element is malformed. *out is valid until
-   another protobuf message is unpacked. */
-static bool import_read_version(struct etcd_db_importer *importer, const uint8_t *element, struct snapshot_item *out)
-{
-    struct bytes revision, message;
-    bolt_element_get(element, &revision, &message);
-    *out = (struct snapshot_item){.is_deletion = revision.size == REVISION_BYTES + 1};
-    bool is_revision =
-        revision.size == REVISION_BYTES || (out->is_deletion && revision.data[REVISION_BYTES] == (uint8_t)'t');
-    if (!is_revision || revision.data[8] != (uint8_t)'_' || get_big_endian(revision.data + 9) > UINT32_MAX)
-        return false;
-    out->mod_revision = (store_revision)get_big_endian(revision.data);
-    out->sub_revision = (uint32_t)get_big_endian(revision.data + 9);
-
-    const Mvccpb__KeyValue *kv = import_unpack(importer, &mvccpb__key_value__descriptor, message);
-    if (kv == NULL) return false;
-    out->key = proto_bytes(kv->key);
-    if (!out->is_deletion) {
-        out->create_revision = kv->create_revision;
-        out->version = kv->version;
-        out->value = proto_bytes(kv->value);
-        out->lease = (uint64_t)kv->lease;
-    }
-    return out->mod_revision > 1;
-}
-
-static struct bytes imported_version_key(const struct imported_version *version)
-{
-    return bytes_of(version->key, version->key_bytes);
-}
-
-/* Orders by key, and the versions of one key from the newest to the oldest. */
-static int compare_imported_versions(const void *a, const void *b, const void *user)
-{
-    (void)user;
-    const struct imported_version *left = a, *right = b;
-    int order = bytes_compare(imported_version_key(left), imported_version_key(right));
-    if (order != 0) return order;
-    if (left->mod_revision != right->mod_revision) return left->mod_revision > right->mod_revision ? -1 : 1;
-    return left->sub_revision > right->sub_revision ? -1 : 1;
-}
-
-/* Adds to importer->gaps every sub revision that is missing between the previous change and this one. Must be called,
-   in order, for each change that was made at the compaction revision. */
-static enum error import_record_gaps(struct etcd_db_importer *importer, uint32_t sub_revision)
-{
-    if (sub_revision - importer->next_at_floor > GAPS_MAX - importer->gaps.size / sizeof(uint32_t)) {
-        return import_set_corrupt(
-            importer,
-            "revision %" PRId64
-            " is missing more than %u changes; compact to a later revision, and save a new snapshot",
-            importer->header->floor, GAPS_MAX);
-    }
-    while (importer->next_at_floor < sub_revision) buffer_append_u32(&importer->gaps, importer->next_at_floor++);
-    importer->next_at_floor = sub_revision + 1;
-    return ERR_OK;
-}
-
-static enum error import_version(struct etcd_db_importer *importer, const struct bolt_item *item)
-{
-    struct snapshot_item version;
-    if (item->is_bucket || !import_read_version(importer, item->element, &version)) {
-        return import_set_corrupt(importer, "record %zu of the key bucket is invalid", importer->version_count);
-    }
-    if (version.key.size > STORE_KEY_BYTES_MAX) {
-        import_set_corrupt(importer,
-                           "the key at revision %" PRId64
-                           " has %zu bytes, but the maximum is %u; delete the key, compact, and save a new snapshot",
-                           version.mod_revision, version.key.size, STORE_KEY_BYTES_MAX);
-        return ERR_TOO_LARGE;
-    }
-    struct snapshot_header *header = importer->header;
-    if (version.mod_revision > header->position) header->position = version.mod_revision;
-    /* `etcdutl snapshot restore --bump-revision` stores an empty message, which only sets the revision. */
-    if (item->value.size == 0 && !version.is_deletion) return ERR_OK;
-
-    struct imported_version *kept = arena_alloc(&importer->version_arena, sizeof *kept + version.key.size);
-    *kept = (struct imported_version){item->element, version.mod_revision, version.sub_revision,
-                                      (uint32_t)version.key.size};
-    if (version.key.size > 0) memcpy(kept->key, version.key.data, version.key.size);
-    MEM_APPEND(importer->versions, importer->version_count, importer->version_capacity, kept);
-    return version.mod_revision == header->floor ? import_record_gaps(importer, version.sub_revision) : ERR_OK;
-}
-
-/* Feeds the key versions in importer->payload to the scratch store. If the store accepts them, emits them as a snapshot
-   chunk. */
-static enum error import_emit_collected(struct etcd_db_importer *importer)
-{
-    enum error error = ERR_OK;
-    if (importer->validates_keys) error = store_loader_feed(importer->loader, buffer_bytes(&importer->payload));
-    return error == ERR_OK ? import_emit_payload(importer, KV_CHUNK_KEYS) : error;
-}
-
-static enum error import_emit_if_full(struct etcd_db_importer *importer)
-{
-    return importer->payload.size < SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET ? ERR_OK : import_emit_collected(importer);
-}
-
-/* Emits the placeholder keys that sort before the key of `next`, or all remaining ones if `next` is NULL. Each
-   placeholder stands for a missing sub revision (see etcd_db_importer.gaps). */
-static enum error import_emit_gaps(struct etcd_db_importer *importer, const struct snapshot_item *next)
-{
-    enum error error = ERR_OK;
-    while (error == ERR_OK && reader_left(&importer->gaps_left) > 0) {
-        if (next != NULL && !snapshot_absent_key_is_next(&importer->absent_key, next->key)) break;
-        snapshot_append_absent_key(&importer->payload, importer->absent_key++, importer->header->floor,
-                                   reader_u32(&importer->gaps_left));
-        error = import_emit_if_full(importer);
-    }
-    return error;
-}
-
-/* Emits all versions in key order. Skips compacted versions that etcd hasn't deleted from its database yet. */
-static enum error import_emit_versions(struct etcd_db_importer *importer)
-{
-    store_revision floor = importer->header->floor;
-    struct bytes last_key = {0};
-    bool past_floor = false; /* the current key's remaining versions are compacted */
-    enum error error = ERR_OK;
-    importer->gaps_left = reader_of(buffer_bytes(&importer->gaps));
-    for (size_t i = 0; error == ERR_OK && i < importer->version_count; i++) {
-        const struct imported_version *version = importer->versions[i];
-        struct snapshot_item item;
-        import_read_version(importer, version->element, &item);
-        bool is_other = i == 0 || !bytes_equal(last_key, item.key);
-        if (is_other) past_floor = false;
-        last_key = imported_version_key(version);
-        bool is_compacted = item.mod_revision < floor && (past_floor || item.is_deletion);
-        past_floor = item.mod_revision <= floor;
-        if (is_compacted) continue;
-        if (is_other) {
-            error = import_emit_gaps(importer, &item);
-            if (error != ERR_OK) break;
-            /* If the key's lease doesn't exist, detach the key from that lease. Otherwise the members could diverge
-               when a lease with the same id is granted later: the key would belong to the new lease only on members
-               that load a snapshot afterward. */
-            if (store_lease_find(importer->store, item.lease) == NULL) item.lease = 0;
-        } else {
-            item.same_key = true;
-            item.key = bytes_of(NULL, 0);
-        }
-        snapshot_item_append(&importer->payload, &item);
-        error = import_emit_if_full(importer);
-    }
-    if (error == ERR_OK) error = import_emit_gaps(importer, NULL);
-    return error == ERR_OK ? import_emit_collected(importer) : error;
-}
-
-static enum error import_emit_keys(struct etcd_db_importer *importer)
-{
-    enum error error = import_emit_versions(importer);
-    if (error == ERR_IO || !importer->validates_keys) return error;
-    enum error loaded = store_loader_finish(importer->loader);
-    importer->loader = NULL;
-    return loaded == ERR_OK ? error : import_set_corrupt(importer, "the key history is inconsistent");
-}
-
-/* ---- the other buckets ---- */
+/* ---- reading buckets ---- */
 
 typedef enum error (*item_handler)(struct etcd_db_importer *importer, const struct bolt_item *item);
 
@@ -325,6 +154,212 @@ static enum error import_bucket(struct etcd_db_importer *importer, const char *n
     return error == ERR_NOT_FOUND ? ERR_OK : error;
 }
 
+/* ---- emitting chunks ---- */
+
+static enum error import_emit_chunk(struct etcd_db_importer *importer, uint8_t type, struct bytes payload)
+{
+    struct snapshot_chunk chunk = {.type = type, .payload = payload, .offset = importer->chunk_count++};
+    return importer->consume(importer->user, importer->header, &chunk) ? ERR_OK : ERR_IO;
+}
+
+static enum error import_emit_payload(struct etcd_db_importer *importer, uint8_t type)
+{
+    enum error error =
+        importer->payload.size == 0 ? ERR_OK : import_emit_chunk(importer, type, buffer_bytes(&importer->payload));
+    buffer_clear(&importer->payload);
+    return error;
+}
+
+/* ---- versions of keys ---- */
+
+/* Decodes one version of a key from the bucket "key". Returns false if the element is malformed. *out points into the
+   file. */
+static bool import_read_version(const uint8_t *element, struct snapshot_item *out)
+{
+    struct bytes revision, message;
+    bolt_element_get(element, &revision, &message);
+    *out = (struct snapshot_item){.is_deletion = revision.size == REVISION_BYTES + 1};
+    bool is_revision =
+        revision.size == REVISION_BYTES || (out->is_deletion && revision.data[REVISION_BYTES] == (uint8_t)'t');
+    if (!is_revision || revision.data[8] != (uint8_t)'_' || get_big_endian(revision.data + 9) > UINT32_MAX)
+        return false;
+    out->mod_revision = (store_revision)get_big_endian(revision.data);
+    out->sub_revision = (uint32_t)get_big_endian(revision.data + 9);
+
+    struct etcd_key_value kv;
+    if (!etcd_key_value_read(message, &kv) || kv.has_wrong_wire_type) return false;
+    out->key = kv.key;
+    if (!out->is_deletion) {
+        out->create_revision = (store_revision)kv.create_revision;
+        out->version = (int64_t)kv.version;
+        out->value = kv.value;
+        out->lease = kv.lease;
+    }
+    return out->mod_revision > 1;
+}
+
+static enum error import_reject_history(struct etcd_db_importer *importer)
+{
+    return import_set_corrupt(importer, "the key history is inconsistent");
+}
+
+/* Adds to importer->gaps every sub revision that is missing between the previous change and this one. Must be called,
+   in order, for each change that was made at the compaction revision. */
+static enum error import_record_gaps(struct etcd_db_importer *importer, uint32_t sub_revision)
+{
+    if (sub_revision - importer->next_at_floor > GAPS_MAX - importer->gaps.size / sizeof(uint32_t)) {
+        return import_set_corrupt(
+            importer,
+            "revision %" PRId64
+            " is missing more than %u changes; compact to a later revision, and save a new snapshot",
+            importer->header->floor, GAPS_MAX);
+    }
+    while (importer->next_at_floor < sub_revision) buffer_append_u32(&importer->gaps, importer->next_at_floor++);
+    importer->next_at_floor = sub_revision + 1;
+    return ERR_OK;
+}
+
+/* After the compaction revision, revisions must be consecutive, and so must the sub revisions of each revision. etcd's
+   file is in that order. Must be called, in order, for each change after the compaction revision. */
+static void import_follow_history(struct etcd_db_importer *importer, const struct snapshot_item *change)
+{
+    bool is_next = change->sub_revision == 0 ? change->mod_revision - 1 == importer->last_revision
+                                             : change->mod_revision == importer->last_revision &&
+                                                   change->sub_revision - 1 == importer->last_sub_revision;
+    importer->last_revision = change->mod_revision;
+    importer->last_sub_revision = change->sub_revision;
+    if (!is_next) importer->lacks_change = true;
+}
+
+static enum error import_version(struct etcd_db_importer *importer, const struct bolt_item *item)
+{
+    struct snapshot_item version;
+    if (item->is_bucket || !import_read_version(item->element, &version)) {
+        return import_set_corrupt(importer, "record %zu of the key bucket is invalid", importer->version_count);
+    }
+    if (version.key.size > STORE_KEY_BYTES_MAX) {
+        import_set_corrupt(importer,
+                           "the key at revision %" PRId64
+                           " has %zu bytes, but the maximum is %u; delete the key, compact, and save a new snapshot",
+                           version.mod_revision, version.key.size, STORE_KEY_BYTES_MAX);
+        return ERR_TOO_LARGE;
+    }
+    struct snapshot_header *header = importer->header;
+    if (version.mod_revision > header->position) header->position = version.mod_revision;
+    /* `etcdutl snapshot restore --bump-revision` stores an empty message, which only sets the revision. */
+    if (item->value.size == 0 && !version.is_deletion) return ERR_OK;
+
+    const char *key = arena_copy(&importer->keys, version.key.data, version.key.size);
+    struct keyed_item kept = {.key = bytes_of(key, version.key.size), .item = item->element};
+    MEM_APPEND(importer->versions, importer->version_count, importer->version_capacity, kept);
+    if (version.mod_revision > header->floor) import_follow_history(importer, &version);
+    return version.mod_revision == header->floor ? import_record_gaps(importer, version.sub_revision) : ERR_OK;
+}
+
+/* Reads the bucket "key", and raises header->position to the last revision. Sorts the versions by key, and those of one
+   key from the newest to the oldest. */
+static enum error import_versions(struct etcd_db_importer *importer)
+{
+    struct snapshot_header *header = importer->header;
+    importer->last_revision = MAX(header->floor, 1);
+    enum error error = import_bucket(importer, "key", import_version);
+    if (error != ERR_OK) return error;
+    if (importer->next_at_floor == 0 && header->floor > 1) buffer_append_u32(&importer->gaps, 0);
+    if (header->floor > header->position) header->position = header->floor;
+    if (importer->lacks_change || importer->last_revision != header->position) return import_reject_history(importer);
+
+    /* The sort is stable, so the newest version must be first before it. */
+    struct keyed_item *versions = importer->versions;
+    for (size_t low = 0, high = importer->version_count; low + 1 < high; low++, high--) {
+        struct keyed_item swapped = versions[low];
+        versions[low] = versions[high - 1];
+        versions[high - 1] = swapped;
+    }
+    key_sort(versions, importer->version_count);
+    return ERR_OK;
+}
+
+/* Validates an item, and adds it to the next chunk. */
+static enum error import_emit_item(struct etcd_db_importer *importer, const struct snapshot_item *item)
+{
+    if (!item_sequence_add(&importer->emitted, buffer_bytes(&importer->emitted_key), item))
+        return import_reject_history(importer);
+    if (!item->same_key) buffer_set(&importer->emitted_key, item->key);
+
+    snapshot_item_append(&importer->payload, item);
+    bool is_full = importer->payload.size >= SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET;
+    return is_full ? import_emit_payload(importer, KV_CHUNK_KEYS) : ERR_OK;
+}
+
+/* Emits the placeholder keys that sort before the key of `next`, or all remaining ones if `next` is NULL. Each
+   placeholder stands for a missing sub revision (see etcd_db_importer.gaps). */
+static enum error import_emit_gaps(struct etcd_db_importer *importer, const struct snapshot_item *next)
+{
+    enum error error = ERR_OK;
+    while (error == ERR_OK && reader_left(&importer->gaps_left) > 0) {
+        if (next != NULL && !snapshot_absent_key_is_next(&importer->absent_key, next->key)) break;
+        uint8_t key[SNAPSHOT_ABSENT_KEY_BYTES];
+        struct snapshot_item deletion = snapshot_absent_item(importer->absent_key++, importer->header->floor,
+                                                             reader_u32(&importer->gaps_left), key);
+        error = import_emit_item(importer, &deletion);
+    }
+    return error;
+}
+
+/* Returns the version at `index`, and prefetches later ones: first the element, which has the address of the record. */
+static struct snapshot_item import_version_at(const struct etcd_db_importer *importer, size_t index)
+{
+    const struct keyed_item *versions = importer->versions + index;
+    if (index + 2 * PREFETCH_DISTANCE < importer->version_count) {
+        __builtin_prefetch(versions[2 * PREFETCH_DISTANCE].item);
+        struct bytes revision, message;
+        bolt_element_get(versions[PREFETCH_DISTANCE].item, &revision, &message);
+        for (size_t at = 0; at < MIN(revision.size + message.size, PREFETCH_BYTES); at += CACHE_LINE_BYTES)
+            __builtin_prefetch(revision.data + at);
+    }
+
+    struct snapshot_item version;
+    import_read_version(versions[0].item, &version);
+    return version;
+}
+
+/* Emits all versions in key order. Skips compacted versions that etcd hasn't deleted from its database yet. */
+static enum error import_emit_keys(struct etcd_db_importer *importer)
+{
+    store_revision floor = importer->header->floor;
+    struct bytes last_key = {0};
+    bool past_floor = false; /* the current key's remaining versions are compacted */
+    enum error error = ERR_OK;
+    importer->emitted = (struct item_sequence){.revision = importer->header->position, .compacted_revision = floor};
+    importer->gaps_left = reader_of(buffer_bytes(&importer->gaps));
+    for (size_t i = 0; error == ERR_OK && i < importer->version_count; i++) {
+        struct snapshot_item item = import_version_at(importer, i);
+        bool is_other = i == 0 || !bytes_equal(last_key, item.key);
+        if (is_other) past_floor = false;
+        last_key = item.key;
+        bool is_compacted = item.mod_revision < floor && (past_floor || item.is_deletion);
+        past_floor = item.mod_revision <= floor;
+        if (is_compacted) continue;
+        if (is_other) {
+            error = import_emit_gaps(importer, &item);
+            if (error != ERR_OK) break;
+            /* If the key's lease doesn't exist, detach the key from that lease. Otherwise the members could diverge
+               when a lease with the same id is granted later: the key would belong to the new lease only on members
+               that load a snapshot afterward. */
+            if (store_lease_find(importer->leases, item.lease) == NULL) item.lease = 0;
+        } else {
+            item.same_key = true;
+            item.key = bytes_of(NULL, 0);
+        }
+        error = import_emit_item(importer, &item);
+    }
+    if (error == ERR_OK) error = import_emit_gaps(importer, NULL);
+    if (error == ERR_OK && !item_sequence_may_end(&importer->emitted)) error = import_reject_history(importer);
+    return error == ERR_OK ? import_emit_payload(importer, KV_CHUNK_KEYS) : error;
+}
+
+/* ---- the other buckets ---- */
+
 static enum error import_meta(struct etcd_db_importer *importer, const struct bolt_item *item)
 {
     struct snapshot_header *header = importer->header;
@@ -344,7 +379,7 @@ static enum error import_meta(struct etcd_db_importer *importer, const struct bo
 
 static enum error import_emit_leases(struct etcd_db_importer *importer)
 {
-    enum error error = store_leases_decode(importer->store, buffer_bytes(&importer->payload));
+    enum error error = store_leases_decode(importer->leases, buffer_bytes(&importer->payload));
     if (error != ERR_OK) return import_set_corrupt(importer, "duplicate or missing lease id");
     return import_emit_payload(importer, KV_CHUNK_LEASES);
 }
@@ -532,13 +567,8 @@ static enum error import_database(struct etcd_db_importer *importer, struct byte
     header->snapshot_id = get_u64(digest) | 1;
     error = import_open_bolt(importer, file);
     if (error == ERR_OK) error = import_bucket(importer, "meta", import_meta);
-    if (error == ERR_OK) error = import_bucket(importer, "key", import_version);
-    if (error != ERR_OK) return error;
-    if (importer->next_at_floor == 0 && importer->header->floor > 1) buffer_append_u32(&importer->gaps, 0);
-    if (importer->header->floor > importer->header->position) importer->header->position = importer->header->floor;
-    sort_pointers(importer->versions, importer->version_count, compare_imported_versions, NULL);
-    if (importer->validates_keys) importer->loader = store_loader_new(importer->store, header->position, header->floor);
-    error = import_emit_chunk(importer, SNAPSHOT_CHUNK_HEADER, bytes_of(NULL, 0));
+    if (error == ERR_OK) error = import_versions(importer);
+    if (error == ERR_OK) error = import_emit_chunk(importer, SNAPSHOT_CHUNK_HEADER, bytes_of(NULL, 0));
     if (error == ERR_OK) error = import_emit_dedup(importer);
     if (error == ERR_OK) error = import_bucket(importer, "lease", import_lease);
     if (error == ERR_OK) error = import_emit_leases(importer);
@@ -551,38 +581,25 @@ static enum error import_database(struct etcd_db_importer *importer, struct byte
     return error == ERR_OK ? import_emit_chunk(importer, SNAPSHOT_CHUNK_END, bytes_of(NULL, 0)) : error;
 }
 
-static enum error import_file(struct bytes file, bool validates_keys, snapshot_chunk_consumer *consume, void *user,
-                              char *text)
-{
-    struct etcd_db_importer importer = {
-        .consume = consume, .user = user, .text = text, .validates_keys = validates_keys};
-    importer.header = mem_alloc_zero(sizeof *importer.header);
-    importer.header->index = importer.header->term = importer.header->position = 1;
-    importer.store = store_new();
-    text[0] = '\0';
-    enum error error = import_database(&importer, file);
-    if (importer.loader != NULL) store_loader_free(importer.loader);
-    store_free(importer.store);
-    users_free(importer.users);
-    buffer_free(&importer.payload);
-    buffer_free(&importer.gaps);
-    arena_free(&importer.unpacked);
-    arena_free(&importer.version_arena);
-    mem_free(importer.versions);
-    mem_free(importer.header);
-    return error;
-}
-
 enum error etcd_db_read(struct bytes file, snapshot_chunk_consumer *consume, void *user,
                         char text[static ERROR_TEXT_BYTES])
 {
-    return import_file(file, true, consume, user, text);
-}
-
-enum error etcd_db_read_unvalidated(struct bytes file, snapshot_chunk_consumer *consume, void *user,
-                                    char text[static ERROR_TEXT_BYTES])
-{
-    return import_file(file, false, consume, user, text);
+    struct etcd_db_importer importer = {.consume = consume, .user = user, .text = text};
+    importer.header = mem_alloc_zero(sizeof *importer.header);
+    importer.header->index = importer.header->term = importer.header->position = 1;
+    importer.leases = store_new();
+    text[0] = '\0';
+    enum error error = import_database(&importer, file);
+    store_free(importer.leases);
+    users_free(importer.users);
+    buffer_free(&importer.payload);
+    buffer_free(&importer.gaps);
+    buffer_free(&importer.emitted_key);
+    arena_free(&importer.unpacked);
+    arena_free(&importer.keys);
+    mem_free(importer.versions);
+    mem_free(importer.header);
+    return error;
 }
 
 static enum error import_member(struct etcd_db_importer *importer, const struct bolt_item *item)
@@ -627,7 +644,7 @@ static enum error import_last_revision(struct etcd_db_importer *importer)
     if (error != ERR_OK) return error == ERR_NOT_FOUND ? ERR_OK : import_report_bolt_error(importer);
 
     struct snapshot_item version;
-    if (item.is_bucket || !import_read_version(importer, item.element, &version))
+    if (item.is_bucket || !import_read_version(item.element, &version))
         return import_set_corrupt(importer, "the last record of the key bucket is invalid");
     importer->header->position = version.mod_revision;
     return ERR_OK;
@@ -655,7 +672,6 @@ enum error etcd_db_read_origin(struct bytes file, struct snapshot_header *out, c
 
     /* If the newest changes were deletions, a compaction may have removed them. */
     if (out->floor > out->position) out->position = out->floor;
-    arena_free(&importer.unpacked);
     return error;
 }
 

@@ -5,7 +5,6 @@
 #define FLAG_COMPRESSED 4u
 
 #define FIXED_BYTES_MAX (1u + 4u + 4u + 4u * 8u + 4u)
-#define ABSENT_KEY_BYTES 5u
 
 struct snapshot_item snapshot_item_of(const struct store_record *record)
 {
@@ -159,29 +158,35 @@ void snapshot_item_append_compressed(struct buffer *chunk, struct snapshot_writt
 /* Builds a placeholder key, whose deletion stands in for a lost change (see snapshot_absent_key_is_next). The key is a
    zero byte followed by `number` in big-endian order, so that placeholders sort by number. It is kept short because a
    snapshot may have a million placeholders. */
-static struct bytes absent_key(uint32_t number, uint8_t key[static ABSENT_KEY_BYTES])
+static struct bytes absent_key(uint32_t number, uint8_t key[static SNAPSHOT_ABSENT_KEY_BYTES])
 {
     key[0] = 0;
     put_u32(key + 1, __builtin_bswap32(number));
-    return bytes_of(key, ABSENT_KEY_BYTES);
+    return bytes_of(key, SNAPSHOT_ABSENT_KEY_BYTES);
 }
 
 bool snapshot_absent_key_is_next(uint32_t *number, struct bytes next)
 {
-    uint8_t key[ABSENT_KEY_BYTES];
+    uint8_t key[SNAPSHOT_ABSENT_KEY_BYTES];
     int order = bytes_compare(absent_key(*number, key), next);
     if (order == 0) *number += 1;
     return order < 0;
 }
 
-void snapshot_append_absent_key(struct buffer *chunk, uint32_t number, store_revision revision, uint32_t sub_revision)
+struct snapshot_item snapshot_absent_item(uint32_t number, store_revision revision, uint32_t sub_revision,
+                                          uint8_t key[static SNAPSHOT_ABSENT_KEY_BYTES])
 {
-    uint8_t key[ABSENT_KEY_BYTES];
-    struct snapshot_item deletion = {
+    return (struct snapshot_item){
         .is_deletion = true,
         .key = absent_key(number, key),
         .mod_revision = revision,
         .sub_revision = sub_revision,
     };
+}
+
+void snapshot_append_absent_key(struct buffer *chunk, uint32_t number, store_revision revision, uint32_t sub_revision)
+{
+    uint8_t key[SNAPSHOT_ABSENT_KEY_BYTES];
+    struct snapshot_item deletion = snapshot_absent_item(number, revision, sub_revision, key);
     snapshot_item_append(chunk, &deletion);
 }

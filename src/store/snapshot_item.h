@@ -74,6 +74,10 @@ void snapshot_item_append_compressed(struct buffer *chunk, struct snapshot_writt
  * collision, and returns false.
  */
 bool snapshot_absent_key_is_next(uint32_t *number, struct bytes next);
+#define SNAPSHOT_ABSENT_KEY_BYTES 5u
+/* Returns the deletion of a placeholder, whose key it writes to `key`. */
+struct snapshot_item snapshot_absent_item(uint32_t number, store_revision revision, uint32_t sub_revision,
+                                          uint8_t key[static SNAPSHOT_ABSENT_KEY_BYTES]);
 void snapshot_append_absent_key(struct buffer *chunk, uint32_t number, store_revision revision, uint32_t sub_revision);
 
 #endif

@@ -138,8 +138,7 @@ static enum error read_snapshot(struct archive *archive, const struct scratch_fi
     if (is_etcd_snapshot(snapshot)) {
         struct bytes mapped;
         if (map_snapshot(snapshot, &mapped, archive->text) != ERR_OK) return ERR_IO;
-        error = load->consume != NULL ? etcd_db_read_unvalidated(mapped, forward_backup_chunk, load, cause)
-                                      : etcd_db_read(mapped, forward_backup_chunk, load, cause);
+        error = etcd_db_read(mapped, forward_backup_chunk, load, cause);
         unmap_snapshot(mapped);
     } else {
         struct snapshot_summary summary;

@@ -8,6 +8,7 @@
 #include "base/digest.h"
 #include "base/mem.h"
 #include "base/protobuf_wire.h"
+#include "etcd_files/key_value.h"
 
 #define FILE_MAGIC 0x43524143u   /* "CARC" */
 #define PACK_MAGIC 0x5a524143u   /* "CARZ" */
@@ -101,20 +102,19 @@ bool change_header_continues_revisions(const struct change_header *head)
 
 bool change_read_event(struct bytes event, struct archive_change *out)
 {
-    struct bytes pair = protobuf_bytes_in(event, 2);
+    struct etcd_key_value kv;
+    bool is_valid = etcd_key_value_read(protobuf_bytes_in(event, 2), &kv);
     uint64_t type = protobuf_number_in(event, 1);
-    *out = (struct archive_change){.is_deletion = type == 1, .after_ms = out->after_ms, .seen_ms = out->seen_ms};
-    struct protobuf_reader reader = protobuf_reader_of(pair);
-    struct protobuf_field field;
-    while (protobuf_next(&reader, &field)) {
-        if (field.tag == PROTOBUF_TAG(1, PROTOBUF_BYTES)) out->key = field.bytes;
-        if (field.tag == PROTOBUF_TAG(2, PROTOBUF_VARINT)) out->create_revision = field.value;
-        if (field.tag == PROTOBUF_TAG(3, PROTOBUF_VARINT)) out->revision = field.value;
-        if (field.tag == PROTOBUF_TAG(4, PROTOBUF_VARINT)) out->version = field.value;
-        if (field.tag == PROTOBUF_TAG(5, PROTOBUF_BYTES)) out->value = field.bytes;
-        if (field.tag == PROTOBUF_TAG(6, PROTOBUF_VARINT)) out->lease = field.value;
-    }
-    return !reader.failed && protobuf_is_valid(event) && type <= 1 && out->key.size > 0;
+    *out = (struct archive_change){.key = kv.key,
+                                   .value = kv.value,
+                                   .is_deletion = type == 1,
+                                   .revision = kv.mod_revision,
+                                   .create_revision = kv.create_revision,
+                                   .version = kv.version,
+                                   .lease = kv.lease,
+                                   .after_ms = out->after_ms,
+                                   .seen_ms = out->seen_ms};
+    return is_valid && protobuf_is_valid(event) && type <= 1 && kv.key.size > 0;
 }
 
 static void append_record_pair(struct buffer *records, uint32_t record, uint64_t first, uint64_t second)

@@ -233,7 +233,7 @@ enum error etcd_data_read_backup(const char *path, snapshot_chunk_consumer *cons
                              "the file doesn't end with a SHA-256 checksum, so it is truncated, or it is a copy of a "
                              "member's database. Use a complete file from `etcdctl snapshot save`");
     }
-    if (error == ERR_OK) error = etcd_db_read_unvalidated(file.bytes, consume, user, what);
+    if (error == ERR_OK) error = etcd_db_read(file.bytes, consume, user, what);
     if (what[0] != '\0') snprintf(text, ERROR_TEXT_BYTES, "%.300s: %.400s", path, what);
     unmap_file(&file);
     return error;

@@ -20,7 +20,7 @@ bool etcd_data_is_directory(const char *path);
 enum error etcd_data_read(const char *database, snapshot_chunk_consumer *consume, void *user, uint64_t *size_bytes,
                           uint64_t *rejected_count, char text[static ERROR_TEXT_BYTES]);
 
-/* Reads a backup from `etcdctl snapshot save`, like etcd_db_read_unvalidated. Returns ERR_CORRUPT_FILE if the file has
+/* Reads a backup from `etcdctl snapshot save`, like etcd_db_read. Returns ERR_CORRUPT_FILE if the file has
    no SHA-256, since a member's database can't be told from a backup that has lost its end. The message in `text` names
    the file. */
 enum error etcd_data_read_backup(const char *path, snapshot_chunk_consumer *consume, void *user,

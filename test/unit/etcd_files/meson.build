@@ -1,1 +1,1 @@
-etcd_files_tests = ['bolt', 'etcd_db', 'etcd_wal']
+etcd_files_tests = ['bolt', 'etcd_db', 'etcd_wal', 'key_sort']

@@ -14,6 +14,8 @@
 #include "kv/permissions.h"
 #include "kv/users.h"
 #include "os/disk.h"
+#include "proto/binary.h"
+#include "proto/etcd_files.pb-c.h"
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
 #include "test/sim/checks/sim_check_store.h"
@@ -374,6 +376,18 @@ TEST(test_what_is_rejected)
     expect_rejection(buffer_bytes(&db), "compact to a later revision");
     buffer_free(&db);
 
+    static const struct change wrong_wire_type[] = {
+        {2, 0, false, MESSAGE("\x0a\x01k\x10\x02\x18\x02\x20\x01\x28\x01")}};
+    db = db_of(wrong_wire_type, 1, 0);
+    expect_rejection(buffer_bytes(&db), "record 0 of the key bucket is invalid");
+    buffer_free(&db);
+
+    /* An empty message only sets the revision, which then has no change unless it is compacted. */
+    static const struct change bumped[] = {{2, 0, false, KEY("a", "\x02", "\x02", "\x01")}, {3, 0, false, MESSAGE("")}};
+    db = db_of(bumped, 2, 2);
+    expect_rejection(buffer_bytes(&db), "the key history is inconsistent");
+    buffer_free(&db);
+
     static const struct change senseless[] = {{2, 0, false, MESSAGE("\xff\xff")}};
     db = db_of(senseless, 1, 0);
     expect_rejection(buffer_bytes(&db), "record 0 of the key bucket is invalid");
@@ -384,6 +398,110 @@ TEST(test_what_is_rejected)
     expect_rejection(bytes_of(db.data, db.size - 1), "31 bytes follow the last page");
     buffer_free(&db);
     expect_rejection(TEXT("something else that somebody wrote"), "not an etcd database");
+}
+
+enum { HISTORY_CHANGES_MAX = 8, HISTORY_KEYS = 3 };
+
+/* Returns 1 now and then, and otherwise 0. */
+static int64_t mistake(struct random *random)
+{
+    return random_below(random, 40) == 0;
+}
+
+/* Fills `items` with a history in the order of revisions. It may have a few mistakes. */
+static void random_history(struct random *random, struct snapshot_item *items, size_t count)
+{
+    struct snapshot_item newest[HISTORY_KEYS] = {0};
+    store_revision revision = 1;
+    uint32_t sub_revision = 0;
+    for (size_t i = 0; i < count; i++) {
+        bool begins_revision = i == 0 || random_below(random, 2) == 0;
+        revision += begins_revision + mistake(random);
+        sub_revision = (begins_revision ? 0 : sub_revision + 1) + (uint32_t)mistake(random);
+
+        size_t key = random_below(random, HISTORY_KEYS);
+        struct snapshot_item *item = &items[i], *previous = &newest[key];
+        bool exists = (previous->version > 0) != mistake(random);
+        *item = (struct snapshot_item){.key = bytes_of(&"abc"[key], 1),
+                                       .is_deletion = exists && random_below(random, 3) == 0,
+                                       .mod_revision = revision,
+                                       .sub_revision = sub_revision};
+        if (!item->is_deletion) {
+            item->create_revision = (exists ? previous->create_revision : revision) + mistake(random);
+            item->version = previous->version + 1 + mistake(random) - mistake(random);
+        }
+        *previous = *item;
+    }
+}
+
+static bool store_loads_history(const struct snapshot_item *items, size_t count)
+{
+    struct buffer payload = {0};
+    for (unsigned key = 0; key < HISTORY_KEYS; key++) {
+        bool same_key = false;
+        for (size_t i = count; i-- > 0;) {
+            struct snapshot_item item = items[i];
+            if (item.key.data[0] != 'a' + key) continue;
+            item.same_key = same_key;
+            if (same_key) item.key = bytes_of(NULL, 0);
+            snapshot_item_append(&payload, &item);
+            same_key = true;
+        }
+    }
+    struct store *store = store_new();
+    struct store_loader *loader = store_loader_new(store, items[count - 1].mod_revision, 0);
+    store_loader_feed(loader, buffer_bytes(&payload));
+    bool loads = store_loader_finish(loader) == ERR_OK;
+    store_free(store);
+    buffer_free(&payload);
+    return loads;
+}
+
+/* If the history is accepted, also checks that a store loads the result. */
+static bool import_accepts_history(const struct snapshot_item *items, size_t count, uint64_t floor)
+{
+    struct change changes[HISTORY_CHANGES_MAX];
+    uint8_t messages[HISTORY_CHANGES_MAX][16];
+    for (size_t i = 0; i < count; i++) {
+        Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
+        kv.key = proto_binary(items[i].key);
+        kv.create_revision = items[i].create_revision;
+        kv.version = items[i].version;
+        changes[i] = (struct change){(uint64_t)items[i].mod_revision, items[i].sub_revision, items[i].is_deletion,
+                                     bytes_of(messages[i], protobuf_c_message_pack(&kv.base, messages[i]))};
+    }
+
+    char text[ERROR_TEXT_BYTES];
+    struct buffer db = db_of(changes, count, floor);
+    bool accepts = etcd_db_read(buffer_bytes(&db), take_anything, NULL, text) == ERR_OK;
+    if (accepts) {
+        struct loaded loaded;
+        load(buffer_bytes(&db), &loaded);
+        loaded_free(&loaded);
+    }
+    buffer_free(&db);
+    return accepts;
+}
+
+TEST(test_the_import_accepts_the_histories_that_a_store_loads)
+{
+    enum { ROUNDS = 3000 };
+    struct random random;
+    random_seed(&random, 1);
+    unsigned valid_count = 0;
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        struct snapshot_item items[HISTORY_CHANGES_MAX];
+        size_t count = 1 + random_below(&random, HISTORY_CHANGES_MAX);
+        random_history(&random, items, count);
+        bool is_valid = store_loads_history(items, count);
+        assert_int_equal(import_accepts_history(items, count, 0), is_valid);
+        valid_count += is_valid;
+
+        /* A compaction may remove a mistake, but adds none. */
+        uint64_t floor = 1 + random_below(&random, (uint64_t)items[count - 1].mod_revision + 1);
+        assert_true(import_accepts_history(items, count, floor) || !is_valid);
+    }
+    assert_in_range(valid_count, ROUNDS / 4, ROUNDS * 3 / 4);
 }
 
 TEST(test_corrupt_snapshots)

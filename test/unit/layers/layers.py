@@ -123,6 +123,7 @@ WIRE_FORMAT_USERS = {
     "src/backup/archive/change_file.c",  # fuzz_kv_responses
     "src/client/generator_calls.c",  # fuzz_kv_responses
     "src/replog/peers/peer_codec.c",  # fuzz_peer_frame
+    "src/etcd_files/key_value.c",  # fuzz_etcd_db
     "src/etcd_files/etcd_wal.c",  # only for a torn record, and one whose type is in doubt, which protobuf-c can't unpack
     # These aren't specific to a message. They follow protobuf-c's descriptors, to bound what it unpacks and to translate JSON.
     "src/codec/protobuf_message.c",

@@ -139,6 +139,15 @@ class SourcesTest(BackupCase):
             self.run_failing("--skip-hash-check", *command)
             self.run_ok(*command, "--skip-hash-check")
 
+    def test_etcdutl_rejects_a_wrong_checksum_and_then_restores_a_good_file(self):
+        good, bad, data_dir = self.work_dir / "good", self.work_dir / "bad", f"--data-dir={self.directory()}/new"
+        self.run_ok("backup", good, "--format=etcd", node=self.node)
+        intact = good.read_bytes()
+        for corrupt in intact[:-32] + bytes(32), bytes(512) + intact[512:]:
+            bad.write_bytes(corrupt)
+            self.run_failing("expected sha256", "etcdutl", "snapshot", "restore", bad, data_dir)
+        self.run_ok("etcdutl", "snapshot", "restore", good, data_dir)
+
 
 class MissingUsersTest(BackupCase):
     def setUp(self):

@@ -13,6 +13,7 @@
 
 #include "backup/etcd_import/etcd_members.h"
 #include "backup/etcd_import/etcd_replay.h"
+#include "base/digest.h"
 #include "base/mem.h"
 #include "etcd_files/bolt.h"
 #include "replog/files/disk_tools.h"
@@ -301,11 +302,12 @@ enum error etcd_data_check(const char *path, char text[static ERROR_TEXT_BYTES])
     if (stat(path, &status) == 0 && S_ISDIR(status.st_mode)) return ERR_OK;
 
     struct mapped_file file;
-    uint8_t digest[32];
+    uint8_t digest[SHA256_BYTES];
     enum error error = map_file(path, &file, text);
     struct bytes bytes = file.bytes;
-    if (error == ERR_OK && !snapshot_has_magic(bytes)) error = etcd_db_check_digest(&bytes, digest, text);
-    if (error == ERR_OK && bolt_has_magic(bytes) && bytes.size == file.bytes.size) {
+    bool is_backup = bolt_has_magic(bytes) && bytes.size % SNAPSHOT_COPY_ALIGNMENT == SHA256_BYTES;
+    if (error == ERR_OK && !is_backup && !snapshot_has_magic(bytes)) error = etcd_db_check_digest(&bytes, digest, text);
+    if (error == ERR_OK && !is_backup && bolt_has_magic(bytes)) {
         error = error_format(text, ERR_CORRUPT_FILE,
                              "snapshot missing hash but --skip-hash-check=false: a member's database may lack the "
                              "newest writes, so restore from a backup, or from that member's data directory");

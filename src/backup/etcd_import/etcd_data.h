@@ -34,9 +34,9 @@ enum error etcd_data_members(const char *data_dir, struct configuration *out, ch
 /* Returns true if this is a member's live database, copied without its WAL. The newest writes may then be missing. */
 bool etcd_data_lacks_log(const char *database);
 
-/* Verifies the SHA-256 of an etcd backup, even if its beginning is too corrupt to recognize. Returns the same errors as
-   etcd_db_check_digest, also for a database without a SHA-256. A data directory passes. So does a file in Coracle's format, whose size
-   doesn't tell whether it has one; snapshot_file_read verifies such a file. */
+/* Rejects, in etcdutl's words, a database without a SHA-256, and a backup whose beginning is too corrupt to recognize.
+   Returns the same errors as etcd_db_check_digest. A data directory passes. So does a recognizable backup in either
+   format, which snapshot_file_read verifies. */
 enum error etcd_data_check(const char *path, char text[static ERROR_TEXT_BYTES]);
 /* Calls etcd_db_read_origin for the file. */
 enum error etcd_data_read_origin(const char *database, struct snapshot_header *out, char text[static ERROR_TEXT_BYTES]);

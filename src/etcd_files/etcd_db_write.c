@@ -20,6 +20,9 @@
 /* One step of the export reads or writes about STEP_BYTES, or processes at most STEP_VERSIONS key versions. */
 #define STEP_BYTES (128u * 1024)
 #define STEP_VERSIONS 8192u
+/* In revision order, the versions are scattered over memory. Each is prefetched this many versions before it is
+   written. */
+#define PREFETCH_DISTANCE 8u
 
 /* The location of one version of a key in the snapshot file, or in the store. */
 struct exported_version {
@@ -528,6 +531,12 @@ static enum error export_versions_step(struct etcd_db_writer *writer, struct dis
     const struct buffer *out = writer->bolt.out;
     size_t begin = out == NULL ? 0 : out->size, left = STEP_VERSIONS;
     for (; writer->next < writer->versions.count && left > 0; left--) {
+        /* A record's address is in its version, so that is prefetched even earlier. */
+        if (writer->next + 2 * PREFETCH_DISTANCE < writer->versions.count) {
+            __builtin_prefetch(writer->versions.items[writer->next + 2 * PREFETCH_DISTANCE]);
+            const struct exported_version *ahead = writer->versions.items[writer->next + PREFETCH_DISTANCE];
+            if (disk == NULL && out != NULL) __builtin_prefetch(ahead->record);
+        }
         enum error error = export_version(writer, writer->versions.items[writer->next], disk, file, text);
         if (error != ERR_OK) return error;
         writer->next++;

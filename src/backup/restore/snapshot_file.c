@@ -16,6 +16,7 @@ bool snapshot_count_keys(uint64_t *count, struct bytes payload)
 {
     struct snapshot_item_reader reader;
     snapshot_item_reader_open(&reader, payload);
+    reader.keeps_compressed = true; /* the reader still validates each block */
     struct snapshot_item item;
     while (snapshot_item_next(&reader, &item)) *count += snapshot_item_exists(&item);
     return snapshot_item_reader_close(&reader);

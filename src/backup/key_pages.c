@@ -83,6 +83,28 @@ static bool may_be_too_large(const struct key_pages *pages)
     return error == ERR_TOO_LARGE || (error == ERR_TIMEOUT && pages->retries_timeouts);
 }
 
+/* Copies only the struct, not what it points to. */
+static void *copy_message(const ProtobufCMessage *message, struct arena *arena)
+{
+    ProtobufCMessage *copy = (void *)arena_copy(arena, message, message->descriptor->sizeof_message);
+    *copy = (ProtobufCMessage){.descriptor = message->descriptor};
+    return copy;
+}
+
+/* Returns a copy of a response in `arena`, without unknown fields. */
+static const Etcdserverpb__RangeResponse *copy_page(const Etcdserverpb__RangeResponse *response, struct arena *arena)
+{
+    Etcdserverpb__RangeResponse *page = copy_message(&response->base, arena);
+    if (page->header != NULL) page->header = copy_message(&page->header->base, arena);
+    page->kvs = arena_alloc(arena, page->n_kvs * sizeof page->kvs[0]);
+    for (size_t i = 0; i < page->n_kvs; i++) {
+        Mvccpb__KeyValue *kv = page->kvs[i] = copy_message(&response->kvs[i]->base, arena);
+        kv->key.data = (uint8_t *)arena_copy(arena, kv->key.data, kv->key.len);
+        kv->value.data = (uint8_t *)arena_copy(arena, kv->value.data, kv->value.len);
+    }
+    return page;
+}
+
 static void fetch_next_page(struct key_pages *pages)
 {
     const Etcdserverpb__RangeResponse *response = request_range(pages);
@@ -95,14 +117,11 @@ static void fetch_next_page(struct key_pages *pages)
     pages->failed = response == NULL;
     if (pages->failed) return;
     /* Copy the response, since it is valid only until the next request on pages->session. */
-    struct buffer packed = {0};
-    protobuf_pack(&response->base, &packed);
     arena_reset(&pages->arena);
-    pages->page = (const void *)client_unpack(response->base.descriptor, buffer_bytes(&packed), &pages->arena);
+    pages->page = copy_page(response, &pages->arena);
     pages->at = 0;
     if (response->count > 0) pages->count = pages->consumed_count + (uint64_t)response->count;
-    adapt_page_limit(pages, response->n_kvs, packed.size);
-    buffer_free(&packed);
+    adapt_page_limit(pages, response->n_kvs, protobuf_c_message_get_packed_size(&response->base));
     if (pages->revision == 0 && response->header != NULL) pages->revision = response->header->revision;
     if (pages->cluster_id == 0 && response->header != NULL) pages->cluster_id = response->header->cluster_id;
     if (response->n_kvs == 0) return;

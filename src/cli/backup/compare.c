@@ -273,12 +273,13 @@ struct change_stream {
     store_revision last, end; /* the revisions of the last change received, and of the last one wanted */
 };
 
-static struct change_stream open_change_stream(struct compared_cluster *side, store_revision after, store_revision end)
+static struct change_stream open_change_stream(struct compared_cluster *side, store_revision after, store_revision end,
+                                               bool needs_previous)
 {
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     create.key = create.range_end = (ProtobufCBinaryData){.data = (uint8_t[]){0}, .len = 1}; /* all keys */
     create.start_revision = after + 1;
-    create.prev_kv = true;
+    create.prev_kv = needs_previous;
     Etcdserverpb__WatchRequest request = client_watch_request(&create);
     return (struct change_stream){
         .stream = session_stream_open(side->session, ETCD_WATCH, &request.base), .last = after, .end = end};
@@ -337,8 +338,8 @@ static bool find_common_revision(struct comparison *comparison, store_revision f
 {
     struct compared_cluster *sides = comparison->sides;
     store_revision end = MIN(sides[0].revision, sides[1].revision);
-    struct change_stream changes[2] = {open_change_stream(&sides[0], floor, end),
-                                       open_change_stream(&sides[1], floor, end)};
+    struct change_stream changes[2] = {open_change_stream(&sides[0], floor, end, false),
+                                       open_change_stream(&sides[1], floor, end, false)};
     bool good;
     comparison->revision = end;
     for (;;) {
@@ -365,7 +366,7 @@ static bool check_later_changes(struct comparison *comparison, struct compared_c
     struct lease_ids leases;
     if (!list_leases(comparison, side, &leases)) return false;
 
-    struct change_stream changes = open_change_stream(side, comparison->revision, side->revision);
+    struct change_stream changes = open_change_stream(side, comparison->revision, side->revision, true);
     const Mvccpb__Event *event;
     bool good;
     while ((good = read_next_change(comparison, side, &changes, &event)) && event != NULL) {

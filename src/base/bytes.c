@@ -89,10 +89,22 @@ bool bytes_look_random(struct bytes bytes)
     return distinct >= RANDOMNESS_DISTINCT_MIN;
 }
 
+/* Each step of a hash waits for the previous one. So long input is hashed in independent lanes, which overlap. */
+#define HASH_LANES 4u
+#define HASH_LANES_BYTES_MIN 256u
+
 uint64_t bytes_hash(struct bytes bytes, uint64_t seed)
 {
     uint64_t hash = seed ^ bytes.size;
     size_t at = 0;
+    if (bytes.size >= HASH_LANES_BYTES_MIN) {
+        uint64_t lanes[HASH_LANES];
+        for (size_t i = 0; i < HASH_LANES; i++) lanes[i] = random_mix(hash + i);
+        while (at + sizeof lanes <= bytes.size) {
+            for (size_t i = 0; i < HASH_LANES; i++, at += 8) lanes[i] = random_mix(lanes[i] ^ get_u64(bytes.data + at));
+        }
+        for (size_t i = 0; i < HASH_LANES; i++) hash = random_mix(hash ^ lanes[i]);
+    }
     for (; at + 8 <= bytes.size; at += 8) hash = random_mix(hash ^ get_u64(bytes.data + at));
     uint64_t rest = 0;
     if (at < bytes.size) memcpy(&rest, bytes.data + at, bytes.size - at);

@@ -324,8 +324,21 @@ static void fields_list(const char *text, const ProtobufCFieldDescriptor *field,
     buffer_append_string(out, quoted ? "\n" : "]\n");
 }
 
-static void append_message_fields(const ProtobufCMessage *message, const char *prefix, const char *endpoint,
-                                  bool hex_ids, struct buffer *out)
+/* A message type's field for each of field_rows, or NULL. It is looked up once for all messages of a list. */
+struct row_fields {
+    const ProtobufCFieldDescriptor *of_row[ARRAY_COUNT(field_rows)];
+};
+
+static void find_row_fields(const ProtobufCMessageDescriptor *type, struct row_fields *out)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(field_rows); i++) {
+        const char *name = field_rows[i].name;
+        out->of_row[i] = name != NULL ? protobuf_c_message_descriptor_get_field_by_name(type, name) : NULL;
+    }
+}
+
+static void append_message_fields(const ProtobufCMessage *message, const struct row_fields *fields, const char *prefix,
+                                  const char *endpoint, bool hex_ids, struct buffer *out)
 {
     for (size_t i = 0; i < ARRAY_COUNT(field_rows); i++) {
         const char *text = field_rows[i].text;
@@ -334,8 +347,7 @@ static void append_message_fields(const ProtobufCMessage *message, const char *p
             if (endpoint != NULL) buffer_append_format(out, "\"%s\" : \"%s\"\n", text, endpoint);
             continue;
         }
-        const ProtobufCFieldDescriptor *field =
-            protobuf_c_message_descriptor_get_field_by_name(message->descriptor, field_rows[i].name);
+        const ProtobufCFieldDescriptor *field = fields->of_row[i];
         if (field == NULL) continue;
         const uint8_t *at;
         size_t count = field_values(message, field, &at);
@@ -343,9 +355,11 @@ static void append_message_fields(const ProtobufCMessage *message, const char *p
             fields_list(text, field, at, count, form == FORM_ROW, out);
             continue;
         }
+        struct row_fields parts;
+        if (form == FORM_PART) find_row_fields(field->descriptor, &parts);
         for (size_t j = 0; j < count; j++, at += protobuf_value_bytes(field)) {
             if (form == FORM_PART) {
-                append_message_fields(message_at(at), text, NULL, hex_ids, out);
+                append_message_fields(message_at(at), &parts, text, NULL, hex_ids, out);
             } else if (form != FORM_POSITIVE || number_at(field, at) > 0) {
                 fields_line(prefix, text, field, at, hex_ids, out);
             }
@@ -358,16 +372,29 @@ static void append_message_fields(const ProtobufCMessage *message, const char *p
 
 void response_text_fields(const ProtobufCMessage *response, const char *endpoint, bool hex_ids, struct buffer *out)
 {
-    append_message_fields(response, "", endpoint, hex_ids, out);
+    struct row_fields fields;
+    find_row_fields(response->descriptor, &fields);
+    append_message_fields(response, &fields, "", endpoint, hex_ids, out);
 }
 
 /* ---- quoted text ---- */
+
+static bool is_plain_ascii(uint8_t byte)
+{
+    return byte >= ' ' && byte < 0x7f && byte != '"' && byte != '\\';
+}
 
 void response_text_quote(struct bytes text, struct buffer *out)
 {
     static const char letters[] = "abtnvfr\"\\", meanings[] = "\a\b\t\n\v\f\r\"\\";
     buffer_append_byte(out, '"');
     while (text.size > 0) {
+        size_t plain = 0;
+        while (plain < text.size && is_plain_ascii(text.data[plain])) plain++;
+        buffer_append(out, text.data, plain);
+        text = bytes_of(text.data + plain, text.size - plain);
+        if (text.size == 0) break;
+
         uint8_t byte = text.data[0];
         size_t size = utf8_character_bytes(text);
         const char *known = byte != 0 ? strchr(meanings, byte) : NULL;

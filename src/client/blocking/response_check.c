@@ -1,6 +1,5 @@
 #include "client/blocking/response_check.h"
 
-#include "base/mem.h"
 #include "base/utf8.h"
 #include "kv/lessor.h"
 #include "store/store_request.h"
@@ -137,12 +136,8 @@ const char *response_check(const ProtobufCMessage *request, ProtobufCMessage *re
 /* JSON_DEPTH_MAX limits this recursion. */
 static void sanitize_tree(json_t *value)
 {
-    if (json_text(value) != NULL) {
-        char *text = mem_copy_string(json_text(value));
-        utf8_sanitize(text);
-        json_string_set(value, text);
-        mem_free(text);
-    }
+    /* The tree owns its strings, and sanitizing keeps their size. */
+    if (json_text(value) != NULL) utf8_sanitize((char *)json_text(value));
     for (size_t i = 0; i < json_array_size(value); i++) sanitize_tree(json_array_get(value, i));
 
     const char *name;
@@ -156,7 +151,8 @@ static void sanitize_tree(json_t *value)
 const json_t *response_parse_json(const char *body, struct arena *arena)
 {
     struct bytes text = bytes_of_string(body);
-    json_t *root = json_count_values(text) <= RESPONSE_VALUES_MAX ? json_parse(text, arena, NULL) : NULL;
+    bool is_within_limit = text.size <= RESPONSE_VALUES_MAX || json_count_values(text) <= RESPONSE_VALUES_MAX;
+    json_t *root = is_within_limit ? json_parse(text, arena, NULL) : NULL;
     if (!json_is_object(root)) return NULL;
 
     sanitize_tree(root);

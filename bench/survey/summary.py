@@ -1,5 +1,6 @@
 """Summarizes the survey's rows in Markdown."""
 
+import itertools
 import statistics
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -32,9 +33,12 @@ def counts_beside_others(rows: Sequence[Row]) -> Iterator[str]:
         yield f"Rows beside {label}: {len(these)}, of which {missed} need more than {goals.TIMES_THE_FLOOR} times as much."
 
 
-def cells_of(row: Row) -> list[object]:
-    name = f"`{row.name}`" + ("" if row.by == "cpu" else " (elapsed)")
-    return [name, f"{row.size:,}", show_seconds(row.coracle[row.by]), f"{row.reference}: {show_seconds(row.other[row.by])}", f"{row.ratio:.2f}"]
+def lines_of(rows: Sequence[Row]) -> Iterator[list[object]]:
+    """Yields one line for all sizes of a name, by which the rows must be sorted."""
+    for name, group in itertools.groupby(rows, key=lambda row: row.name):
+        first, *_ = sizes = list(group)
+        ratios = "; ".join(f"{row.ratio:.2f}" + (f" at {row.size:,}" if row.size > 1 else "") for row in sizes)
+        yield [f"`{name}`" + ("" if first.by == "cpu" else " (elapsed)"), first.reference, ratios]
 
 
 def summarize(results: Sequence[Row], last: int = 0) -> str:
@@ -42,7 +46,7 @@ def summarize(results: Sequence[Row], last: int = 0) -> str:
     rows = [median(these) for these in runs]
     rows_by_runs = sorted(Counter(map(len, runs)).items())
     slow = sorted((row for row in rows if goals.is_too_slow(row, rows)), key=lambda row: (row.reference != ETCD, row.name, row.size))
-    columns = ["row", "size", "Coracle", "reference", "reference / Coracle"]
+    columns = ["row", "reference", "reference / Coracle, at each size that misses"]
     growth = [
         [f"`{large.name}`", f"{small.size:,} to {large.size:,}", f"{show_seconds(small.coracle['cpu'])} to {show_seconds(large.coracle['cpu'])}"]
         for small, large in goals.too_fast_growth(rows)
@@ -52,9 +56,9 @@ def summarize(results: Sequence[Row], last: int = 0) -> str:
         table(["beside etcd", "rows", "geometric mean", "slower than etcd", "faster, but not twice as fast"], list(counts_beside_etcd(rows))),
         "\n".join(counts_beside_others(rows)),
         "Rows that miss their goal:",
-        table(columns, [cells_of(row) for row in slow if not goals.exemption(row)]),
+        table(columns, list(lines_of([row for row in slow if not goals.exemption(row)]))),
         "Exempt rows that aren't twice as fast as etcd:",
-        table([*columns, "exempt because"], [[*cells_of(row), reason] for row in slow if (reason := goals.exemption(row))]),
+        table(columns, list(lines_of([row for row in slow if goals.exemption(row)]))),
         f"Rows whose cost grows at least {goals.GROWTH_TOLERANCE} times as fast as their work:",
         table(["row", "size", "Coracle"], growth),
     ])

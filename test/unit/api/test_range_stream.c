@@ -133,7 +133,9 @@ TEST(test_large_responses_are_the_same_in_parts)
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         begin();
-        struct buffer request = request_of(cases[i].numbers);
+        struct buffer request = request_of(cases[i].numbers), expected = response_of(cases[i].request);
+        end(); /* this store remembers the count, and might respond at once */
+        begin();
         /* The unary call notices that the range is too large, before and after a read barrier. */
         struct etcd_call call = {.method = NULL};
         struct buffer out = {0};

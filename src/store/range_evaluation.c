@@ -67,6 +67,11 @@ static bool range_sorts_all_keys(const struct range_request *request)
     return request->target != RANGE_BY_KEY && (request->order != RANGE_ORDER_NONE || range_has_bounds(request));
 }
 
+bool range_may_stop_early(const struct range_request *request)
+{
+    return request->limit > 0 && !range_sorts_all_keys(request);
+}
+
 static bool range_filter_accepts(const struct range_request *request, const struct store_record *record)
 {
     if (request->mod_min != 0 && record->mod_revision < request->mod_min) return false;
@@ -196,8 +201,7 @@ static void range_scan_start(struct range_scan *scan, const struct store *store)
         return;
     }
     if (!range_count_from_changes(store, &scan->span, request->revision, &scan->count)) {
-        scan->counts_gathered =
-            scan->gathers && !request->count_only && (request->limit <= 0 || range_sorts_all_keys(request));
+        scan->counts_gathered = scan->gathers && !request->count_only && !range_may_stop_early(request);
         if (!scan->counts_gathered) {
             scan->phase = RANGE_COUNTING;
             range_counter_open(&scan->counter, store, &scan->span, request->revision);

@@ -42,6 +42,9 @@ enum error range_check_revision(const struct store *store, store_revision revisi
 /* Returns true if the request is *plain*: in key order and unfiltered, so that its response can be streamed from a
    cursor. */
 bool range_is_plain(const struct range_request *request);
+/* Returns true if the limit may end the search for records. If keys must be visited for the count, that is then a pass
+   of its own. */
+bool range_may_stop_early(const struct range_request *request);
 
 /*
  * Evaluates a range request. A revision of 0 or less reads the current state, including the open transaction's changes.
@@ -49,6 +52,7 @@ bool range_is_plain(const struct range_request *request);
  *
  * An unfiltered request in ascending or descending key order takes O(log n + limit). A sort by another field visits
  * each key, and takes O(n log limit). range_count.h has the cost of counting at an old revision.
+ * There, a descending request also gathers all keys at the range's end that have been deleted since.
  */
 enum error range_collect(const struct store *store, const struct range_request *request, struct range_result *out);
 /* Like range_collect, but fails with ERR_TOO_LARGE after about `work_max` units of work (base/work.h). This bounds how
@@ -74,8 +78,8 @@ enum error range_collect_level(const struct store *store, const struct range_req
  * steps, so the caller must pin the scan's revision (store_pin) from range_scan_begin to range_scan_end. Once
  * range_scan_prepare has returned true, the result can be read any number of times.
  *
- * An unfiltered request in key order needs constant memory. Any other request needs two pointers for each record of
- * the result.
+ * An unfiltered request in key order needs constant memory. Any other request needs two pointers for each record that
+ * it gathers.
  */
 enum range_phase { RANGE_COUNTING, RANGE_GATHERING, RANGE_SORTING, RANGE_READY };
 struct range_scan {

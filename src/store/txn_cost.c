@@ -83,6 +83,9 @@ static uint64_t range_response_bytes(struct txn_cost *cost, const struct range_r
     if (counted) cost->visits += changes;
     if (counted && request->count_only) return 0;
     uint64_t left = counted && limited && plain ? (uint64_t)request->limit : UINT64_MAX, bytes = 0;
+    uint64_t second_pass_left = 0; /* records that are searched for after a pass for the count */
+    if (!counted && !request->count_only && range_may_stop_early(request))
+        second_pass_left = plain ? (uint64_t)request->limit + 1 : UINT64_MAX;
     struct store_cursor cursor;
     store_cursor_open(&cursor, span.first, span.end, request->revision);
     while (!cursor.done && left > 0 && bytes <= TXN_RESPONSE_BYTES_MAX && cost->visits <= TXN_VISITS_MAX) {
@@ -90,6 +93,8 @@ static uint64_t range_response_bytes(struct txn_cost *cost, const struct range_r
         size_t max = left < ARRAY_COUNT(batch) ? (size_t)left : ARRAY_COUNT(batch);
         size_t count = store_cursor_next(store, &cursor, batch, max);
         cost->visits += max; /* count `max` rather than `count`, because the cursor also visits deleted keys */
+        if (second_pass_left > 0) cost->visits += max;
+        second_pass_left -= min_u64(count, second_pass_left);
         for (size_t i = 0; i < count && !request->count_only; i++)
             bytes += response_record_bytes(batch[i], with_values);
         left -= count;

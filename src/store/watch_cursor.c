@@ -393,6 +393,9 @@ static void watch_merge_cursor(struct watch_registry *registry, struct watch_cur
     watch_cursor_free(registry, next);
 }
 
+/* Skipping ahead costs as much of an iteration's budget as reading this many records. */
+#define SKIP_RECORDS 32u
+
 /* Returns the first revision from the cursor's on in which one of the batch's targets may have changed. For a few single
    keys, their own versions tell that, so that the changes of all other keys needn't be read. */
 static store_revision watch_first_relevant_revision(const struct watch_registry *registry,
@@ -424,6 +427,7 @@ void watch_gather_catch_up(struct watch_registry *registry, struct watch_cursor 
     const struct history *history = &registry->store->history;
     store_revision first = watch_first_relevant_revision(registry, cursor);
     if (next && next->revision < first) first = next->revision; /* its watchers join there */
+    if (first > cursor->revision) registry->records_budget -= MIN(SKIP_RECORDS, registry->records_budget);
     if (cursor->sequence == SEQUENCE_UNKNOWN || first > cursor->revision)
         cursor->sequence = history_after(history, first - 1);
     registry->batch_sequence = cursor->sequence;

@@ -121,6 +121,33 @@ TEST(sorted_values_count_for_what_is_compared)
     store_free(store);
 }
 
+/* Otherwise the writes would be applied, and only the response would fail. */
+TEST(a_range_at_an_old_revision_is_admitted_only_if_its_passes_fit)
+{
+    struct store *store = store_new();
+    for (int revision = 2; revision <= 3; revision++) {
+        store_begin(store);
+        for (int i = 0; i < (revision == 2 ? 150000 : 9000); i++) {
+            char key[16];
+            snprintf(key, sizeof key, "%d/%06d", revision, i);
+            store_put(store, TEXT(key), TEXT(""), 0, NULL);
+        }
+        store_end(store);
+    }
+    struct txn_op op = GET_ALL(.revision = 2, .limit = 10, .keys_only = true, .mod_min = 3);
+    struct txn txn = {.success = &op, .success_count = 1};
+    assert_true(exceeds_limits(store, &txn));
+
+    op.range.mod_min = 0;
+    assert_false(exceeds_limits(store, &txn));
+    struct arena arena = {.chunks = NULL};
+    struct txn_response response;
+    assert_int_equal(txn_read(store, &txn, &arena, &response), ERR_OK);
+    assert_false(response.too_large);
+    arena_free(&arena);
+    store_free(store);
+}
+
 TEST(response_size_is_limited)
 {
     struct store *store = store_of_many_keys(10000); /* 10 MB */

@@ -246,15 +246,23 @@ static json_t *long_string_value(struct bytes escaped, size_t flags)
     return value;
 }
 
+/* The text from which jansson's tree gets its exact values. */
+struct exact_source {
+    struct reader text;
+    size_t flags;     /* jansson's */
+    bool was_outline; /* jansson has seen numbers in place of the long strings */
+};
+
 /* Finds the next number or long string in a text whose outline is valid, and returns it as a new value, without rounding
    it. Returns NULL if the string is invalid. */
-static json_t *next_exact_value(struct reader *reader, size_t flags)
+static json_t *next_exact_value(struct exact_source *source)
 {
+    struct reader *reader = &source->text;
     for (uint8_t byte = 0; byte != '-' && (byte < '0' || byte > '9');) {
         struct bytes long_string = {0};
         byte = next_outside_strings(reader, &long_string);
         CHECK(!reader->failed);
-        if (long_string.size > 0) return long_string_value(long_string, flags);
+        if (long_string.size > 0 && source->was_outline) return long_string_value(long_string, source->flags);
     }
     const uint8_t *begin = reader->at - 1;
     while (reader->at < reader->end && is_in_number(*reader->at)) reader->at++;
@@ -274,17 +282,17 @@ static json_t *next_exact_value(struct reader *reader, size_t flags)
 }
 
 /* Returns a new reference to `value`, with each number that jansson has seen replaced by the exact number or the long
-   string from `text`. This works because the traversal visits them in the order in which the text lists them. Returns
+   string from the source. This works because the traversal visits them in the order in which the text lists them. Returns
    NULL if a string is invalid. */
-static json_t *restore_exact_values(json_t *value, struct reader *text, size_t flags)
+static json_t *restore_exact_values(json_t *value, struct exact_source *source)
 {
-    if (json_is_real(value)) return next_exact_value(text, flags);
+    if (json_is_real(value)) return next_exact_value(source);
 
     for (size_t i = 0; i < json_array_size(value); i++) {
-        if (json_array_set_new(value, i, restore_exact_values(json_array_get(value, i), text, flags)) != 0) return NULL;
+        if (json_array_set_new(value, i, restore_exact_values(json_array_get(value, i), source)) != 0) return NULL;
     }
     for (void *member = json_object_iter(value); member != NULL; member = json_object_iter_next(value, member)) {
-        json_t *exact = restore_exact_values(json_object_iter_value(member), text, flags);
+        json_t *exact = restore_exact_values(json_object_iter_value(member), source);
         if (json_object_iter_set_new(value, member, exact) != 0) return NULL;
     }
     return json_incref(value);
@@ -297,12 +305,8 @@ static void release_json_tree(void *tree)
     json_decref(tree);
 }
 
-/* Lets jansson parse the invalid text itself, so that the line and the column are right. */
-static void explain_invalid_json(struct bytes text, size_t flags, struct buffer *problem)
+static void explain_invalid_json(json_error_t error, struct buffer *problem)
 {
-    json_error_t error = {0};
-    work_add(text.size * WORK_JSON_PARSE_BYTE);
-    json_decref(json_loadb((const char *)text.data, text.size, flags, &error));
     enum json_error_code code = json_error_code(&error);
     char *quote = strstr(error.text, " near '");
     if (quote != NULL && code != json_error_duplicate_key) *quote = '\0';
@@ -330,18 +334,27 @@ static json_t *parse_within_limits(struct bytes text, size_t flags, size_t value
         return NULL;
     }
 
-    struct bytes parsed = outline.size > 0 ? buffer_bytes(&outline) : text;
-    work_add(parsed.size * WORK_JSON_PARSE_BYTE + value_count * WORK_JSON_PARSE_VALUE);
+    /* An invalid outline means a second parse, so it is used only if it saves at least half of the first. */
     flags |= JSON_DECODE_ANY | JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL; /* else huge integers fail */
-    json_t *rounded = json_loadb((const char *)parsed.data, parsed.size, flags, NULL);
+    struct exact_source source = {
+        .text = reader_of(text), .flags = flags, .was_outline = outline.size > 0 && outline.size <= text.size / 2};
+    struct bytes parsed = source.was_outline ? buffer_bytes(&outline) : text;
+    work_add(parsed.size * WORK_JSON_PARSE_BYTE + value_count * WORK_JSON_PARSE_VALUE);
+    json_error_t error;
+    json_t *rounded = json_loadb((const char *)parsed.data, parsed.size, flags, &error);
     buffer_free(&outline);
 
-    reader = reader_of(text);
-    json_t *tree = rounded != NULL ? restore_exact_values(rounded, &reader, flags) : NULL;
+    json_t *tree = rounded != NULL ? restore_exact_values(rounded, &source) : NULL;
     json_decref(rounded);
     if (tree != NULL) arena_adopt(arena, tree, release_json_tree);
-    if (tree == NULL && problem != NULL) explain_invalid_json(text, flags, problem);
-    return tree;
+    if (tree != NULL || problem == NULL) return tree;
+
+    if (source.was_outline) { /* the error may be in a long string, and its line and column must be those of the text */
+        work_add(text.size * WORK_JSON_PARSE_BYTE + value_count * WORK_JSON_PARSE_VALUE);
+        json_decref(json_loadb((const char *)text.data, text.size, flags, &error));
+    }
+    explain_invalid_json(error, problem);
+    return NULL;
 }
 
 json_t *json_parse(struct bytes text, struct arena *arena, struct buffer *problem)

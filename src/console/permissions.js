@@ -16,7 +16,7 @@ export const mayUseGateway = () => !isAuthEnabled || Boolean(user());
 // Keys are compared as strings with one character for each byte. END is greater than all of them.
 const END = "\u0100";
 const asString = (key) => Array.from(key, (byte) => String.fromCharCode(byte)).join("");
-const asEnd = (end) => (end === "\0" ? END : end);
+const asBound = (end) => (end === "\0" ? END : end);
 
 /** Reads whether authentication is on, and the user's roles. */
 export async function loadPermissions(signal) {
@@ -33,7 +33,7 @@ export async function loadPermissions(signal) {
     key: fromBase64(key),
     isOneKey: !range_end,
     from: atob(key),
-    to: range_end ? asEnd(atob(range_end)) : `${atob(key)}\0`,
+    to: range_end ? asBound(atob(range_end)) : `${atob(key)}\0`,
   }));
   ranges.sort((a, b) => (a.from < b.from ? -1 : Number(a.from > b.from)));
 }
@@ -52,10 +52,10 @@ function covers(access, from, to) {
 const mayChange = (from, to) => covers("READ", from, to) && covers("WRITE", from, to);
 
 export const mayChangeKey = (key) => mayChange(asString(key), `${asString(key)}\0`);
-export const mayChangePrefix = (prefix) => mayChange(asString(prefix), asEnd(asString(prefixEnd(prefix))));
+export const mayChangePrefix = (prefix) => mayChange(asString(prefix), asBound(asString(prefixEnd(prefix))));
 
 /** Returns whether the user may write at least one key with this prefix. */
-export const mayWriteBelow = (prefix) => !ranges || rangesFor("WRITE").some(({ from, to }) => from < asEnd(asString(prefixEnd(prefix))) && to > asString(prefix));
+export const mayWriteBelow = (prefix) => !ranges || rangesFor("WRITE").some(({ from, to }) => from < asBound(asString(prefixEnd(prefix))) && to > asString(prefix));
 
 export const mayBeRoot = () => !ranges;
 

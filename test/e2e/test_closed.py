@@ -13,7 +13,7 @@ from support.members import FAST
 
 TRUSTED = e2e.TRUSTED_NETWORK
 SAYS_WHY = "rejects remote clients"
-OPEN_ROUTES = ("/health", "/livez", "/readyz", "/metrics", "/version", "/console")
+OPEN_ROUTES = ("/health", "/livez", "/readyz", "/metrics", "/version", "/console", "/openapi.yaml")
 needs_network = unittest.skipUnless(e2e.namespaces_work(), "a remote host needs a network namespace")
 
 

@@ -656,29 +656,37 @@ static enum error import_member_id(struct etcd_db_importer *importer, const stru
     return ERR_OK;
 }
 
+/* Opens the file, and sets the header's revisions without reading all keys. */
+static enum error import_revisions(struct etcd_db_importer *importer, struct bytes file)
+{
+    struct snapshot_header *header = importer->header;
+    *header = (struct snapshot_header){.position = 1};
+    importer->text[0] = '\0';
+    enum error error = import_open_bolt(importer, file);
+    if (error == ERR_OK) error = import_bucket(importer, "meta", import_meta);
+    if (error == ERR_OK) error = import_last_revision(importer);
+
+    /* If the newest changes were deletions, a compaction may have removed them. */
+    if (header->floor > header->position) header->position = header->floor;
+    return error;
+}
+
 enum error etcd_db_read_origin(struct bytes file, struct snapshot_header *out, char text[static ERROR_TEXT_BYTES])
 {
     struct etcd_db_importer importer = {.text = text, .header = out};
-    *out = (struct snapshot_header){.position = 1};
-    text[0] = '\0';
-    enum error error = import_open_bolt(&importer, file);
-    if (error == ERR_OK) error = import_bucket(&importer, "meta", import_meta);
-    if (error == ERR_OK) error = import_last_revision(&importer);
+    enum error error = import_revisions(&importer, file);
     if (error == ERR_OK) error = import_bucket(&importer, "members", import_member_id);
     if (error == ERR_OK && out->cluster_id == 0 && file.size >= BOLT_PAGE_BYTES) {
         out->cluster_id = get_u64(file.data + ETCD_DB_ORIGIN_OFFSET);
         out->members.fork_id = get_u16(file.data + ETCD_DB_ORIGIN_OFFSET + 8);
     }
-
-    /* If the newest changes were deletions, a compaction may have removed them. */
-    if (out->floor > out->position) out->position = out->floor;
     return error;
 }
 
 enum error etcd_db_read_revision(struct bytes file, int64_t *revision, char text[static ERROR_TEXT_BYTES])
 {
     struct snapshot_header *header = mem_alloc(sizeof *header);
-    enum error error = etcd_db_read_origin(file, header, text);
+    enum error error = import_revisions(&(struct etcd_db_importer){.text = text, .header = header}, file);
     *revision = header->position;
     mem_free(header);
     return error;

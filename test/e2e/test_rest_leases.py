@@ -4,6 +4,9 @@ import json
 
 from support import cluster as e2e
 
+# The leader logs these when they are due, whatever the clients request.
+LEADERS_OWN_COMMANDS = ("clock", "history_budget")
+
 
 class LeaseCase(e2e.TestCase):
     def begin(self, size, settings=None):
@@ -29,6 +32,12 @@ class LeaseCase(e2e.TestCase):
     def keys(self):
         return {item["k"]: item.get("lease") for item in self.ok("GET", "/v1/data")["data"]}
 
+    def logged_commands(self):
+        """Returns the commands in the leader's log, in order, without its own."""
+        dumps = (e2e.coracle("debug", "log", path, "--entries", "--json").stdout for path in sorted(self.node.data.glob("log/log-*.seg")))
+        lines = [json.loads(line) for dump in dumps for line in dump.splitlines()]
+        return [line["command"] for line in lines if "command" in line and line["command"] not in LEADERS_OWN_COMMANDS]
+
 
 class LeaseTest(LeaseCase):
     def test_keys_share_a_lease_through_any_member(self):
@@ -44,14 +53,15 @@ class LeaseTest(LeaseCase):
         self.assertEqual(third.request("GET", "/v1/data/c").body, b'{"k":"c","v":"3"}\n')
         results = self.ok("POST", "/v1/txn", {"then": [{"op": "get", "k": "a"}, {"op": "get", "k": "c"}]})["results"]
         self.assertEqual([result.get("lease") for result in results], [lease, None])
-        last_index = self.node.cluster()["last_index"]
+        logged = self.logged_commands()
+        self.assertIn("lease_grant", logged)
         for node in self.nodes.nodes:
             self.assertEqual(self.ok("GET", "/v1/data/a", node=node), {"k": "a", "v": "1", "lease": lease})
             self.assertEqual(self.ok("POST", f"/v1/leases/{lease}/keepalive", node=node), {"lease": lease, "ttl": 3600})
             shown = self.ok("GET", f"/v1/leases/{lease}", node=node)
             self.assertIn(shown.pop("remaining"), range(1, 3601))
             self.assertEqual(shown, {"lease": lease, "ttl": 3600})
-        self.assertEqual(self.node.cluster()["last_index"], last_index, "a renewal was written to the log")
+        self.assertEqual(self.logged_commands(), logged, "a renewal was written to the log")
 
         self.assertEqual(self.ok("DELETE", f"/v1/leases/{lease}", node=second), {"revision": revision + 1})
         self.assertEqual(self.keys(), {"c": None})
@@ -157,14 +167,14 @@ class TransactionTest(LeaseCase):
 
     def test_a_transaction_that_only_reads_sees_the_last_write_and_adds_no_entry(self):
         self.begin(3)
-        follower, last_index = self.nodes.followers()[0], self.node.cluster()["last_index"]
+        follower, logged = self.nodes.followers()[0], self.logged_commands()
         for value in map(str, range(20)):
             follower.pause()
             revision = self.ok("PUT", "/v1/data/a", value.encode())["revision"]
             follower.resume()
             read = self.ok("POST", "/v1/txn", {"if": [{"k": "a", "v": value}], "then": [{"op": "get", "k": "a"}]}, follower)
             self.assertEqual(read, {"succeeded": True, "revision": revision, "results": [{"k": "a", "v": value, "revision": revision}]})
-        self.assertEqual(self.node.cluster()["last_index"], last_index + 20)
+        self.assertEqual(self.logged_commands(), logged + ["put"] * 20)
 
 
 if __name__ == "__main__":

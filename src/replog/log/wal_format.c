@@ -31,11 +31,12 @@ _Static_assert(NAME_NUMBER_BYTES + 1 + FILE_NAME_DIGITS + sizeof NAME_SUFFIX == 
 #define COMPRESSED_HEADER_BYTES (WAL_BATCH_HEADER_BYTES + 4u)
 /* Smaller records are no reason to compress a batch: they cost little I/O, and their rate is limited by the CPU. */
 #define COMPRESSIBLE_RECORD_BYTES_MIN 1024u
-/* LZ4 refers back only this far, so a longer record gains nothing from its neighbors. Ordinary text then shrinks to
-   about half, which isn't worth a fifth of the CPU time of its put. A transaction of similar values shrinks far more,
-   and much faster. */
-#define LONG_RECORD_BYTES (64u * 1024)
-#define LONG_RECORD_GAIN_MIN 4u
+/* Long records of ordinary text shrink to about half, which isn't worth a quarter of the CPU time of their puts. Similar
+   values, in neighboring records or in a transaction, shrink far more, and much faster. A sample tells them apart. */
+#define LONG_RECORD_BYTES (16u * 1024)
+#define SAMPLE_BYTES (4u * 1024)
+#define SAMPLE_GAIN_MIN 4u
+#define LZ4_WINDOW_BYTES (64u * 1024)
 
 /* ---- Tags and end markers ---- */
 
@@ -414,35 +415,37 @@ void wal_batch_encode(const struct wal_batch_location *location, raft_index comm
     content_finish(&writer, location, entries[entry_count - 1], record_bytes, out);
 }
 
-static bool long_record_starts_repetitive(const struct entry *entry)
-{
-    char block[LONG_RECORD_BYTES / LONG_RECORD_GAIN_MIN];
-    return LZ4_compress_default((const char *)entry->record, block, LONG_RECORD_BYTES, sizeof block) > 0;
-}
-
 bool wal_batch_looks_compressible(struct entry *const *entries, uint32_t entry_count)
 {
-    size_t record_bytes = 0, promising_bytes = 0, long_bytes = 0;
-    const struct entry *last_long = NULL;
+    size_t record_bytes = 0, promising_bytes = 0;
     for (uint32_t i = 0; i < entry_count; i++) {
         size_t size = entries[i]->record_bytes;
         record_bytes += size;
-        if (size < COMPRESSIBLE_RECORD_BYTES_MIN || bytes_look_random(entry_payload_bytes(entries[i]))) continue;
-        if (size <= LONG_RECORD_BYTES) {
+        if (size >= COMPRESSIBLE_RECORD_BYTES_MIN && !bytes_look_random(entry_payload_bytes(entries[i])))
             promising_bytes += size;
-        } else {
-            long_bytes += size;
-            last_long = entries[i];
-        }
     }
-    if (last_long != NULL && long_record_starts_repetitive(last_long)) promising_bytes += long_bytes;
 
     bool can_shrink = wal_batch_file_bytes(record_bytes) > WAL_BATCH_ALIGNMENT;
     return can_shrink && record_bytes <= WAL_BATCH_RECORD_BYTES_TARGET && promising_bytes >= record_bytes / 2;
 }
 
+/* Compresses a sample with the bytes before it as the dictionary, so that it shrinks as it would within the batch. The
+   sample is from the last quarter, because the first of several similar values has nothing to refer to. */
+static bool records_are_repetitive(const char *records, size_t record_bytes)
+{
+    size_t offset = record_bytes / 4 * 3, window_bytes = min_u64(offset, LZ4_WINDOW_BYTES);
+    CHECK(offset + SAMPLE_BYTES <= record_bytes);
+
+    LZ4_stream_t stream;
+    LZ4_initStream(&stream, sizeof stream);
+    LZ4_loadDict(&stream, records + offset - window_bytes, (int)window_bytes);
+    char block[SAMPLE_BYTES / SAMPLE_GAIN_MIN];
+    return LZ4_compress_fast_continue(&stream, records + offset, block, SAMPLE_BYTES, sizeof block, 1) > 0;
+}
+
 /* Compresses the records into `out`, and returns the size of the LZ4 block. Returns 0 unless the batch would be at
-   least WAL_BATCH_ALIGNMENT smaller on disk. Both buffers hold `record_bytes`. */
+   least WAL_BATCH_ALIGNMENT smaller on disk, or if its records are long and not repetitive. Both buffers hold
+   `record_bytes`. */
 static size_t compress_records(struct entry *const *entries, uint32_t entry_count, size_t record_bytes,
                                uint8_t *scratch, uint8_t *out)
 {
@@ -454,6 +457,9 @@ static size_t compress_records(struct entry *const *entries, uint32_t entry_coun
         memcpy(at, entries[i]->record, entries[i]->record_bytes);
         at += entries[i]->record_bytes;
     }
+    bool are_long = record_bytes / entry_count >= LONG_RECORD_BYTES;
+    if (are_long && !records_are_repetitive((const char *)scratch, record_bytes)) return 0;
+
     size_t capacity = blocks_max * WAL_BLOCK_CONTENT_BYTES - COMPRESSED_HEADER_BYTES;
     return (size_t)LZ4_compress_default((const char *)scratch, (char *)out, (int)record_bytes, (int)capacity);
 }

@@ -186,12 +186,12 @@ void wal_batch_encode(const struct wal_batch_location *location, raft_index comm
                       uint32_t entry_count, uint8_t *out);
 
 /* Returns true if it is worth trying to compress these entries as one batch: most of their bytes are in large records
-   that don't look random. Records above 64 KiB count only if a sample of one of them shrinks to a quarter. Apart from
-   that sample, it reads only a few bytes of each large record. */
+   that don't look random. It reads only a few bytes of each large record. */
 bool wal_batch_looks_compressible(struct entry *const *entries, uint32_t entry_count);
 
-/* Like wal_batch_encode, but compresses the records, which must not exceed WAL_BATCH_RECORD_BYTES_TARGET. If that
-   wouldn't make the batch smaller on disk, encodes it uncompressed. `scratch` and `out` must each hold
+/* Like wal_batch_encode, but compresses the records, which must not exceed WAL_BATCH_RECORD_BYTES_TARGET. Encodes
+   the batch uncompressed if it wouldn't be smaller on disk, or if its records average 16 KiB or more and a sample of
+   them doesn't shrink to a quarter. `scratch` and `out` must each hold
    wal_batch_file_bytes of the uncompressed records. Returns the on-disk size of the batch. Allocates nothing. */
 size_t wal_batch_encode_compressed(const struct wal_batch_location *location, raft_index commit,
                                    struct entry *const *entries, uint32_t entry_count, uint8_t *scratch, uint8_t *out);

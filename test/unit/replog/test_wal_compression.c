@@ -10,7 +10,7 @@
 #define MIB (1024u * 1024)
 #define ENTRIES_MAX 64u
 
-enum payload_kind { SIMILAR_TEXT, RANDOM_BYTES, RANDOM_TEXT, REPEATED_TEXT };
+enum payload_kind { SIMILAR_TEXT, RANDOM_BYTES, RANDOM_TEXT, REPEATED_TEXT, EDITED_TEXT, WORDS };
 
 /* The first batch of a segment. */
 struct batch {
@@ -23,8 +23,9 @@ struct batch {
 
 static const struct wal_batch_location location = {LOG_ID, {1, 1}, WAL_SEGMENT_HEADER_BYTES, 1};
 
-/* SIMILAR_TEXT differs from the same text in other entries in every 50th byte, on average. REPEATED_TEXT
-   repeats itself every 5,000 bytes. */
+/* SIMILAR_TEXT differs from the same text in other entries in every 50th byte, on average, and EDITED_TEXT in every
+   500th. REPEATED_TEXT repeats itself every 5,000 bytes. WORDS are drawn from 64 words of 8 letters, and shrink to about
+   half. */
 static void add_entries(struct batch *batch, uint32_t count, size_t payload_bytes, enum payload_kind kind)
 {
     for (uint32_t i = 0; i < count; i++) {
@@ -34,8 +35,11 @@ static void add_entries(struct batch *batch, uint32_t count, size_t payload_byte
         struct entry *entry = entry_new(ENTRY_COMMAND, payload_bytes);
         for (size_t at = 0; at < payload_bytes; at++) {
             if (kind == REPEATED_TEXT && at % 5000 == 0) random_seed(&own, 1);
+            if (kind == WORDS && at % 8 == 0) random_seed(&common, random_below(&own, 64));
             uint64_t shared = random_u64(&common);
-            uint64_t value = kind == SIMILAR_TEXT && random_below(&own, 50) > 0 ? shared : random_u64(&own);
+            bool is_shared = kind == WORDS || (kind == SIMILAR_TEXT && random_below(&own, 50) > 0) ||
+                             (kind == EDITED_TEXT && random_below(&own, 500) > 0);
+            uint64_t value = is_shared ? shared : random_u64(&own);
             entry_payload(entry)[at] = (uint8_t)(kind == RANDOM_BYTES ? value : ' ' + value % 64);
         }
         entry_seal(entry, batch->count + 1, 1, batch->count == 0 ? 0 : entry_chain(batch->entries[batch->count - 1]));
@@ -116,13 +120,27 @@ TEST(test_only_large_text_is_tried)
     assert_false(looks_compressible(1, WAL_BATCH_RECORD_BYTES_TARGET, REPEATED_TEXT, 0));
 }
 
-TEST(test_long_records_are_tried_only_if_they_repeat_themselves)
+static bool is_compressed(uint32_t count, size_t payload_bytes, enum payload_kind kind)
 {
-    assert_true(looks_compressible(3, 63 * KIB, SIMILAR_TEXT, 0));
-    assert_false(looks_compressible(3, 64 * KIB, SIMILAR_TEXT, 0));
-    assert_true(looks_compressible(3, 64 * KIB, REPEATED_TEXT, 0));
-    assert_true(looks_compressible(1, MIB, REPEATED_TEXT, 0));
-    assert_false(looks_compressible(2, 100 * KIB, REPEATED_TEXT, 3));
+    struct batch batch = {0};
+    add_entries(&batch, count, payload_bytes, kind);
+    encode(&batch);
+    assert_decodes(&batch);
+    bool result = batch.file_bytes < wal_batch_file_bytes(batch.record_bytes);
+    batch_free(&batch);
+    return result;
+}
+
+TEST(test_long_records_are_compressed_only_if_they_are_repetitive)
+{
+    assert_true(is_compressed(3, 15 * KIB, WORDS));
+    assert_false(is_compressed(1, 16 * KIB, WORDS));
+    assert_false(is_compressed(3, 100 * KIB, WORDS));
+
+    assert_true(is_compressed(1, 16 * KIB, REPEATED_TEXT));
+    assert_true(is_compressed(1, MIB, REPEATED_TEXT));
+    assert_true(is_compressed(2, 20 * KIB, EDITED_TEXT));
+    assert_false(is_compressed(3, 64 * KIB, EDITED_TEXT)); /* LZ4 can't refer back to the previous record */
 }
 
 TEST(test_similar_entries_shrink_and_come_back)

@@ -40,24 +40,30 @@ struct value_base *store_candidate_base(struct bytes key, const struct store_rec
 }
 
 /* Returns the first base that the value fits, with the result in `block`. Otherwise returns a new base, and leaves
-   `block` empty. */
+   `block` empty. similar[0] is the key's previous version, and the others are its neighbors; each may be NULL. */
 static struct value_base *choose_base(struct store *store, struct bytes key, struct bytes value,
                                       const struct store_record *const *similar, size_t similar_count,
                                       struct buffer *block)
 {
+    struct value_compressor *compressor = &store->compressor;
     struct value_base *previous = store_candidate_base(key, similar[0]);
     struct value_base *successor = previous != NULL ? previous->successor : NULL;
-    if (successor != NULL && value_compress(&store->compressor, value, successor, block)) return successor;
+    if (successor != NULL && value_compress(compressor, value, successor, block)) return successor;
+    if (previous != NULL && value_compress(compressor, value, previous, block)) return previous;
 
-    const struct value_base *tried[BASES_TRIED_MAX];
-    size_t tried_count = 0;
-    for (size_t i = 0; i < similar_count && tried_count < BASES_TRIED_MAX; i++) {
+    struct value_base *neighbors[BASES_TRIED_MAX];
+    size_t count = 0, count_max = BASES_TRIED_MAX - (previous != NULL ? 1 : 0);
+    for (size_t i = 1; i < similar_count && count < count_max; i++) {
         struct value_base *base = store_candidate_base(key, similar[i]);
-        bool is_new = base != NULL && base != successor;
-        for (size_t j = 0; j < tried_count; j++) is_new = is_new && tried[j] != base;
-        if (!is_new) continue;
-        if (value_compress(&store->compressor, value, base, block)) return base;
-        tried[tried_count++] = base;
+        bool is_new = base != NULL && base != previous && base != successor;
+        for (size_t j = 0; j < count; j++) is_new = is_new && neighbors[j] != base;
+        if (is_new) neighbors[count++] = base;
+    }
+    if (count > 0 && !value_skips_neighbors(compressor)) {
+        size_t i = 0;
+        while (i < count && !value_compress(compressor, value, neighbors[i], block)) i++;
+        value_report_neighbors(compressor, i < count);
+        if (i < count) return neighbors[i];
     }
 
     struct value_base *base = value_base_new(value);

@@ -57,8 +57,9 @@ struct store_record *store_adopt_record(struct store *store, struct store_record
 struct value_base *store_candidate_base(struct bytes key, const struct store_record *record);
 
 /* Allocates an unlinked record, and adopts it. If the value is compressed, the candidates are the bases of the
-   `similar` records, in this order, and before them the successor of the first one. The records are borrowed, and each
-   may be NULL. There must be at least one, unless the value is empty. */
+   `similar` records, in this order, and before them the successor of the first one. All but the first record count as
+   neighbors, which may be skipped (value_skips_neighbors). The records are borrowed, and each may be NULL. There must
+   be at least one, unless the value is empty. */
 struct store_record *store_record_new(struct store *store, struct bytes key, struct bytes value,
                                       const struct store_record_numbers *numbers,
                                       const struct store_record *const *similar, size_t similar_count);

@@ -81,6 +81,21 @@ void value_compressor_free(struct value_compressor *compressor)
     mem_free(compressor->dictionary);
 }
 
+bool value_skips_neighbors(struct value_compressor *compressor)
+{
+    if (compressor->skip_count == 0) return false;
+    compressor->skip_count--;
+    return true;
+}
+
+void value_report_neighbors(struct value_compressor *compressor, bool fits)
+{
+    compressor->miss_count = fits ? 0 : compressor->miss_count + 1;
+    /* The interval varies. A fixed one could fall in step with a load, and always pick its dissimilar values. */
+    if (compressor->miss_count > VALUE_MISSES_TOLERATED)
+        compressor->skip_count = 1 + (uint32_t)((compressor->miss_count - VALUE_MISSES_TOLERATED) % VALUE_SKIPS_MAX);
+}
+
 /* Returns the state of a stream that has loaded `base` as its dictionary. */
 static const LZ4_stream_t *compressor_dictionary(struct value_compressor *compressor, struct value_base *base)
 {

@@ -78,9 +78,20 @@ bool value_may_compress(struct bytes value);
 struct value_compressor {
     union LZ4_stream_u *dictionary; /* or NULL */
     uint64_t dictionary_number;
+    uint64_t miss_count; /* consecutive values that were tried against a neighbor's base, and fit none */
+    uint32_t skip_count; /* how many further values won't be tried */
 };
 
 void value_compressor_free(struct value_compressor *compressor);
+
+/* A try that fails costs nearly as much as one that succeeds, and some data has no similar values at all. So after
+   VALUE_MISSES_TOLERATED misses in a row, only some values are tried against their neighbors, until one of them fits.
+   Call value_skips_neighbors once for each value that has a neighbor with a base. If it returns false, report whether
+   the value fits one. */
+#define VALUE_MISSES_TOLERATED 16u
+#define VALUE_SKIPS_MAX 16u /* in a row; at most this many similar values become bases when the data changes */
+bool value_skips_neighbors(struct value_compressor *compressor);
+void value_report_neighbors(struct value_compressor *compressor, bool fits);
 
 /* Compresses `value` against `base`, which may be NULL, and replaces the content of `block` with the result. Returns
    false if the block would be too large to be worth keeping. Requires value_may_compress(value). */
@@ -108,7 +119,7 @@ static inline uint64_t value_prefix_work(uint64_t value_bytes)
 bool value_decompress(const struct compressed_value *value, uint8_t *out, size_t size);
 
 /* Returns the key up to and including its last slash, or the whole key if it has no slash. Only keys with the same
-   scope may share a base. So the size of a value doesn't depend on secrets below other prefixes
+   scope may share a base. So no value is compressed against secrets below other prefixes
    (docs/design/security.md). */
 struct bytes value_base_scope(struct bytes key);
 

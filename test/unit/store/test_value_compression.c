@@ -6,6 +6,7 @@
 #include "../unit.h"
 #include "base/random.h"
 #include "base/work.h"
+#include "store/store_internal.h"
 #include "store/store_snapshot.h"
 #include "test/sim/checks/sim_check_store.h"
 
@@ -146,6 +147,24 @@ TEST(keys_that_change_alike_share_their_next_base)
     for (unsigned pod = 1; pod < 20; pod++) put_pod(store, pod, object(3 + pod, pod, OBJECT_BYTES));
     compact_all(store);
     assert_null(store_record_base(get(store, "/pods/0019"))->predecessor);
+    store_verify(store);
+    store_free(store);
+}
+
+TEST(dissimilar_values_are_rarely_tried_and_similar_ones_soon_again)
+{
+    struct store *store = store_new();
+    for (unsigned pod = 0; pod < 1000; pod++) put_pod(store, pod, object(pod, 0, OBJECT_BYTES));
+    /* Each try indexes one base. */
+    assert_in_range(store->compressor.dictionary_number, 2 * VALUE_MISSES_TOLERATED, 300);
+
+    unsigned base_count = 0;
+    for (unsigned pod = 1000; pod < 1200; pod++) {
+        uint64_t before_bytes = store_memory_bytes(store);
+        put_pod(store, pod, object(1000, pod, OBJECT_BYTES));
+        if (store_memory_bytes(store) - before_bytes >= OBJECT_BYTES) base_count++;
+    }
+    assert_in_range(base_count, 1, 1 + VALUE_SKIPS_MAX + 1);
     store_verify(store);
     store_free(store);
 }

@@ -5,6 +5,9 @@
 #define EACH_BYTE 0x0101010101010101u
 #define HIGH_BITS 0x8080808080808080u
 #define UNICODE_ESCAPE_BYTES 6u /* \u0000 */
+#define ESCAPE_SPARE_BYTES 128u
+#define REPLACEMENT "\xef\xbf\xbd" /* U+FFFD */
+#define REPLACEMENT_BYTES (sizeof REPLACEMENT - 1)
 
 /* Returns the high bit of each byte that isn't ASCII or must be escaped. A borrow may also set it in later bytes, so only
    the first hit counts. */
@@ -35,6 +38,24 @@ static inline size_t verbatim_bytes(const uint8_t *begin, const uint8_t *end)
     return (size_t)(at - begin);
 }
 
+/* Copies the verbatim bytes at `from`, and returns their number. `to` must have space for all bytes up to `end`, because
+   whole words are written. In JSON within JSON, a run has only a few bytes, and a call of memcpy would cost more. */
+static inline size_t copy_verbatim(uint8_t *to, const uint8_t *from, const uint8_t *end)
+{
+    size_t size = 0;
+    for (; end - (from + size) >= 8; size += 8) {
+        uint64_t word = get_u64(from + size), hits = special_bytes_of(word);
+        put_u64(to + size, word);
+        if (hits == 0) continue;
+        size += (size_t)__builtin_ctzll(hits) / 8;
+        if (from[size] < 0x80) return size;
+        break;
+    }
+    size_t rest = verbatim_bytes(from + size, end);
+    memcpy(to + size, from + size, rest);
+    return size + rest;
+}
+
 size_t json_verbatim_bytes(struct bytes text)
 {
     return text.size > 0 ? verbatim_bytes(text.data, text.data + text.size) : 0;
@@ -62,31 +83,41 @@ size_t json_string_bytes(struct bytes text)
     return bytes;
 }
 
-bool json_string_escape(struct buffer *out, struct bytes text, bool is_lossy)
+/* Writes the escape of an ASCII character, and returns its size. */
+static inline size_t write_escape(uint8_t *to, uint8_t byte)
 {
     static const char hex[] = "0123456789abcdef";
-    buffer_reserve(out, text.size + 2);
-    out->data[out->size++] = '"';
-    for (size_t at = 0; at < text.size; at++) {
-        size_t run = verbatim_bytes(text.data + at, text.data + text.size);
-        buffer_reserve(out, run + UNICODE_ESCAPE_BYTES);
-        memcpy(out->data + out->size, text.data + at, run);
-        out->size += run;
-        at += run;
-        if (at == text.size) break;
+    if (short_escape(byte) == 0) {
+        memcpy(to, (char[]){'\\', 'u', '0', '0', hex[byte >> 4], hex[byte & 15]}, UNICODE_ESCAPE_BYTES);
+        return UNICODE_ESCAPE_BYTES;
+    }
+    to[0] = '\\';
+    to[1] = (uint8_t)short_escape(byte);
+    return 2;
+}
 
-        uint8_t byte = text.data[at], *to = out->data + out->size;
-        if (byte >= 0x80) {
-            if (!is_lossy) return false;
-            utf8_append(0xfffd, out);
-        } else if (short_escape(byte) != 0) {
-            to[0] = '\\';
-            to[1] = (uint8_t)short_escape(byte);
-            out->size += 2;
-        } else {
-            memcpy(to, (char[]){'\\', 'u', '0', '0', hex[byte >> 4], hex[byte & 15]}, UNICODE_ESCAPE_BYTES);
-            out->size += UNICODE_ESCAPE_BYTES;
+bool json_string_escape(struct buffer *out, struct bytes text, bool is_lossy)
+{
+    buffer_append_byte(out, '"');
+    for (size_t at = 0; at < text.size;) {
+        /* The spare bytes last for several escapes, so that the inner loop needn't touch the buffer. */
+        size_t spare_bytes = ESCAPE_SPARE_BYTES;
+        buffer_reserve(out, text.size - at + spare_bytes);
+        uint8_t *to = out->data + out->size;
+        while (spare_bytes >= UNICODE_ESCAPE_BYTES) {
+            size_t run = copy_verbatim(to, text.data + at, text.data + text.size);
+            to += run;
+            at += run;
+            if (at == text.size) break;
+
+            uint8_t byte = text.data[at++];
+            if (byte >= 0x80 && !is_lossy) return false;
+            size_t size = byte < 0x80 ? write_escape(to, byte) : REPLACEMENT_BYTES;
+            if (byte >= 0x80) memcpy(to, REPLACEMENT, REPLACEMENT_BYTES);
+            to += size;
+            spare_bytes -= size - 1;
         }
+        out->size = (size_t)(to - out->data);
     }
     buffer_append_byte(out, '"');
     return true;
@@ -143,8 +174,7 @@ bool json_string_unescape(struct buffer *out, struct bytes escaped)
     if (escaped.size == 0) return true;
     buffer_reserve(out, escaped.size); /* an escape is longer than its character */
     for (const uint8_t *at = escaped.data, *end = at + escaped.size;;) {
-        size_t run = verbatim_bytes(at, end);
-        memcpy(out->data + out->size, at, run);
+        size_t run = copy_verbatim(out->data + out->size, at, end);
         out->size += run;
         at += run;
         if (at == end) return true;

@@ -93,7 +93,7 @@ TEST(test_write_then_jansson)
     struct random random;
     random_seed(&random, 3);
     for (int round = 0; round < 5000; round++) {
-        uint8_t text[40];
+        uint8_t text[400];
         size_t size = random_below(&random, sizeof text + 1);
         for (size_t i = 0; i < size; i++) {
             text[i] = (uint8_t)random_below(&random, random_chance(&random, 300) ? 0x30 : 0x80);

@@ -172,7 +172,9 @@ struct store_loader {
     struct store_record *last; /* The last record loaded, or NULL. A key's versions are loaded newest first. */
     uint64_t slots;            /* number of loaded records that need a history slot */
     struct hash_table bases;   /* of struct loaded_base */
-    const struct store_record *base_users[SNAPSHOT_BASE_SLOTS]; /* a record that uses each base of the current chunk */
+    /* A record that uses each base of the current chunk, or NULL if only omitted values have used that base. */
+    const struct store_record *base_users[SNAPSHOT_BASE_SLOTS];
+    struct bytes value_prefix; /* the values of other keys are omitted */
     bool failed;
 };
 
@@ -186,6 +188,11 @@ struct store_loader *store_loader_new(struct store *store, store_revision revisi
         .failed = revision < 1 || compacted_revision < 0 || compacted_revision > revision,
     };
     return loader;
+}
+
+void store_loader_restrict_values(struct store_loader *loader, struct bytes prefix)
+{
+    loader->value_prefix = prefix;
 }
 
 void store_loader_free(struct store_loader *loader)
@@ -224,7 +231,7 @@ static struct store_record *loader_compressed_record(struct store_loader *loader
     const struct compressed_value *value = &item->compressed;
     struct value_base *base = NULL;
     struct loaded_base *loaded = NULL;
-    if (item->contains_base) {
+    if (item->base_slot > 0 && loader->base_users[item->base_slot] == NULL) {
         /* The scope is hashed, too, so that chains stay short when many scopes have equal bases. */
         uint64_t hash = bytes_hash(value->base, bytes_hash(value_base_scope(key), loader->store->leases.seed));
         base = loader_find_base(loader, key, value->base, hash);
@@ -246,6 +253,20 @@ static struct store_record *loader_compressed_record(struct store_loader *loader
     return store_adopt_record(loader->store, record);
 }
 
+static struct store_record *loader_new_record(struct store_loader *loader, struct bytes key,
+                                              const struct snapshot_item *item)
+{
+    const struct store_record_numbers *numbers = &loader->items.last;
+    if (item->contains_base) loader->base_users[item->base_slot] = NULL;
+
+    bool keeps_value = bytes_has_prefix(key, loader->value_prefix);
+    if (keeps_value && item->is_compressed && loader->store->compresses)
+        return loader_compressed_record(loader, key, item, numbers);
+
+    const struct store_record *similar = loader->last;
+    return store_record_new(loader->store, key, keeps_value ? item->value : bytes_of(NULL, 0), numbers, &similar, 1);
+}
+
 /* Adds an item to the index, or to the previous item's version chain. Returns false if it is invalid or out of
    order. */
 static bool loader_add_item(struct store_loader *loader, const struct snapshot_item *item)
@@ -255,12 +276,7 @@ static bool loader_add_item(struct store_loader *loader, const struct snapshot_i
     struct bytes last_key = last != NULL ? store_record_key(last) : bytes_of(NULL, 0);
     if (!item_sequence_add(&loader->items, last_key, item)) return false;
 
-    struct bytes key = item->same_key ? last_key : item->key;
-    const struct store_record_numbers *numbers = &loader->items.last;
-    const struct store_record *similar = last;
-    struct store_record *record = item->is_compressed && store->compresses
-                                      ? loader_compressed_record(loader, key, item, numbers)
-                                      : store_record_new(store, key, item->value, numbers, &similar, 1);
+    struct store_record *record = loader_new_record(loader, item->same_key ? last_key : item->key, item);
     if (item->same_key) {
         store_record_set_previous(last, record);
     } else {

@@ -78,6 +78,9 @@ void store_snapshot_end(struct store *store, struct store_snapshot_writer *write
 /* store_loader_new begins to load a snapshot into `store`, which must be fresh from store_new. */
 struct store_loader;
 struct store_loader *store_loader_new(struct store *store, store_revision revision, store_revision compacted_revision);
+/* Makes the loader keep only the values of the keys with this prefix, which is borrowed until the load ends. All other
+   versions are validated and loaded as usual, but with empty values. */
+void store_loader_restrict_values(struct store_loader *loader, struct bytes prefix);
 /* Loads the payload of one chunk. Values are compressed or decompressed as the store's setting requires. After ERR_CORRUPT_FILE, the store must be discarded. */
 enum error store_loader_feed(struct store_loader *loader, struct bytes payload);
 /* Builds the history, and frees the loader, even on error. After ERR_CORRUPT_FILE, the store must be discarded. */

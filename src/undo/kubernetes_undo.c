@@ -48,6 +48,18 @@ static bool read_version(struct undo_plan *plan, struct session *session, struct
     return good;
 }
 
+/* Sets *out to true if the range has a key, and frees `pages`. A user who may not read the range sees none. No value is
+   read, since an archive may have been loaded without those of this range. */
+static bool find_any_key(const struct undo_plan *plan, struct key_pages pages, bool *out)
+{
+    if (pages.revision != 0) pages.archived = plan->archived;
+    pages.request.keys_only = true;
+    if (key_pages_peek(&pages) != NULL) *out = true;
+    bool good = !pages.failed || session_error(pages.session) == ERR_DENIED;
+    key_pages_free(&pages);
+    return good;
+}
+
 /* Reads the namespace kube-system below `prefix`. For a user who may not read it, it doesn't exist. */
 static bool read_system_namespace(struct undo_plan *plan, struct session *session, struct bytes prefix,
                                   store_revision revision, struct read_key *out)
@@ -95,14 +107,20 @@ bool undo_kubernetes_find(struct undo_plan *plan, struct session *session, store
         if (prefix.data[i] != '/') continue;
         segment_count++;
 
-        struct read_key system;
-        if (!read_system_namespace(plan, session, bytes_of(prefix.data, i + 1), revision, &system)) return false;
-        if (system.mod_revision != 0) {
+        struct bytes system = join_key(plan, bytes_of(prefix.data, i + 1), KUBERNETES_SYSTEM_NAMESPACE, "");
+        bool exists = false;
+        if (!find_any_key(plan, key_pages_of_key(session, system, revision), &exists)) return false;
+        if (exists) {
             plan->api_prefix = bytes_of(prefix.data, i + 1);
             break;
         }
     }
     return true;
+}
+
+struct bytes undo_kubernetes_read_prefix(const struct undo_plan *plan)
+{
+    return plan->api_prefix.size > 0 && plan->api_prefix.size < plan->prefix.size ? plan->api_prefix : plan->prefix;
 }
 
 /* `is_missing` says that kube-system doesn't exist below the prefix that --namespace was given. */
@@ -115,16 +133,8 @@ static bool inspect_for_openshift(struct undo_plan *plan, struct session *sessio
     if (!read_system_namespace(plan, session, first, 0, &now)) return false;
     if (now.mod_revision == 0) return true;
 
-    bool good = true;
-    const store_revision revisions[] = {0, plan->then};
-    for (size_t i = 0; good && i < ARRAY_COUNT(revisions); i++) {
-        struct key_pages pages = key_pages_of(session, second, revisions[i]);
-        if (revisions[i] != 0) pages.archived = plan->archived;
-        *out = *out || key_pages_peek(&pages) != NULL;
-        good = !pages.failed || session_error(session) == ERR_DENIED;
-        key_pages_free(&pages);
-    }
-    return good;
+    return find_any_key(plan, key_pages_of(session, second, 0), out) &&
+           find_any_key(plan, key_pages_of(session, second, plan->then), out);
 }
 
 static bool inspect_namespace(struct undo_plan *plan, struct session *session, struct undo_kubernetes_facts *out)
@@ -278,7 +288,7 @@ static void flag_unknown_encryption_keys(struct undo_plan *plan, const struct en
 static bool read_objects(struct undo_plan *plan, struct session *session, struct object_table *table,
                          struct encryption_headers *headers)
 {
-    struct bytes wider = plan->prefix.size < plan->api_prefix.size ? plan->prefix : plan->api_prefix;
+    struct bytes wider = undo_kubernetes_read_prefix(plan);
     struct key_pages then = key_pages_of(session, wider, plan->then), now = key_pages_of(session, wider, 0);
     then.archived = plan->archived;
     const Mvccpb__KeyValue *old, *present;

@@ -37,6 +37,8 @@
 /* Sets plan->api_prefix to the shortest API server's prefix that plan->prefix lies within, at a revision of the source,
    or now if `revision` is 0. If the API server's prefix is the longer one, undo_plan_build notices it instead. */
 bool undo_kubernetes_find(struct undo_plan *plan, struct session *session, store_revision revision);
+/* Returns the prefix of all keys whose old values the undo reads: plan->prefix, or plan->api_prefix if that is shorter. */
+struct bytes undo_kubernetes_read_prefix(const struct undo_plan *plan);
 
 /* What is checked before anybody has to wait for the pause. */
 struct undo_kubernetes_facts {

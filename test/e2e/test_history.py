@@ -222,6 +222,23 @@ class HistoryTest(HistoryCase):
         self.assertEqual(without_times(f"--archive={target}"), without_times())
         self.assertEqual(without_times(f"--archive={snapshot}"), without_times())
 
+    def test_any_range_of_an_archive_or_a_snapshot_has_the_values_of_the_cluster(self):
+        self.begin()
+        target, own, etcd = (self.directory() / name for name in ("archive", "saved.snap", "saved.db"))
+        for key in "a", "app.", "app/a", "app/b":
+            self.out("put", key, f"{'similar ' * 200}{key}")
+        archiver = Archiver(self, target, self.all.endpoints()).wait_for_base_backups(1)
+        for key in "app/c", "app0", "app0/a", "b":
+            self.out("put", key, f"{'similar ' * 200}{key}")
+        archiver.wait_until_safe()
+        self.out("backup", own)
+        self.out("backup", etcd, "--format=etcd")
+
+        for keys in ["app/b"], ["app/", "--prefix"], ["app/b", "app0"], ["app.", "app0"], ["app/", "app00"], ["app0", "--from-key"], ["", "--prefix"]:
+            expected = self.out("get", *keys)
+            for source in target, own, etcd:
+                self.assertEqual(self.out("get", *keys, f"--archive={source}"), expected, (keys, source))
+
     def test_since_selects_the_same_changes_in_the_cluster_and_in_an_archive(self):
         self.begin()
         target, snapshot = self.directory() / "archive", self.directory() / "saved.snap"

@@ -569,9 +569,10 @@ class RecognitionTest(KubernetesCase):
         snapshot = self.directory() / "snapshot"
         self.then = self.put({"secrets/a/b": stored("b")})
         self.succeeds("backup", snapshot, "--format=etcd", f"--endpoints={self.node.endpoint()}")
-        self.harmed = self.put({"secrets/a/b": None, "namespaces/kube-system": stored("another")})
-        for form in ["/registry/secrets/"], ["/registry/secrets/a/b", "--exact"], ["--all", "--timeline=1"]:
-            self.assertIn("kube-system has another UID", self.undo(*form, code=1, target=[f"--archive={snapshot}"]).stderr)
+        for system in stored("another"), None:  # without it, only the snapshot shows that these keys are Kubernetes'
+            self.harmed = self.put({"secrets/a/b": None, "namespaces/kube-system": system})
+            for form in ["/registry/secrets/"], ["/registry/secrets/a/b", "--exact"], ["--all", "--timeline=1"]:
+                self.assertIn("kube-system has another UID", self.undo(*form, code=1, target=[f"--archive={snapshot}"]).stderr)
 
         self.harmed = self.put({"namespaces/kube-system": stored("system")})
         self.undo("/registry/", "--only-deleted", target=[f"--archive={snapshot}"])

@@ -1,6 +1,7 @@
 /*
  * Loads any bytes as the store's part of a snapshot. With or without compression, an accepted input must give a valid
- * store that writes the same items again, and stays valid after changes and a compaction.
+ * store that writes the same items again, and stays valid after changes and a compaction. A load that omits values must
+ * accept the same inputs.
  *
  * Input: 1 byte revision, 1 byte compacted revision, then the payload.
  */
@@ -15,11 +16,12 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 /* Returns NULL if the payload is rejected. */
-static struct store *load(const uint8_t *revisions, struct bytes payload, bool compresses)
+static struct store *load(const uint8_t *revisions, struct bytes payload, bool compresses, const char *value_prefix)
 {
     struct store *store = store_new();
     store_set_compression(store, compresses);
     struct store_loader *loader = store_loader_new(store, revisions[0], revisions[1]);
+    store_loader_restrict_values(loader, bytes_of_string(value_prefix));
     store_loader_feed(loader, payload);
     if (store_loader_finish(loader) != ERR_OK) {
         store_free(store);
@@ -82,8 +84,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size < 2) return 0;
     struct bytes payload = bytes_of(data + 2, size - 2);
-    struct store *stores[] = {load(data, payload, true), load(data, payload, false)};
+    struct store *stores[] = {load(data, payload, true, ""), load(data, payload, false, "")};
     CHECK((stores[0] == NULL) == (stores[1] == NULL));
+
+    struct store *restricted = load(data, payload, true, "b");
+    CHECK((restricted == NULL) == (stores[0] == NULL));
+    store_free(restricted);
+
     for (size_t i = 0; i < ARRAY_COUNT(stores) && stores[i] != NULL; i++) {
         check_writes_the_same(stores[i], payload);
         change_and_compact(stores[i]);

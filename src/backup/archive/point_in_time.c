@@ -8,6 +8,7 @@
 #include "backup/archive/base_backup.h"
 #include "backup/etcd_import/etcd_data.h"
 #include "backup/timestamp.h"
+#include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/random.h"
@@ -29,6 +30,7 @@ struct archive_state {
     store_revision snapshot_revision;
     struct store *store;
     struct store_loader *loader;
+    struct buffer value_prefix; /* of the recovery target */
     /* These two stores hold only leases. The TTLs are from all files that were read, even from after the target. */
     struct store *archived_ttls;
     struct store *later_leases; /* those that aren't in the base backup, but that a replayed change refers to */
@@ -55,6 +57,7 @@ struct replay {
     uint64_t revision_max, before_ms; /* the revision or time at which the replay stops; UINT64_MAX means no limit */
     uint64_t timeline, chain;         /* the timeline and chain to restore from; 0 means any */
     bool allows_unlisted_backup;      /* see can_start_from_backup */
+    struct bytes value_prefix;
     uint64_t revision;
     uint64_t next_ms; /* when the first unapplied change was observed; 0 if unknown */
     enum replay_end end;
@@ -74,6 +77,7 @@ static bool load_base_backup_chunk(void *user, const struct snapshot_header *hea
         if ((uint64_t)header->position > ARCHIVE_REVISION_MAX) return false; /* a jump would overflow */
         state->header = *header;
         state->loader = store_loader_new(state->store, header->position, header->floor);
+        store_loader_restrict_values(state->loader, buffer_bytes(&state->value_prefix));
         return true;
     case SNAPSHOT_CHUNK_DEDUP:
         buffer_append(&state->dedup, chunk->payload.data, chunk->payload.size);
@@ -106,6 +110,7 @@ void archive_state_free(struct archive_state *state)
     store_free(state->store);
     store_free(state->archived_ttls);
     store_free(state->later_leases);
+    buffer_free(&state->value_prefix);
     buffer_free(&state->dedup);
     buffer_free(&state->scrub);
     archived_users_free(&state->users);
@@ -139,7 +144,8 @@ static bool replay_change(struct archive_state *state, const struct archive_chan
     if (change->lease != 0 && store_lease_grant(state->store, change->lease, LEASE_TTL_S_UNKNOWN) == ERR_OK) {
         store_lease_grant(state->later_leases, change->lease, 0);
     }
-    store_put(state->store, change->key, change->value, change->lease, &previous);
+    struct bytes value = archive_state_has_values(state, change->key) ? change->value : bytes_of(NULL, 0);
+    store_put(state->store, change->key, value, change->lease, &previous);
     return change->version == (previous == NULL ? 0 : (uint64_t)store_record_version(previous)) + 1;
 }
 
@@ -284,6 +290,7 @@ static enum error replay_from(struct replay *replay, const struct base_backup *b
         .later_leases = store_new(),
         .complete_until_ms = backup->started_at_ms,
     };
+    buffer_set(&state->value_prefix, replay->value_prefix);
     enum error error = base_backup_load(replay->archive, backup, load_base_backup_chunk, state);
     if (error != ERR_OK) return error;
 
@@ -558,6 +565,7 @@ static struct replay replay_of(struct archive *archive, struct recovery_target t
         .before_ms = target_point.has_time ? (uint64_t)MAX(target_point.time_s, 0) * 1000 : UINT64_MAX,
         .timeline = target_point.timeline,
         .allows_unlisted_backup = allows_unlisted_backup,
+        .value_prefix = target_point.value_prefix,
     };
 }
 
@@ -676,6 +684,7 @@ struct archive_state *archive_state_load_snapshot(const char *path, struct recov
     struct archive_state *state = mem_alloc(sizeof *state);
     *state =
         (struct archive_state){.timeline = 1, .newest_timeline = 1, .store = store_new(), .later_leases = store_new()};
+    buffer_set(&state->value_prefix, target_point.value_prefix);
     if (read_snapshot_into_state(path, state, problem) &&
         choose_snapshot_revision(path, state, target_point.revision, problem))
         return state;
@@ -694,6 +703,11 @@ struct archive_point archive_state_point(const struct archive_state *state)
         .revision = state->snapshot_revision != 0 ? state->snapshot_revision : store_current_revision(state->store),
         .time_ms = state->complete_until_ms,
     };
+}
+
+bool archive_state_has_values(const struct archive_state *state, struct bytes prefix)
+{
+    return bytes_has_prefix(prefix, buffer_bytes(&state->value_prefix));
 }
 
 const struct store *archive_state_store(const struct archive_state *state)
@@ -745,6 +759,7 @@ const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *sta
         mvccpb__key_value__init(kv);
         kv->key = proto_binary(store_record_key(record));
         if (!request->keys_only) {
+            CHECK(archive_state_has_values(state, store_record_key(record)));
             uint8_t *value = arena_alloc(&state->response, record->value_bytes + 1);
             store_record_copy_value(record, value);
             kv->value = proto_binary(bytes_of(value, record->value_bytes));
@@ -774,6 +789,7 @@ bool archive_state_jump(struct archive_state *state, time_ns wall_clock)
 void archive_state_visit(struct archive_state *state, void (*visit)(void *user, const struct store_record *record),
                          void *user)
 {
+    CHECK(state->value_prefix.size == 0);
     struct store_snapshot_writer writer = {0};
     struct buffer stays_empty = {0};
     store_snapshot_begin(state->store, &writer);
@@ -798,6 +814,7 @@ static bool emit_in_steps(snapshot_chunk_consumer *consume, void *user, const st
 enum error archive_state_write(struct archive_state *state, snapshot_chunk_consumer *consume, void *user,
                                struct snapshot_summary *out)
 {
+    CHECK(state->value_prefix.size == 0);
     struct snapshot_header *header = &state->header;
     header->position = store_current_revision(state->store);
     header->floor = store_compacted_revision(state->store);

@@ -22,6 +22,9 @@ struct recovery_target {
     /* Take the users of the base backup, even if they changed before the target (archived_users.h). For callers that need
        only the keys, and for --allow-old-users. */
     bool allows_old_users;
+    /* Only the keys with this prefix get their values, which saves time and memory. All keys are still loaded and
+       validated. Unless the prefix is empty, the state must not be written or visited. Borrowed for the call. */
+    struct bytes value_prefix;
 };
 
 struct archive_state;
@@ -54,10 +57,14 @@ struct archive_point archive_state_point(const struct archive_state *state);
 void archive_state_warn(const struct archive_state *state, const struct observer *observer);
 /* Serves a range request at the request's revision, or at the state's if the request has none. Returns NULL if that
    revision is after the state's, or the state's history doesn't reach back to it. A snapshot keeps its history, but a
-   state from an archive usually has none. The response is valid until the next archive_state_range. */
+   state from an archive usually has none. The response is valid until the next archive_state_range. A request for
+   values must lie within the recovery target's value_prefix. */
 const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *state,
                                                        const Etcdserverpb__RangeRequest *request);
-/* Returns the state's store, borrowed. That of a snapshot also has the revisions after the recovery target. */
+/* Returns true if the state has the values of all keys with this prefix. */
+bool archive_state_has_values(const struct archive_state *state, struct bytes prefix);
+/* Returns the state's store, borrowed. That of a snapshot also has the revisions after the recovery target. Outside of the
+   target's value_prefix, its values are empty. */
 const struct store *archive_state_store(const struct archive_state *state);
 /* Passes the state to `consume` as snapshot chunks. Returns ERR_IO if `consume` returns false. */
 enum error archive_state_write(struct archive_state *state, snapshot_chunk_consumer *consume, void *user,

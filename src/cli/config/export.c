@@ -61,7 +61,7 @@ static bool choose_export_state(struct call_run *run, struct export_source *sour
 {
     source->revision = (store_revision)revision;
     if (archive.location != NULL) {
-        source->archived = history_load_archive(run, &archive, at_time, source->revision);
+        source->archived = history_load_archive(run, &archive, at_time, source->revision, source->prefix);
         if (source->archived == NULL) return false;
         source->revision = archive_state_point(source->archived).revision;
         /* A session catches signals only after its loop has run, and no request will run it. */

@@ -188,6 +188,20 @@ static void get_tree_level(struct call_run *run, const struct key_style *style, 
     buffer_free(&level);
 }
 
+/* Returns a prefix that all keys in the request's range have. */
+static struct bytes prefix_of_range(const Etcdserverpb__RangeRequest *request)
+{
+    struct bytes key = proto_bytes(request->key), end = proto_bytes(request->range_end);
+    if (end.size == 0) return key;
+    if (range_is_endless(end)) return bytes_of(NULL, 0);
+
+    size_t size = 0;
+    while (size < MIN(key.size, end.size) && key.data[size] == end.data[size]) size++;
+    /* The end is exclusive, so all keys from "app/" to "app0" also have the slash. */
+    if (size < key.size && size + 1 == end.size && key.data[size] + 1 == end.data[size]) size++;
+    return bytes_of(key.data, size);
+}
+
 /* Rejects flags that can't be combined with --separator. */
 static void check_separator_flags(struct call_run *run)
 {
@@ -231,7 +245,7 @@ static int run_get(struct call_run *run)
         call_reject(run, CTL_BAD_ARGUMENTS, "--archive can't be used with --write-out; use --json");
     if (!call_connect(run, false)) return run->exit_code;
     if (archive.location != NULL) {
-        archived = history_load_archive(run, &archive, at_time, request->revision);
+        archived = history_load_archive(run, &archive, at_time, request->revision, prefix_of_range(request));
         if (archived == NULL) return run->exit_code;
         request->revision = archive_state_point(archived).revision;
     } else if (at_time != NULL) {

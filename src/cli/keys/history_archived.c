@@ -184,7 +184,7 @@ static const struct store_record *snapshot_changes_take(struct archived_changes 
 const json_t *snapshot_changes_next(struct call_run *run, struct archived_changes *query, struct arena *arena)
 {
     if (query->snapshot == NULL) {
-        query->snapshot = history_load_archive(run, query->from, query->at, 0);
+        query->snapshot = history_load_archive(run, query->from, query->at, 0, query->key);
         if (query->snapshot == NULL) return NULL;
         const struct store *store = archive_state_store(query->snapshot);
         query->position = store_history_end(store, store_current_revision(store));

@@ -97,9 +97,10 @@ bool history_archive_is_snapshot(const struct history_archive *archive)
 }
 
 struct archive_state *history_load_archive(struct call_run *run, const struct history_archive *archive, const char *at,
-                                           store_revision revision)
+                                           store_revision revision, struct bytes value_prefix)
 {
-    struct recovery_target point = {.revision = revision, .timeline = archive->timeline, .allows_old_users = true};
+    struct recovery_target point = {
+        .revision = revision, .timeline = archive->timeline, .allows_old_users = true, .value_prefix = value_prefix};
     point.has_time =
         at != NULL && run->problem.size == 0 && timestamp_parse(at, time(NULL), &point.time_s, &run->problem);
     if (!call_connect(run, false)) return NULL;

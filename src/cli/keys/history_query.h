@@ -45,10 +45,11 @@ struct history_archive {
 /* Returns true if --archive names a file, which is read as a snapshot. Doesn't open the file. */
 bool history_archive_is_snapshot(const struct history_archive *archive);
 /* Loads the archive's state at the time `at` if that isn't NULL, else at `revision` if that isn't 0, else the newest
-   state. A snapshot has no times, so it fails with `at`. Also creates the session, without connecting. The caller frees
-   the state. On failure, prints the error and returns NULL. */
+   state. A snapshot has no times, so it fails with `at`. Only the keys that begin with `value_prefix` get their
+   values. Also creates the session, without connecting. The caller frees the state. On failure, prints the error and
+   returns NULL. */
 struct archive_state *history_load_archive(struct call_run *run, const struct history_archive *archive, const char *at,
-                                           store_revision revision);
+                                           store_revision revision, struct bytes value_prefix);
 
 /* Appends a line that says how far back the history goes, and which settings retain more. */
 void history_append_extent(const json_t *page, struct buffer *out);

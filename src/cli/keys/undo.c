@@ -209,12 +209,31 @@ static int undo_check_exact_key(const struct undo_command *undo)
                                                  : "");
 }
 
+/* Loads the archive with the values that the plan needs, as far as that is known. Returns false after printing an
+   error. */
+static bool undo_load_archive(struct undo_command *undo)
+{
+    struct undo_plan *plan = &undo->plan;
+    char absolute[CALENDAR_TEXT_BYTES];
+    const char *at = flags.to != NULL ? calendar_format(undo->to_s, absolute) : NULL;
+    archive_state_free(plan->archived);
+    plan->archived = history_load_archive(undo->run, &flags.archive, at, (store_revision)flags.revision,
+                                          undo_kubernetes_read_prefix(plan));
+    if (plan->archived != NULL) plan->then = archive_state_point(plan->archived).revision;
+    return plan->archived != NULL;
+}
+
 static int undo_build_plan(struct undo_command *undo)
 {
     struct call_run *run = undo->run;
     struct undo_plan *plan = &undo->plan;
     if (!undo_kubernetes_find(plan, run->session, plan->then)) return undo_fail_to_plan(run);
     if (plan->api_prefix.size == 0 && !undo_plan_build(plan, run->session)) return undo_fail_to_plan(run);
+
+    /* If the cluster has lost Kubernetes' keys, only the archive has shown that the plan needs more than PREFIX. */
+    bool lacks_values =
+        plan->archived != NULL && !archive_state_has_values(plan->archived, undo_kubernetes_read_prefix(plan));
+    if (lacks_values && !undo_load_archive(undo)) return run->exit_code;
 
     int exit_code = undo_plan_kubernetes(undo);
     if (exit_code == CLI_OK) exit_code = undo_check_archive(undo);
@@ -262,13 +281,8 @@ static bool undo_find_target(struct undo_command *undo)
 {
     struct call_run *run = undo->run;
     struct undo_plan *plan = &undo->plan;
-    char absolute[CALENDAR_TEXT_BYTES];
-    if (flags.archive.location != NULL) {
-        const char *at = flags.to != NULL ? calendar_format(undo->to_s, absolute) : NULL;
-        plan->archived = history_load_archive(run, &flags.archive, at, plan->then);
-        if (plan->archived == NULL) return false;
-        plan->then = archive_state_point(plan->archived).revision;
-    } else if (flags.to != NULL) {
+    if (flags.archive.location != NULL) return undo_load_archive(undo);
+    if (flags.to != NULL) {
         undo->page = history_query_at(run, flags.all ? bytes_of("", 1) : plan->prefix, flags.to);
         if (undo->page == NULL) return false;
         plan->then = json_get_integer(undo->page, "revision");

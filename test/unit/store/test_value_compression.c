@@ -51,11 +51,12 @@ static struct store *uncompressed_store(void)
 }
 
 /* Loads a snapshot of `from` into the empty store `to`, chunk by chunk. Returns the size of the snapshot. */
-static size_t transfer(struct store *from, struct store *to, size_t chunk_bytes)
+static size_t transfer_values(struct store *from, struct store *to, size_t chunk_bytes, struct bytes value_prefix)
 {
     struct store_snapshot_writer writer;
     store_snapshot_begin(from, &writer);
     struct store_loader *loader = store_loader_new(to, writer.revision, writer.compacted_revision);
+    store_loader_restrict_values(loader, value_prefix);
     size_t size = 0;
     while (!writer.done) {
         struct buffer chunk = {0};
@@ -68,6 +69,11 @@ static size_t transfer(struct store *from, struct store *to, size_t chunk_bytes)
     assert_int_equal(store_loader_finish(loader), ERR_OK);
     store_verify(to);
     return size;
+}
+
+static size_t transfer(struct store *from, struct store *to, size_t chunk_bytes)
+{
+    return transfer_values(from, to, chunk_bytes, bytes_of(NULL, 0));
 }
 
 static uint64_t digest_of(const struct store *store)
@@ -103,6 +109,32 @@ static void put_pods(struct store *store, unsigned pods, unsigned versions)
             put(store, key, object(pod / 20, pod * versions + version, OBJECT_BYTES));
         }
     }
+}
+
+/* Pods 20 to 39 share a base, so the item that contains it isn't among those whose values are kept. */
+TEST(a_restricted_load_has_all_versions_but_only_some_values)
+{
+    struct store *store = store_new();
+    put_pods(store, 60, 2);
+    struct buffer scratch = {0}, expected_scratch = {0};
+    for (size_t chunk_bytes = 1; chunk_bytes <= 1 << 18; chunk_bytes *= 4) {
+        struct store *loaded = store_new();
+        transfer_values(store, loaded, chunk_bytes, TEXT("/pods/003"));
+
+        uint64_t position = 0, loaded_position = 0;
+        for (const struct store_record *expected, *record;
+             store_history_next(store, 0, &position, &expected, 1) == 1;) {
+            assert_int_equal(store_history_next(loaded, 0, &loaded_position, &record, 1), 1);
+            assert_true(bytes_equal(store_record_key(record), store_record_key(expected)));
+            bool is_kept = bytes_has_prefix(store_record_key(record), TEXT("/pods/003"));
+            struct bytes value = is_kept ? store_record_value(expected, &expected_scratch) : TEXT("");
+            assert_true(bytes_equal(store_record_value(record, &scratch), value));
+        }
+        store_free(loaded);
+    }
+    buffer_free(&scratch);
+    buffer_free(&expected_scratch);
+    store_free(store);
 }
 
 TEST(similar_values_are_kept_once)

@@ -18,8 +18,8 @@ struct digest_check {
 
 static void digest_check_add(struct digest_check *check, struct bytes piece)
 {
-    uint8_t digest[SHA256_BYTES];
-    digest_get(check->sha, digest, sizeof digest);
+    uint8_t digest[SHA256_BYTES] = {0};
+    if (piece.size == sizeof digest) digest_get(check->sha, digest, sizeof digest);
     check->matches = bytes_equal(piece, bytes_of(digest, sizeof digest));
     digest_add(check->sha, piece);
 }

@@ -42,6 +42,17 @@
 enum error etcd_db_read(struct bytes file, snapshot_chunk_consumer *consume, void *user,
                         char text[static ERROR_TEXT_BYTES]);
 
+/* Ways to do less work than etcd_db_read, with the same validation. Zeroed options change nothing. */
+struct etcd_db_options {
+    /* The chunks have empty values, but end at the same items. For a caller that only checks the file. */
+    bool omits_values;
+    /* NULL, or the CRC-32C of bytes whose trailing SHA-256 the caller has verified or computed. A file with this CRC isn't
+       hashed again. */
+    const uint32_t *verified_crc;
+};
+enum error etcd_db_read_with(struct bytes file, const struct etcd_db_options *options, snapshot_chunk_consumer *consume,
+                             void *user, char text[static ERROR_TEXT_BYTES]);
+
 /* What the imported snapshot doesn't show, but the replay of etcd's WAL depends on. */
 struct etcd_db_facts {
     uint64_t consistent_index; /* the last entry that the database includes; 0 if it doesn't record one */

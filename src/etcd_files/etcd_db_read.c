@@ -39,6 +39,7 @@
 
 struct etcd_db_importer {
     struct bolt bolt;
+    struct etcd_db_options options;
     snapshot_chunk_consumer *consume;
     etcd_db_member_visitor *visit_member; /* only for etcd_db_read_members */
     void *user;
@@ -46,6 +47,7 @@ struct etcd_db_importer {
     struct snapshot_header *header;
     uint64_t chunk_count;
     struct buffer payload; /* the payload of the next chunk */
+    size_t omitted_bytes;  /* of the values that this payload lacks */
 
     struct store *leases; /* a store without keys */
 
@@ -167,6 +169,7 @@ static enum error import_emit_payload(struct etcd_db_importer *importer, uint8_t
     enum error error =
         importer->payload.size == 0 ? ERR_OK : import_emit_chunk(importer, type, buffer_bytes(&importer->payload));
     buffer_clear(&importer->payload);
+    importer->omitted_bytes = 0;
     return error;
 }
 
@@ -280,14 +283,18 @@ static enum error import_versions(struct etcd_db_importer *importer)
 }
 
 /* Validates an item, and adds it to the next chunk. */
-static enum error import_emit_item(struct etcd_db_importer *importer, const struct snapshot_item *item)
+static enum error import_emit_item(struct etcd_db_importer *importer, struct snapshot_item *item)
 {
     if (!item_sequence_add(&importer->emitted, buffer_bytes(&importer->emitted_key), item))
         return import_reject_history(importer);
     if (!item->same_key) buffer_set(&importer->emitted_key, item->key);
 
+    if (importer->options.omits_values) {
+        importer->omitted_bytes += item->value.size;
+        item->value.size = 0;
+    }
     snapshot_item_append(&importer->payload, item);
-    bool is_full = importer->payload.size >= SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET;
+    bool is_full = importer->payload.size + importer->omitted_bytes >= SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET;
     return is_full ? import_emit_payload(importer, KV_CHUNK_KEYS) : ERR_OK;
 }
 
@@ -540,6 +547,19 @@ enum error etcd_db_check_digest(struct bytes *file, uint8_t *digest, char text[s
                         expected_hex, actual_hex);
 }
 
+/* Like etcd_db_check_digest, but uses what the caller knows. */
+static enum error import_check_digest(struct etcd_db_importer *importer, struct bytes *file, uint8_t *digest)
+{
+    const uint32_t *crc = importer->options.verified_crc;
+    bool is_verified = crc != NULL && file->size % SNAPSHOT_COPY_ALIGNMENT == SHA256_BYTES &&
+                       crc32c(0, file->data, file->size) == *crc;
+    if (!is_verified) return etcd_db_check_digest(file, digest, importer->text);
+
+    file->size -= SHA256_BYTES;
+    memcpy(digest, file->data + file->size, SHA256_BYTES);
+    return ERR_OK;
+}
+
 static enum error import_emit_dedup(struct etcd_db_importer *importer)
 {
     struct dedup_table none;
@@ -562,7 +582,7 @@ static enum error import_database(struct etcd_db_importer *importer, struct byte
 {
     struct snapshot_header *header = importer->header;
     uint8_t digest[SHA256_BYTES];
-    enum error error = etcd_db_check_digest(&file, digest, importer->text);
+    enum error error = import_check_digest(importer, &file, digest);
     if (error != ERR_OK) return error;
     header->snapshot_id = get_u64(digest) | 1;
     error = import_open_bolt(importer, file);
@@ -584,7 +604,13 @@ static enum error import_database(struct etcd_db_importer *importer, struct byte
 enum error etcd_db_read(struct bytes file, snapshot_chunk_consumer *consume, void *user,
                         char text[static ERROR_TEXT_BYTES])
 {
-    struct etcd_db_importer importer = {.consume = consume, .user = user, .text = text};
+    return etcd_db_read_with(file, &(struct etcd_db_options){0}, consume, user, text);
+}
+
+enum error etcd_db_read_with(struct bytes file, const struct etcd_db_options *options, snapshot_chunk_consumer *consume,
+                             void *user, char text[static ERROR_TEXT_BYTES])
+{
+    struct etcd_db_importer importer = {.options = *options, .consume = consume, .user = user, .text = text};
     importer.header = mem_alloc_zero(sizeof *importer.header);
     importer.header->index = importer.header->term = importer.header->position = 1;
     importer.leases = store_new();

@@ -196,8 +196,9 @@ static enum error map_received_database(const char *database, const struct etcd_
     return error;
 }
 
-enum error etcd_data_read(const char *database, snapshot_chunk_consumer *consume, void *user, uint64_t *size_bytes,
-                          uint64_t *rejected_count, char text[static ERROR_TEXT_BYTES])
+enum error etcd_data_read(const char *database, const struct etcd_db_options *options, snapshot_chunk_consumer *consume,
+                          void *user, uint64_t *size_bytes, uint64_t *rejected_count,
+                          char text[static ERROR_TEXT_BYTES])
 {
     struct mapped_file file, received = {.descriptor = -1};
     struct etcd_wal wal = {.entries = NULL};
@@ -212,7 +213,7 @@ enum error etcd_data_read(const char *database, snapshot_chunk_consumer *consume
     if (error == ERR_OK) {
         struct bytes newest = received.bytes.size > 0 ? received.bytes : file.bytes;
         error = directory != NULL ? etcd_replay(newest, &wal, consume, user, rejected_count, what)
-                                  : etcd_db_read(newest, consume, user, what);
+                                  : etcd_db_read_with(newest, options, consume, user, what);
     }
     if (what[0] != '\0') snprintf(text, ERROR_TEXT_BYTES, "%.300s: %.400s", database, what);
     etcd_wal_free(&wal);

@@ -15,10 +15,12 @@ char *etcd_data_find(const char *path);
 /* Returns true if this is the data directory of an etcd, and not that of a node. */
 bool etcd_data_is_directory(const char *path);
 
-/* Reads the database at a path from etcd_data_find, like etcd_db_read or etcd_replay. The message in `text` names the file. Returns
-   ERR_LOCKED if a running etcd has the database open, and ERR_NO_FILE if a data directory has no WAL. */
-enum error etcd_data_read(const char *database, snapshot_chunk_consumer *consume, void *user, uint64_t *size_bytes,
-                          uint64_t *rejected_count, char text[static ERROR_TEXT_BYTES]);
+/* Reads the database at a path from etcd_data_find, like etcd_replay if it has a WAL, and otherwise like
+   etcd_db_read_with. The message in `text` names the file. Returns ERR_LOCKED if a running etcd has the database open,
+   and ERR_NO_FILE if a data directory has no WAL. */
+enum error etcd_data_read(const char *database, const struct etcd_db_options *options, snapshot_chunk_consumer *consume,
+                          void *user, uint64_t *size_bytes, uint64_t *rejected_count,
+                          char text[static ERROR_TEXT_BYTES]);
 
 /* Reads a backup from `etcdctl snapshot save`, like etcd_db_read. Returns ERR_CORRUPT_FILE if the file has
    no SHA-256, since a member's database can't be told from a backup that has lost its end. The message in `text` names

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "backup/etcd_import/etcd_data.h"
+#include "base/crc32c.h"
 #include "base/digest.h"
 #include "base/mem.h"
 #include "kv/kv_snapshot.h"
@@ -30,10 +31,12 @@ struct snapshot_file_reader {
     const char *phase;
     struct snapshot_reader *reader;
     struct snapshot_summary *summary;
-    uint64_t size_bytes; /* of the file */
-    bool ended;          /* the end chunk was read; in a backup, a trailer follows */
-    struct digest *sha;  /* of a backup's bytes before its trailing SHA-256 */
-    bool is_backup;      /* the file's size shows that it ends with a backup's trailer */
+    uint64_t size_bytes;          /* of the file */
+    bool ended;                   /* the end chunk was read; in a backup, a trailer follows */
+    struct digest *sha;           /* of a backup's bytes before its trailing SHA-256 */
+    bool is_backup;               /* the file's size shows that it ends with a backup's trailer */
+    const uint32_t *verified_crc; /* see snapshot_file_check; if it is set, `crc` is computed instead of `sha` */
+    uint32_t crc;
     char *text;
 };
 
@@ -80,7 +83,7 @@ static enum error check_backup_trailer(struct snapshot_file_reader *reading, uin
     digest_get(reading->sha, digest, sizeof digest);
     for (size_t i = 0; i < block.size; i++) {
         uint64_t at = offset + i;
-        if (at < end) continue;
+        if (at < end || (at >= sha_at && reading->verified_crc != NULL)) continue;
         if (block.data[i] == (at < sha_at ? 0 : digest[at - sha_at])) continue;
         return fail_as_corrupt_at(
             reading, at, at < sha_at ? "unexpected data after the end of the snapshot" : "the SHA-256 doesn't match");
@@ -90,7 +93,9 @@ static enum error check_backup_trailer(struct snapshot_file_reader *reading, uin
 
 static enum error consume_file_block(struct snapshot_file_reader *reading, uint64_t offset, struct bytes block)
 {
-    if (reading->is_backup) {
+    if (reading->verified_crc != NULL) {
+        reading->crc = crc32c(reading->crc, block.data, block.size);
+    } else if (reading->is_backup) {
         uint64_t left = reading->size_bytes - SHA256_BYTES > offset ? reading->size_bytes - SHA256_BYTES - offset : 0;
         digest_add(reading->sha, bytes_of(block.data, left < block.size ? (size_t)left : block.size));
     }
@@ -104,7 +109,9 @@ static enum error consume_file_block(struct snapshot_file_reader *reading, uint6
 
 static enum error read_file_blocks(struct snapshot_file_reader *reading, struct disk *disk, struct disk_file *file)
 {
-    uint8_t *block = mem_alloc(READ_BLOCK_BYTES);
+    /* On some processors, the kernel copies several times slower to a block that begins just after a page boundary, as a
+       large one from malloc does. */
+    uint8_t *block = mem_alloc_aligned(DISK_ALIGNMENT, READ_BLOCK_BYTES);
     uint64_t offset = 0;
     size_t got = READ_BLOCK_BYTES;
     enum error error = disk_size(disk, file, &reading->size_bytes);
@@ -124,6 +131,8 @@ static enum error read_file_blocks(struct snapshot_file_reader *reading, struct 
     reading->summary->size_bytes = offset;
     reading->summary->snapshot_bytes = snapshot_reader_offset(reading->reader);
     if (error == ERR_OK && !reading->ended) error = fail_as_corrupt_at(reading, offset, "the file is truncated");
+    if (error == ERR_OK && reading->verified_crc != NULL && reading->crc != *reading->verified_crc)
+        error = fail_as_corrupt_at(reading, 0, "the file differs from what was written");
     digest_free(reading->sha);
     mem_free(block);
     return error;
@@ -138,6 +147,45 @@ static bool consume_etcd_chunk(void *user, const struct snapshot_header *header,
     if (chunk->type == KV_CHUNK_KEYS) snapshot_count_keys(&summary->key_count, chunk->payload);
     observer_progress(reading->observer, reading->phase, PROGRESS_KEYS, summary->key_count, 0);
     return reading->consume == NULL || reading->consume(reading->user, header, chunk);
+}
+
+static enum error read_any_format(struct snapshot_file_reader *reading)
+{
+    const char *path = reading->path;
+    struct snapshot_summary *out = reading->summary;
+    char *text = reading->text;
+    *out = (struct snapshot_summary){0};
+    text[0] = '\0';
+    if (snapshot_file_check_path(path, text) != ERR_OK) return ERR_CONFIG;
+
+    char *etcd = etcd_data_find(path);
+    if (etcd != NULL) {
+        out->is_etcd = true;
+        out->lacks_log = etcd_data_lacks_log(etcd);
+        observer_progress(reading->observer, reading->phase, PROGRESS_KEYS, 0, 0);
+        struct etcd_db_options options = {.omits_values = reading->consume == NULL,
+                                          .verified_crc = reading->verified_crc};
+        enum error error =
+            etcd_data_read(etcd, &options, consume_etcd_chunk, reading, &out->size_bytes, &out->rejected_count, text);
+        observer_progress_end(reading->observer);
+        mem_free(etcd);
+        return error;
+    }
+    struct os_disk disk;
+    struct disk_file *file;
+    os_disk_init(&disk);
+    enum error error = disk_open(&disk.port, path, DISK_READ, &file);
+    if (error == ERR_OK) {
+        reading->reader = snapshot_reader_new();
+        error = read_file_blocks(reading, &disk.port, file);
+        observer_progress_end(reading->observer);
+        snapshot_reader_free(reading->reader);
+        disk_close(&disk.port, file);
+    } else {
+        disk_text_copy(text, disk.port.error_text);
+    }
+    os_disk_destroy(&disk);
+    return error;
 }
 
 enum error snapshot_file_read(const char *path, snapshot_chunk_consumer *consume, void *user,
@@ -157,36 +205,19 @@ enum error snapshot_file_read_observed(const char *path, snapshot_chunk_consumer
                                            .phase = phase,
                                            .summary = out,
                                            .text = text};
-    *out = (struct snapshot_summary){0};
-    text[0] = '\0';
-    if (snapshot_file_check_path(path, text) != ERR_OK) return ERR_CONFIG;
+    return read_any_format(&reading);
+}
 
-    char *etcd = etcd_data_find(path);
-    if (etcd != NULL) {
-        out->is_etcd = true;
-        out->lacks_log = etcd_data_lacks_log(etcd);
-        observer_progress(observer, phase, PROGRESS_KEYS, 0, 0);
-        enum error error =
-            etcd_data_read(etcd, consume_etcd_chunk, &reading, &out->size_bytes, &out->rejected_count, text);
-        observer_progress_end(observer);
-        mem_free(etcd);
-        return error;
-    }
-    struct os_disk disk;
-    struct disk_file *file;
-    os_disk_init(&disk);
-    enum error error = disk_open(&disk.port, path, DISK_READ, &file);
-    if (error == ERR_OK) {
-        reading.reader = snapshot_reader_new();
-        error = read_file_blocks(&reading, &disk.port, file);
-        observer_progress_end(observer);
-        snapshot_reader_free(reading.reader);
-        disk_close(&disk.port, file);
-    } else {
-        disk_text_copy(text, disk.port.error_text);
-    }
-    os_disk_destroy(&disk);
-    return error;
+enum error snapshot_file_check(const char *path, const uint32_t *verified_crc, const struct observer *observer,
+                               struct snapshot_summary *out, char text[static ERROR_TEXT_BYTES])
+{
+    struct snapshot_file_reader reading = {.path = path,
+                                           .observer = observer,
+                                           .phase = "checking",
+                                           .summary = out,
+                                           .verified_crc = verified_crc,
+                                           .text = text};
+    return read_any_format(&reading);
 }
 
 void snapshot_file_report_rejected(const struct snapshot_summary *summary, const struct observer *observer)

@@ -35,6 +35,12 @@ enum error snapshot_file_read_observed(const char *path, snapshot_chunk_consumer
                                        const struct observer *observer, const char *phase, struct snapshot_summary *out,
                                        char text[static ERROR_TEXT_BYTES]);
 
+/* Like snapshot_file_read_observed, without a consumer. `verified_crc` is NULL, or the CRC-32C of what was written to the
+   file, if the caller has verified or computed the SHA-256 at the end of those bytes. The file is then compared with that
+   CRC, which is many times faster than hashing it again. */
+enum error snapshot_file_check(const char *path, const uint32_t *verified_crc, const struct observer *observer,
+                               struct snapshot_summary *out, char text[static ERROR_TEXT_BYTES]);
+
 /* Tells the observer of summary->rejected_count, unless it is 0. */
 void snapshot_file_report_rejected(const struct snapshot_summary *summary, const struct observer *observer);
 

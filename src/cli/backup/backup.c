@@ -47,6 +47,7 @@ static int download_into(void *user, struct new_file *file)
     struct snapshot_saver *save = user;
     save->download.user = file;
     enum error error = snapshot_download(save->session, &save->download);
+    file->has_verified_digest = error == ERR_OK;
     if (error == ERR_OK) return CLI_OK;
     if (save->download.text[0] != '\0') return remote_fail_with(save->session, error, save->download.text);
     return session_signal(save->session) != 0 ? remote_fail(save->session, NULL) : CLI_FAILED;
@@ -241,6 +242,7 @@ static int write_etcd_snapshot(struct etcd_db_writer *writer, struct disk *sourc
     if (error == ERR_OK && written) warn_of_omitted_quotas(etcd_db_writer_omitted_quota_count(writer));
     buffer_free(&out);
     if (error != ERR_OK) return cli_fail_with(file->json, error, "%s", text);
+    file->has_verified_digest = true;
     return written && new_file_append(file, bytes_of(digest, sizeof digest)) ? CLI_OK : CLI_FAILED;
 }
 

@@ -15,12 +15,17 @@
 #define KEPT_STEM_BYTES_MAX 200
 #define KEPT_EXTENSION_BYTES_MAX 16u
 
-int backup_file_check(const char *path, bool json, struct snapshot_summary *out)
+static int check_backup(const char *path, const uint32_t *verified_crc, bool json, struct snapshot_summary *out)
 {
     char text[ERROR_TEXT_BYTES];
-    enum error error = snapshot_file_read_observed(path, NULL, NULL, cli_observer(), "checking", out, text);
+    enum error error = snapshot_file_check(path, verified_crc, cli_observer(), out, text);
     if (error == ERR_OK && out->lacks_log) error = snapshot_file_reject_database(path, text);
     return error == ERR_OK ? CLI_OK : cli_fail_with(json, error, "%s", text);
+}
+
+int backup_file_check(const char *path, bool json, struct snapshot_summary *out)
+{
+    return check_backup(path, NULL, json, out);
 }
 
 /* ---- keeping the old file ---- */
@@ -111,10 +116,13 @@ static int keep_better_file(const struct backup_file *backup, const struct os_fi
 static int write_and_keep(void *user, struct new_file *file)
 {
     const struct backup_file *backup = user;
+    file->computes_crc = backup->summary != NULL && file->file != NULL;
     int exit_code = backup->write(backup->user, file);
     if (exit_code != CLI_OK || file->file == NULL) return exit_code;
 
-    if (backup->summary != NULL) exit_code = backup_file_check(file->file->temporary, backup->json, backup->summary);
+    const uint32_t *verified_crc = file->has_verified_digest ? &file->crc : NULL;
+    if (backup->summary != NULL)
+        exit_code = check_backup(file->file->temporary, verified_crc, backup->json, backup->summary);
     return exit_code == CLI_OK ? keep_better_file(backup, file->file) : exit_code;
 }
 

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/crc32c.h"
 #include "base/mem.h"
 #include "cli/cli.h"
 #include "os/disk.h"
@@ -100,5 +101,6 @@ bool new_file_append(struct new_file *file, struct bytes bytes)
                                    : fwrite(bytes.data, 1, bytes.size, stdout) == bytes.size;
     if (!good) cli_fail_with(file->json, new_file_fail_write(file), "%s", file->disk->error_text);
     file->size_bytes += bytes.size;
+    if (file->computes_crc) file->crc = crc32c(file->crc, bytes.data, bytes.size);
     return good;
 }

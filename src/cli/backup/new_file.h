@@ -15,6 +15,10 @@ struct new_file {
     struct disk *disk;
     struct os_file *file; /* NULL for stdout */
     uint64_t size_bytes;
+    bool computes_crc; /* may be set before anything is appended */
+    uint32_t crc;      /* if so, the CRC-32C of all that was appended */
+    /* A writer sets this if the content ends with its SHA-256, and the writer has verified or computed that. */
+    bool has_verified_digest;
     bool json; /* print errors as JSON */
 };
 

@@ -15,11 +15,13 @@
 #include "../unit.h"
 #include "backup/restore/slots_file.h"
 #include "backup/restore/snapshot_file.h"
+#include "base/crc32c.h"
 #include "base/digest.h"
 #include "base/mem.h"
 #include "cli/backup/backup_file.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
+#include "etcd_files/etcd_db.h"
 #include "kv/kv_snapshot.h"
 #include "kv/users.h"
 #include "os/disk.h"
@@ -344,15 +346,20 @@ TEST(a_corrupt_snapshot_is_no_backup)
     buffer_free(&file);
 }
 
+static void append_backup_trailer(struct buffer *file)
+{
+    while (file->size % SNAPSHOT_COPY_ALIGNMENT != 0) buffer_append_byte(file, 0);
+    uint8_t digest[SHA256_BYTES];
+    digest_sha256(buffer_bytes(file), digest);
+    buffer_append(file, digest, sizeof digest);
+}
+
 /* Clients of Maintenance.Snapshot save such copies, for example etcdctl. */
 TEST(a_downloaded_snapshot_is_as_good_as_a_backup)
 {
     struct buffer file = make_snapshot(0);
     size_t size = file.size;
-    while (file.size % SNAPSHOT_COPY_ALIGNMENT != 0) buffer_append_byte(&file, 0);
-    uint8_t digest[SHA256_BYTES];
-    digest_sha256(buffer_bytes(&file), digest);
-    buffer_append(&file, digest, sizeof digest);
+    append_backup_trailer(&file);
     write_file("copy.snap", file.data, file.size);
     assert_int_equal(run(backup_command, "copy.snap --check"), CLI_OK);
     assert_int_equal(run(debug_command, "snapshot copy.snap"), CLI_OK);
@@ -372,6 +379,59 @@ TEST(a_downloaded_snapshot_is_as_good_as_a_backup)
     write_file("long-copy.snap", file.data, file.size);
     assert_int_equal(run(backup_command, "long-copy.snap --check"), CLI_FAILED);
     buffer_free(&file);
+}
+
+static bool accept_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+{
+    (void)user, (void)header, (void)chunk;
+    return true;
+}
+
+static void assert_checked_by_crc(struct buffer file)
+{
+    struct snapshot_summary expected, summary;
+    char text[ERROR_TEXT_BYTES];
+    uint32_t crc = crc32c(0, file.data, file.size);
+    write_file("written", file.data, file.size);
+    assert_int_equal(snapshot_file_read("written", accept_chunk, NULL, &expected, text), ERR_OK);
+    assert_int_equal(snapshot_file_check("written", &crc, NULL, &summary, text), ERR_OK);
+    assert_int_equal(summary.header.snapshot_id, expected.header.snapshot_id);
+    assert_int_equal(summary.key_count, expected.key_count);
+    assert_int_equal(summary.chunk_count, expected.chunk_count);
+
+    for (size_t from_end = 1; from_end <= file.size; from_end += 1 + from_end / 16) {
+        file.data[file.size - from_end] ^= 0x10;
+        write_file("written", file.data, file.size);
+        assert_int_not_equal(snapshot_file_check("written", &crc, NULL, &summary, text), ERR_OK);
+        file.data[file.size - from_end] ^= 0x10;
+    }
+}
+
+static struct buffer make_empty_etcd_database(void)
+{
+    struct buffer snapshot = {0}, database = {0};
+    struct snapshot_writer encoder = {.snapshot_id = 1};
+    snapshot_write_header(&encoder, &(struct snapshot_header){.snapshot_id = 1, .position = 1}, &snapshot);
+    snapshot_write_end(&encoder, &snapshot);
+
+    char text[ERROR_TEXT_BYTES];
+    struct etcd_db_writer *writer = etcd_db_writer_new(NULL);
+    assert_int_equal(etcd_db_writer_feed(writer, buffer_bytes(&snapshot), true, text), ERR_OK);
+    while (!etcd_db_writer_done(writer)) assert_int_equal(etcd_db_writer_step(writer, NULL, &database, text), ERR_OK);
+    etcd_db_writer_free(writer);
+    buffer_free(&snapshot);
+    return database;
+}
+
+TEST(a_file_that_is_not_hashed_again_must_equal_what_was_written)
+{
+    struct buffer own = make_snapshot(0), etcd = make_empty_etcd_database();
+    struct buffer *const files[] = {&own, &etcd};
+    for (size_t i = 0; i < ARRAY_COUNT(files); i++) {
+        append_backup_trailer(files[i]);
+        assert_checked_by_crc(*files[i]);
+        buffer_free(files[i]);
+    }
 }
 
 /* ---- restore ---- */

@@ -504,6 +504,47 @@ TEST(test_the_import_accepts_the_histories_that_a_store_loads)
     assert_in_range(valid_count, ROUNDS / 4, ROUNDS * 3 / 4);
 }
 
+struct chunk_totals {
+    size_t count, bytes;
+};
+
+static bool count_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+{
+    (void)header;
+    struct chunk_totals *totals = user;
+    totals->count++;
+    totals->bytes += chunk->payload.size;
+    return true;
+}
+
+TEST(test_omitted_values_leave_the_number_of_chunks_unchanged)
+{
+    enum { VERSION_COUNT = 100 };
+    static const uint8_t value[10000];
+    struct store *store = store_new();
+    for (unsigned i = 0; i < VERSION_COUNT; i++) {
+        store_begin(store);
+        store_put(store, TEXT("key"), bytes_of(value, sizeof value), 0, NULL);
+        store_end(store);
+    }
+    struct users *users = some_users();
+    struct buffer snapshot = snapshot_of(store, users, &(struct alarms){.count = 0}), db = {0};
+    char text[ERROR_TEXT_BYTES];
+    assert_int_equal(convert(buffer_bytes(&snapshot), &db, text), ERR_OK);
+
+    struct chunk_totals complete = {0}, omitted = {0};
+    const struct etcd_db_options options = {.omits_values = true};
+    assert_int_equal(etcd_db_read(buffer_bytes(&db), count_chunk, &complete, text), ERR_OK);
+    assert_int_equal(etcd_db_read_with(buffer_bytes(&db), &options, count_chunk, &omitted, text), ERR_OK);
+    assert_int_equal(omitted.count, complete.count);
+    assert_int_equal(omitted.bytes, complete.bytes - VERSION_COUNT * sizeof value);
+
+    buffer_free(&db);
+    buffer_free(&snapshot);
+    users_free(users);
+    store_free(store);
+}
+
 TEST(test_corrupt_snapshots)
 {
     struct store *store = store_new();

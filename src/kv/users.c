@@ -8,6 +8,13 @@
    a constant and not a sizeof, because members of all releases must compute the same total. */
 #define ITEM_BYTES 128u
 
+/* A user's role. It is in user->roles, and in either the role's grants or users->unbound_grants. */
+struct grant {
+    struct buffer role_name;
+    struct user *user;
+    LIST_ENTRY(grant) in_role;
+};
+
 /* ---- sizes, for users->accounted_bytes ---- */
 
 static size_t grant_accounted_bytes(struct bytes role)
@@ -125,18 +132,39 @@ static void users_insert_user(struct users *users, struct user *user)
     users->accounted_bytes += user_accounted_bytes(user);
 }
 
-static struct buffer *users_copy_name(struct bytes name)
+static void users_link_grant(struct users *users, struct grant *grant)
 {
-    struct buffer *copy = mem_alloc_zero(sizeof *copy);
-    buffer_set(copy, name);
-    return copy;
+    struct role *role = users_lookup_role(users, buffer_bytes(&grant->role_name));
+    struct grants *grants = role != NULL ? &role->grants : &users->unbound_grants;
+    LIST_INSERT_HEAD(grants, grant, in_role);
+}
+
+static void users_insert_grant(struct users *users, struct user *user, struct bytes role)
+{
+    struct grant *grant = mem_alloc_zero(sizeof *grant);
+    buffer_set(&grant->role_name, role);
+    grant->user = user;
+    users_insert_name(&user->roles, &grant->role_name);
+    users_link_grant(users, grant);
+}
+
+/* Call this after adding roles, which users may have been granted already. */
+static void users_bind_grants(struct users *users)
+{
+    for (struct grant *grant = LIST_FIRST(&users->unbound_grants), *next; grant != NULL; grant = next) {
+        next = LIST_NEXT(grant, in_role);
+        LIST_REMOVE(grant, in_role);
+        users_link_grant(users, grant);
+    }
 }
 
 static void free_role_name(struct user *user, struct buffer *name)
 {
+    struct grant *grant = CONTAINER_OF(name, struct grant, role_name);
+    LIST_REMOVE(grant, in_role);
     users_remove_name(&user->roles, name);
     buffer_free(name);
-    mem_free(name);
+    mem_free(grant);
 }
 
 static void users_remove_grant(struct users *users, struct user *user, struct buffer *role)
@@ -395,7 +423,7 @@ static enum error users_grant_role(struct users *users, struct user *user, struc
     if (!name_is_root(role) && users_find_role(users, role) == NULL) return ERR_ROLE_NOT_FOUND;
     *changed = !user_has_role(user, role);
     if (!*changed) return ERR_OK;
-    users_insert_name(&user->roles, users_copy_name(role));
+    users_insert_grant(users, user, role);
     users->accounted_bytes += grant_accounted_bytes(role);
     return ERR_OK;
 }
@@ -416,16 +444,15 @@ static enum error users_add_role(struct users *users, struct bytes name)
     struct role *role = mem_alloc_zero(sizeof *role);
     buffer_set(&role->name, name);
     users_insert_role(users, role);
+    users_bind_grants(users);
     return ERR_OK;
 }
 
 static enum error users_delete_role(struct users *users, struct role *role)
 {
-    struct bytes name = buffer_bytes(&role->name);
-    for (uint32_t i = 0; i < users->users.count; i++) {
-        struct user *user = CONTAINER_OF(users->users.items[i], struct user, name);
-        struct buffer *granted = users_find_name(&user->roles, name);
-        if (granted != NULL) users_remove_grant(users, user, granted);
+    for (struct grant *grant = LIST_FIRST(&role->grants), *next; grant != NULL; grant = next) {
+        next = LIST_NEXT(grant, in_role);
+        users_remove_grant(users, grant->user, &grant->role_name);
     }
     users_remove_name(&users->roles, &role->name);
     users->accounted_bytes -= role_accounted_bytes(role);
@@ -617,7 +644,7 @@ static bool users_decode_user(struct reader *reader, struct users *users)
     for (uint32_t left = reader_u32(reader); valid && left > 0; left--) {
         struct bytes role = users_read_text(reader);
         valid = !reader->failed && users_name_is_next(&user->roles, role);
-        if (valid) users_insert_name(&user->roles, users_copy_name(role));
+        if (valid) users_insert_grant(users, user, role);
     }
     valid = valid && !reader->failed && flags <= NO_PASSWORD &&
             users_name_is_next(&users->users, buffer_bytes(&user->name)) && user->id > 1 &&
@@ -668,6 +695,7 @@ enum error users_decode(struct bytes payload, struct users **out)
         users_free(users);
         return ERR_CORRUPT_FILE;
     }
+    users_bind_grants(users);
     *out = users;
     return ERR_OK;
 }

@@ -8,6 +8,8 @@
 #ifndef CORACLE_KV_USERS_H
 #define CORACLE_KV_USERS_H
 
+#include <sys/queue.h>
+
 #include "base/bytes.h"
 #include "base/error.h"
 #include "store/store.h"
@@ -126,8 +128,12 @@ struct user {
     struct permissions reads, writes;
 };
 
+/* The grants of one role to users. users.c defines struct grant. */
+LIST_HEAD(grants, grant);
+
 struct role {
     struct buffer name;
+    struct grants grants;           /* so that deleting the role needn't visit every user */
     struct permission *permissions; /* sorted by key; the role owns the keys */
     uint32_t count, capacity;
 };
@@ -146,6 +152,7 @@ struct users {
     uint64_t revision;    /* incremented by each change to users or roles; starts at 1 */
     struct buffer secret; /* signs auth tokens; empty if there is none */
     struct users_names users, roles;
+    struct grants unbound_grants; /* those whose role doesn't exist, which the root role needn't */
     struct user **by_id;
     uint32_t by_id_capacity;
     size_t accounted_bytes; /* what counts toward USERS_BYTES_MAX */

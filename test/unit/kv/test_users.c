@@ -313,6 +313,61 @@ TEST(test_ten_times_the_users_and_roles_cost_about_ten_times_the_work)
     assert_in_range(work_for_users(5000), 10 * few, 15 * few);
 }
 
+/* Adds users with a role each. Returns the work for deleting all of these roles. */
+static uint64_t work_for_deleting_roles(int count)
+{
+    struct users *users = with_ann();
+    char name[16];
+    for (int i = 0; i < count; i++) {
+        snprintf(name, sizeof name, "%d", i);
+        assert_int_equal(change(users, USER_ADD, name, ""), ERR_OK);
+        assert_int_equal(change(users, ROLE_ADD, name, ""), ERR_OK);
+        assert_int_equal(change(users, USER_GRANT, name, name), ERR_OK);
+    }
+
+    uint64_t begun = work_done();
+    for (int i = 0; i < count; i++) {
+        snprintf(name, sizeof name, "%d", i);
+        assert_int_equal(change(users, ROLE_DELETE, name, ""), ERR_OK);
+        assert_int_equal(users_find(users, text(name))->roles.count, 0);
+    }
+    uint64_t work = work_done() - begun;
+    users_free(users);
+    return work;
+}
+
+TEST(test_deleting_ten_times_the_roles_costs_about_ten_times_the_work)
+{
+    uint64_t few = work_for_deleting_roles(200);
+    assert_in_range(work_for_deleting_roles(2000), 10 * few, 15 * few);
+}
+
+TEST(test_deleting_a_role_revokes_grants_from_a_snapshot_and_from_before_the_role)
+{
+    struct users *users = with_ann(), *copy = NULL;
+    struct buffer encoded = {0};
+    assert_int_equal(change(users, USERS_DISABLE, "", ""), ERR_OK);
+    assert_int_equal(change(users, USER_GRANT, "ann", "root"), ERR_OK);
+    assert_int_equal(change(users, USER_ADD, "bob", ""), ERR_OK);
+    assert_int_equal(change(users, USER_GRANT, "bob", "staff"), ERR_OK);
+    users_encode(users, &encoded);
+    assert_int_equal(users_decode(buffer_bytes(&encoded), &copy), ERR_OK);
+
+    struct users *both[] = {users, copy};
+    for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
+        assert_int_equal(change(both[i], USER_DELETE, "bob", ""), ERR_OK);
+        assert_int_equal(change(both[i], ROLE_DELETE, "staff", ""), ERR_OK);
+        assert_int_equal(users_find(both[i], text("ann"))->roles.count, 1);
+
+        assert_int_equal(change(both[i], ROLE_ADD, "root", ""), ERR_OK);
+        assert_int_equal(change(both[i], ROLE_DELETE, "root", ""), ERR_OK);
+        assert_int_equal(users_find(both[i], text("ann"))->roles.count, 0);
+        assert_int_equal(users_find(both[i], text("root"))->roles.count, 0);
+        users_free(both[i]);
+    }
+    buffer_free(&encoded);
+}
+
 TEST(test_encoding)
 {
     struct users *users = with_ann(), *copy = NULL;

@@ -467,30 +467,43 @@ void certificate_file_free(struct certificate_file *file)
     *file = (struct certificate_file){0};
 }
 
-enum error certificate_pair_read(const char *certificate_path, const char *key_path, struct certificate_pair *out,
-                                 char text[static ERROR_TEXT_BYTES])
+enum error certificate_chain_read(const char *certificate_path, const char *key_path, struct certificate_file *out,
+                                  char text[static ERROR_TEXT_BYTES])
 {
-    struct certificate_file first, second = {0};
-    *out = (struct certificate_pair){0};
-    enum error error = certificate_file_read(certificate_path, &first, text);
+    struct certificate_file keys = {0};
+    enum error error = certificate_file_read(certificate_path, out, text);
     if (error != ERR_OK) return error;
-    error = certificate_file_read(key_path, &second, text);
-    if (error == ERR_OK && first.certificate_count == 0) {
+    error = certificate_file_read(key_path, &keys, text);
+    if (error == ERR_OK && out->certificate_count == 0) {
         error = certificate_error(text, ERR_CONFIG, "%s has no certificate", certificate_path);
-    } else if (error == ERR_OK && second.key == NULL) {
+    } else if (error == ERR_OK && keys.key == NULL) {
         error = certificate_error(text, ERR_CONFIG, "%s has no private key", key_path);
-    } else if (error == ERR_OK && !certificate_has_key(first.certificates[0], second.key)) {
+    } else if (error == ERR_OK && !certificate_has_key(out->certificates[0], keys.key)) {
         error = certificate_error(text, ERR_CONFIG,
                                   "the key in %s doesn't match the certificate in %s; specify a matching pair",
                                   key_path, certificate_path);
     }
-    if (error == ERR_OK) {
-        *out = (struct certificate_pair){certificate_of_x509(first.certificates[0]->x509), second.key};
-        EVP_PKEY_up_ref(second.key);
-    }
-    certificate_file_free(&first);
-    certificate_file_free(&second);
+
+    EVP_PKEY_free(out->key);
+    out->key = keys.key;
+    keys.key = NULL;
+    certificate_file_free(&keys);
+    if (error != ERR_OK) certificate_file_free(out);
     return error;
+}
+
+enum error certificate_pair_read(const char *certificate_path, const char *key_path, struct certificate_pair *out,
+                                 char text[static ERROR_TEXT_BYTES])
+{
+    struct certificate_file chain;
+    *out = (struct certificate_pair){0};
+    enum error error = certificate_chain_read(certificate_path, key_path, &chain, text);
+    if (error != ERR_OK) return error;
+
+    *out = (struct certificate_pair){certificate_of_x509(chain.certificates[0]->x509), chain.key};
+    EVP_PKEY_up_ref(chain.key);
+    certificate_file_free(&chain);
+    return ERR_OK;
 }
 
 void certificate_pair_free(struct certificate_pair *pair)

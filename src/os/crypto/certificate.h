@@ -120,6 +120,10 @@ enum error certificate_create(const struct certificate_request *request, const s
    certificate_file_read, and ERR_CONFIG if the key doesn't belong to the certificate. */
 enum error certificate_pair_read(const char *certificate_path, const char *key_path, struct certificate_pair *out,
                                  char text[static ERROR_TEXT_BYTES]);
+/* Like certificate_pair_read, but `out` also gets the other certificates of the first file, which are the issuers. The
+   caller frees it after a success. */
+enum error certificate_chain_read(const char *certificate_path, const char *key_path, struct certificate_file *out,
+                                  char text[static ERROR_TEXT_BYTES]);
 void certificate_pair_free(struct certificate_pair *pair);
 
 /* These functions write a file atomically and durably, with mode 0644 for a certificate and 0600 for a key. Errors:

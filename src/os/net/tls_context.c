@@ -363,17 +363,16 @@ static bool use_ephemeral_certificate(SSL_CTX *ssl, char text[static ERROR_TEXT_
 static bool load_own_certificate(struct tls_context *context, SSL_CTX *ssl, const char *certificate_file,
                                  const char *key_file, char text[static ERROR_TEXT_BYTES])
 {
-    struct certificate_pair pair;
-    struct certificate_file file = {0};
-    bool good = certificate_pair_read(certificate_file, key_file, &pair, text) == ERR_OK;
-    if (!good) return false;
-    good = certificate_file_read(certificate_file, &file, text) == ERR_OK; /* this also reads the issuers */
+    struct certificate_file file;
+    if (certificate_chain_read(certificate_file, key_file, &file, text) != ERR_OK) return false;
+
+    const struct certificate *own = file.certificates[0];
     STACK_OF(X509) *issuers = sk_X509_new_null();
-    for (size_t i = 1; good && i < file.certificate_count; i++) sk_X509_push(issuers, file.certificates[i]->x509);
-    if (good && SSL_CTX_use_cert_and_key(ssl, pair.certificate->x509, pair.key, issuers, 1) != 1) {
+    for (size_t i = 1; i < file.certificate_count; i++) sk_X509_push(issuers, file.certificates[i]->x509);
+    bool good = SSL_CTX_use_cert_and_key(ssl, own->x509, file.key, issuers, 1) == 1;
+    if (!good) {
         snprintf(text, ERROR_TEXT_BYTES, "OpenSSL rejected the certificate in %s: %s; issue a new one",
                  certificate_file, openssl_reason());
-        good = false;
     }
     struct stat status;
     if (good && stat(key_file, &status) == 0 && (status.st_mode & S_IROTH) != 0) {
@@ -381,9 +380,8 @@ static bool load_own_certificate(struct tls_context *context, SSL_CTX *ssl, cons
                  "file=%.300s what=\"every user on this host can read the key\" remedy=\"chmod o-r %.350s\"", key_file,
                  shell_word_of(key_file).text);
     }
-    if (context->ends_at == 0 || pair.certificate->end_s < context->ends_at) context->ends_at = pair.certificate->end_s;
+    if (context->ends_at == 0 || own->end_s < context->ends_at) context->ends_at = own->end_s;
     sk_X509_free(issuers);
-    certificate_pair_free(&pair);
     certificate_file_free(&file);
     return good;
 }

@@ -183,8 +183,13 @@ void terminal_protect(void)
 
 void terminal_append_name(struct buffer *out, struct bytes name)
 {
+    if (!shows_output) {
+        buffer_append(out, name.data, name.size);
+        return;
+    }
+
     for (size_t i = 0; i < name.size; i++) {
-        if (shows_output && name.data[i] == '\n') {
+        if (name.data[i] == '\n') {
             buffer_append_string(out, "\\x0a");
         } else {
             buffer_append_byte(out, name.data[i]);

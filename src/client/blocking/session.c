@@ -594,7 +594,6 @@ struct session_stream {
     size_t waiting_at;
     bool held;
     bool has_response;
-    struct buffer taken;
     struct arena arena;
 };
 
@@ -681,13 +680,11 @@ void *session_stream_poll(struct session_stream *stream)
     uint32_t size = reader_u32(&reader);
     struct bytes message = reader_bytes(&reader, size);
     CHECK(!reader.failed);
-    buffer_set(&stream->taken, message);
+    void *response = unpack_checked_response(stream->session, stream->method, stream->request, message, &stream->arena);
     stream->waiting_at += 4 + size;
     if (reader_left(&reader) == 0) release_stream_queue(stream);
 
     /* An invalid message aborts the stream, because skipping it would silently lose changes. */
-    void *response = unpack_checked_response(stream->session, stream->method, stream->request,
-                                             buffer_bytes(&stream->taken), &stream->arena);
     if (response == NULL) abort_stream(stream);
     return response;
 }
@@ -739,7 +736,6 @@ void session_stream_free(struct session_stream *stream)
     if (stream == NULL) return;
     if (stream->grpc != NULL) client_cancel(stream->grpc);
     release_stream_queue(stream);
-    buffer_free(&stream->taken);
     arena_free(&stream->arena);
     arena_free(&stream->request_arena);
     mem_free(stream);

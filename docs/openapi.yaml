@@ -202,7 +202,7 @@ paths:
     get:
       operationId: listChanges
       summary: Lists the versions of a key, or the changes below a prefix, newest first, in pages
-      description: Pass either `key` or `prefix`; you need permission to read that key or prefix. Without either parameter, the request lists the changes of all keys. To begin the list at an earlier point than now, pass `revision` or `at`.
+      description: Pass either `key` or `prefix`; you need permission to read that key or prefix. Without either parameter, the request lists the changes of all keys. To begin the list at an earlier point than now, pass `revision` or `at`. If the client accepts only `application/x-protobuf`, as `coracle history` does, the page is the message `HistoryPage` of `proto/coracle.proto`.
       parameters:
         - {name: key, in: query, description: Lists the versions of this key, schema: {type: string, minLength: 1}}
         - {name: prefix, in: query, description: Lists the changes of the keys with this prefix. May be empty, schema: {type: string}}
@@ -238,6 +238,7 @@ paths:
                         size: {type: integer, description: Size of the value in bytes}
                         lease: {$ref: '#/components/schemas/LeaseId'}
                   next: {type: string, description: Path of the next page. The last page has none}
+            application/x-protobuf: {schema: {type: string, format: binary}}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Error'}

@@ -451,7 +451,11 @@ def message_blocks(lead, message, describe):
     """Yields the description of a request's body or of a response."""
     schema, text = interface.json_schema(message), sentence(message.get("description", ""))
     others = [kind for kind in message.get("content", {}) if kind != "application/json"]
-    forms = ([type_text(schema)] if schema and schema.get("title") in OBJECTS else []) + [f"`{kind}`" for kind in others]
+    forms = [f"`{kind}`" for kind in others]
+    if schema and schema.get("title") in OBJECTS:
+        forms.insert(0, type_text(schema))
+    elif schema and others:
+        forms.insert(0, "the JSON object below")
     headers = f" Headers: {code_list(message['headers'])}." if "headers" in message else ""
     yield paragraph(f"**{lead}.** {text}" + (f" Content: {', or '.join(forms)}." if forms else "") + headers)
     if schema and schema.get("title") not in OBJECTS:

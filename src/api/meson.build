@@ -23,6 +23,7 @@ api_sources = files(
     'etcd/wait_queue.c',
     'etcd/watch_service.c',
     'reply.c',
+    'rest/history_page.c',
     'rest/json_body.c',
     'rest/lease_id.c',
     'rest/query_parameters.c',

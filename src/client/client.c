@@ -49,6 +49,7 @@ struct client_call {
     TAILQ_ENTRY(client_call) in_all; /* links the call into client->timed or client->untimed */
     TAILQ_ENTRY(client_call) in_waiting;
     const char *method; /* the HTTP method of a REST request; NULL for a gRPC call */
+    const char *accept; /* see struct client_request */
     const char *path;   /* owned for a REST request, static for a gRPC call */
     time_ns deadline;
     /* The call fails when client->endpoints.failures, the count of consecutive endpoint failures, reaches this
@@ -453,7 +454,7 @@ static bool check_identity(struct endpoint_connection *connection)
     if (connection->client->stateful_set == NULL || connection->identity == IDENTITY_EXPECTED) return true;
     if (connection->identity == IDENTITY_UNKNOWN) {
         const struct bytes none = {0};
-        http2_client_request(connection->http2, "GET", bytes_of_string("/version"), none, none, NULL);
+        http2_client_request(connection->http2, "GET", bytes_of_string("/version"), NULL, 0, none, NULL);
         connection->identity = IDENTITY_REQUESTED;
     }
     return false;
@@ -641,16 +642,21 @@ static void send_call(struct client_call *call, struct endpoint_connection *conn
     TAILQ_REMOVE(&client->waiting, call, in_waiting);
     call->connection = connection;
     call->last_endpoint = &client->endpoints.list[connection->endpoint];
+    struct http2_field metadata[3];
+    size_t count = 0;
     if (call->method != NULL) {
         struct bytes body = {0};
         reload_password(client);
+        struct bytes authorization = buffer_bytes(&client->authorization);
+        if (authorization.size > 0)
+            metadata[count++] = (struct http2_field){bytes_of_string("authorization"), authorization, false};
+        if (call->accept != NULL)
+            metadata[count++] = (struct http2_field){bytes_of_string("accept"), bytes_of_string(call->accept), true};
         if (reader_left(&messages) > 0) body = reader_bytes(&messages, reader_u32(&messages));
-        call->http2 = http2_client_request(connection->http2, call->method, bytes_of_string(call->path),
-                                           buffer_bytes(&client->authorization), body, call);
+        call->http2 = http2_client_request(connection->http2, call->method, bytes_of_string(call->path), metadata,
+                                           count, body, call);
         return;
     }
-    struct http2_field metadata[3];
-    size_t count = 0;
     if (client->endpoints.count > 1 && loop_now(client->loop) >= client->stays_until) {
         metadata[count++] = (struct http2_field){bytes_of_string(GRPC_FAILOVER_HEADER), bytes_of_string("true"), true};
     }
@@ -895,6 +901,7 @@ struct client_call *client_open(struct client *client, const struct client_reque
         .handler = request->handler,
         .user = request->user,
         .method = request->method,
+        .accept = request->accept,
         .path = request->method != NULL ? mem_copy_string(request->path) : request->path,
         .failures_max = request->once ? client->endpoints.failures + client->endpoints.count : UINT32_MAX,
         .deadline = request->timeout < TIME_NS_NEVER - now ? now + request->timeout : TIME_NS_NEVER,

@@ -85,6 +85,7 @@ struct client_request {
        the message passed to client_send becomes the body, and the body of a successful response is delivered as a
        single message. */
     const char *method;
+    const char *accept; /* the Accept header of a REST request (a static string), or NULL */
     /* For gRPC, must be a static string, such as "/etcdserverpb.KV/Put". For REST, the client copies it. */
     const char *path;
     const struct client_handler *handler;

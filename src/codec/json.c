@@ -415,8 +415,7 @@ bool json_get_flag(const json_t *object, const char *name)
     return json_is_true(json_object_get(object, name));
 }
 
-/* Writes a JSON string, also escaping DEL and U+0080 to U+009F, which a terminal would treat as control codes. */
-static void append_terminal_safe_string(struct buffer *out, struct bytes text)
+void json_append_terminal_safe(struct buffer *out, struct bytes text)
 {
     bool may_have_controls =
         text.size > 0 && (memchr(text.data, 0x7f, text.size) || memchr(text.data, 0xc2, text.size));
@@ -449,7 +448,7 @@ void json_append_value(struct buffer *out, const json_t *value, const char *spac
                 buffer_append_string(out, space);
             }
             if (member != NULL) {
-                append_terminal_safe_string(out, bytes_of_string(json_object_iter_key(member)));
+                json_append_terminal_safe(out, bytes_of_string(json_object_iter_key(member)));
                 buffer_append_byte(out, ':');
                 buffer_append_string(out, space);
             }
@@ -462,7 +461,7 @@ void json_append_value(struct buffer *out, const json_t *value, const char *spac
     } else if (json_number_text(value) != NULL) {
         buffer_append_string(out, json_number_text(value));
     } else if (json_is_string(value)) {
-        append_terminal_safe_string(out, json_bytes(value));
+        json_append_terminal_safe(out, json_bytes(value));
     } else {
         buffer_append_string(out, json_is_true(value) ? "true" : json_is_false(value) ? "false" : "null");
     }

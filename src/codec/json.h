@@ -82,6 +82,9 @@ void json_append_value(struct buffer *out, const json_t *value, const char *spac
 void json_append_format(struct buffer *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
 #define JSON_BYTES(bytes) (int)(bytes).size, (const char *)(bytes).data
 
+/* Appends a string, and also escapes DEL and U+0080 to U+009F, which a terminal would treat as control codes. */
+void json_append_terminal_safe(struct buffer *out, struct bytes text);
+
 /* Appends `,"NAMESUFFIX":`, without the comma at the start of an object. Neither part is escaped. */
 void json_append_name(struct buffer *out, const char *name, const char *suffix);
 /* Appends a key or a value in the same way: as "NAME":"…" if it is UTF-8, and otherwise as "NAME_base64":"…". */

@@ -241,11 +241,10 @@ struct http2_stream *http2_client_open(struct http2 *http2, struct bytes path, t
 }
 
 struct http2_stream *http2_client_request(struct http2 *http2, const char *method, struct bytes path,
-                                          struct bytes authorization, struct bytes body, void *user)
+                                          const struct http2_field *fields, size_t field_count, struct bytes body,
+                                          void *user)
 {
-    struct http2_field field = {bytes_of_string("authorization"), authorization, false};
-    struct http2_stream *stream =
-        http2_submit_request(http2, method, path, TIME_NS_NEVER, &field, authorization.size > 0, user);
+    struct http2_stream *stream = http2_submit_request(http2, method, path, TIME_NS_NEVER, fields, field_count, user);
     http2_send(stream, body);
     http2_finish(stream, NULL, 0);
     return stream;

@@ -45,9 +45,10 @@ void http2_client_ping(struct http2 *http2);
 struct http2_stream *http2_client_open(struct http2 *http2, struct bytes path, time_ns timeout,
                                        const struct http2_field *metadata, size_t metadata_count, void *user);
 /* Sends a complete non-gRPC request. The `closed` callback receives the response. `method` must be a static string; the
-   other strings are copied. `authorization` may be empty. */
+   other strings are copied. `fields` are additional header fields. */
 struct http2_stream *http2_client_request(struct http2 *http2, const char *method, struct bytes path,
-                                          struct bytes authorization, struct bytes body, void *user);
+                                          const struct http2_field *fields, size_t field_count, struct bytes body,
+                                          void *user);
 /* Cancels the call. `closed` is called later, in http2_out. */
 void http2_client_cancel(struct http2_stream *stream);
 /* Replaces the connection's limit on the size of response messages for this gRPC call, unless `bytes_max` is 0. */

@@ -9,6 +9,8 @@
  * last case the page may be short or empty. One revision may have many changes, so the URL of the next page has two
  * parameters: `revision`, where to start, and `skip`, how many of that revision's changes to omit.
  *
+ * history_page.h describes the second form of a page, which is protobuf.
+ *
  * This file also resolves the `at` parameter of all reads to a revision, and serves GET /v1/audit.
  */
 #include "api/audit/audit.h"
@@ -17,13 +19,18 @@
 
 #include "api/etcd/etcd.h"
 #include "api/handlers.h"
+#include "api/rest/history_page.h"
 #include "api/rest/rest.h"
 #include "base/calendar.h"
 #include "base/work.h"
 #include "codec/json.h"
+#include "codec/protobuf_message.h"
 #include "kv/retention.h"
 
 #define LIMIT_DEFAULT 100
+
+/* A bit of api_call.flags: respond with the protobuf form. */
+#define IS_PROTOBUF 1u
 
 /* ---- resolving a time to a revision ---- */
 
@@ -124,6 +131,7 @@ struct history_query {
 
     const struct kv *kv;
     const struct timeline *timeline;
+    bool is_protobuf;
     struct buffer body;
     int64_t count;
 };
@@ -141,24 +149,51 @@ static bool read_listing(const struct api_call *call, struct bytes query, struct
            rest_parse_read_point(call, query, &out->past, why);
 }
 
-static void history_append_time(struct buffer *body, const char *name, int64_t second)
+static int64_t known_time_s(int64_t second)
 {
-    char text[CALENDAR_TEXT_BYTES];
-    if (second != REVISION_TIMES_UNKNOWN) json_append_format(body, ",%s:%s", name, calendar_format(second, text));
+    return second != REVISION_TIMES_UNKNOWN ? second : 0;
+}
+
+/* A protobuf page is written in parts, since concatenated messages are read as one. */
+static void history_append_head(struct history_query *listing, store_revision revision)
+{
+    Coracle__HistoryPage page = CORACLE__HISTORY_PAGE__INIT;
+    page.revision = revision;
+    page.oldest_revision = listing->timeline->compacted > 1 ? listing->timeline->compacted : 1;
+    page.oldest_time_s = known_time_s(timeline_oldest_second(listing->timeline));
+    if (listing->is_protobuf) {
+        protobuf_pack(&page.base, &listing->body);
+        return;
+    }
+
+    json_append_format(&listing->body, "{'revision':%ld,'oldest_revision':%ld", page.revision, page.oldest_revision);
+    if (page.oldest_time_s != 0) history_append_json_time(&listing->body, "oldest_time", page.oldest_time_s);
+    json_append_format(&listing->body, ",'changes':[");
 }
 
 static void history_append_change(struct history_query *listing, const struct store_record *record)
 {
-    struct buffer *body = &listing->body;
-    listing->count++;
-    api_begin_key_object(body, store_record_key(record));
-    json_append_format(body, ",'revision':%ld", record->mod_revision);
-    history_append_time(body, "time", timeline_second_of(listing->timeline, record->mod_revision));
     int64_t version = store_record_version(record);
-    json_append_format(body, ",'op':%s", version == 0 ? "delete" : version == 1 ? "create" : "change");
-    if (version > 0) json_append_format(body, ",'size':%u", record->value_bytes);
-    rest_write_lease(record, body);
-    json_append_format(body, "}");
+    Coracle__HistoryChange change = CORACLE__HISTORY_CHANGE__INIT;
+    change.key = proto_binary(store_record_key(record));
+    change.revision = record->mod_revision;
+    change.time_s = known_time_s(timeline_second_of(listing->timeline, record->mod_revision));
+    if (version == 0) change.op = CORACLE__HISTORY_CHANGE__OP__DELETE;
+    if (version == 1) change.op = CORACLE__HISTORY_CHANGE__OP__CREATE;
+    if (version > 0) change.size = record->value_bytes;
+    change.lease = (int64_t)store_record_lease(record);
+
+    if (listing->is_protobuf) {
+        Coracle__HistoryPage page = CORACLE__HISTORY_PAGE__INIT;
+        page.changes = (Coracle__HistoryChange *[]){&change};
+        page.n_changes = 1;
+        protobuf_pack(&page.base, &listing->body);
+    } else {
+        api_begin_key_object(&listing->body, store_record_key(record));
+        history_change_append_json(&change, &listing->body);
+        buffer_append_byte(&listing->body, '}');
+    }
+    listing->count++;
     work_add(WORK_REQUEST / 4 + record->key_bytes * WORK_JSON_BYTE);
 }
 
@@ -167,17 +202,27 @@ static bool is_full(const struct history_query *listing)
     return listing->count >= listing->limit || listing->body.size > REST_PAGE_BYTES_MAX;
 }
 
-/* Closes the list of changes, and appends the next page's URL. `revision` is 0 if there is no next page. */
+/* Ends the page with the next one's URL. `revision` is 0 if there is no next page. */
 static void history_append_next(struct history_query *listing, store_revision revision, uint64_t skip)
 {
-    json_append_format(&listing->body, "]");
-    if (revision == 0) return;
-    json_append_format(&listing->body, ",'next':'/v1/history?revision=%" PRId64 "&limit=%" PRId64, revision,
-                       listing->limit);
-    if (skip > 0) buffer_append_format(&listing->body, "&skip=%" PRIu64, skip);
-    buffer_append_string(&listing->body, listing->is_prefix ? "&prefix=" : "&key=");
-    buffer_append_for_url(&listing->body, buffer_bytes(&listing->key));
-    buffer_append_byte(&listing->body, '"');
+    struct buffer url = {0};
+    if (revision != 0) {
+        buffer_append_format(&url, "/v1/history?revision=%" PRId64 "&limit=%" PRId64, revision, listing->limit);
+        if (skip > 0) buffer_append_format(&url, "&skip=%" PRIu64, skip);
+        buffer_append_string(&url, listing->is_prefix ? "&prefix=" : "&key=");
+        buffer_append_for_url(&url, buffer_bytes(&listing->key));
+    }
+
+    if (listing->is_protobuf) {
+        Coracle__HistoryPage page = CORACLE__HISTORY_PAGE__INIT;
+        page.next = (char *)buffer_string(&url);
+        protobuf_pack(&page.base, &listing->body);
+    } else if (revision != 0) {
+        json_append_format(&listing->body, "],'next':%s}", buffer_string(&url));
+    } else {
+        json_append_format(&listing->body, "]}");
+    }
+    buffer_free(&url);
 }
 
 /* Appends the versions of one key, newest first. The last one is the version that was current at the compacted
@@ -236,19 +281,17 @@ static enum api_wait finish_history(struct api_call *call, const struct kv_resul
         struct timeline timeline;
         read_timeline(call->api, &timeline);
         listing.timeline = &timeline;
-        store_revision compacted = timeline.compacted;
-        int64_t reach = timeline_oldest_second(&timeline);
-        json_append_format(&listing.body, "{'revision':%ld,'oldest_revision':%ld", revision,
-                           compacted > 1 ? compacted : 1);
-        if (reach != 0) history_append_time(&listing.body, "oldest_time", reach);
-        json_append_format(&listing.body, ",'changes':[");
+        listing.is_protobuf = (call->flags & IS_PROTOBUF) != 0;
+        history_append_head(&listing, revision);
         (listing.is_prefix ? append_changes : history_append_versions)(&listing, revision);
-        json_append_format(&listing.body, "}");
     }
     buffer_free(&listing.key);
     if (error != ERR_OK) return api_fail(call, error, &why);
     buffer_free(&why);
-    return api_reply_json(call, &listing.body);
+    if (!listing.is_protobuf) return api_reply_json(call, &listing.body);
+    const struct http_response response = {
+        .status = 200, .content_type = HISTORY_PAGE_PROTOBUF, .no_store = true, .no_sniff = true};
+    return api_reply_buffer(call, &response, &listing.body);
 }
 
 enum api_wait api_history(struct api_call *call, const struct http1_request *request)
@@ -260,6 +303,8 @@ enum api_wait api_history(struct api_call *call, const struct http1_request *req
     buffer_free(&listing.key);
     if (!good) return api_fail(call, ERR_BAD_REQUEST, &why);
     buffer_set(&call->key, request->query);
+    struct bytes accepted = http1_request_header(request, "accept");
+    call->flags = bytes_equal(accepted, bytes_of_string(HISTORY_PAGE_PROTOBUF)) ? IS_PROTOBUF : 0;
     call->finish = finish_history;
     return API_READ;
 }

@@ -67,9 +67,9 @@ static bool choose_export_state(struct call_run *run, struct export_source *sour
         /* A session catches signals only after its loop has run, and no request will run it. */
         session_wait(run->session, session_now(run->session) + 10 * TIME_NS_PER_MS);
     } else if (at_time != NULL) {
-        const json_t *page = history_query_at(run, source->prefix, at_time);
+        const Coracle__HistoryPage *page = history_query_at(run, source->prefix, at_time);
         if (page == NULL) return false;
-        source->revision = json_get_integer(page, "revision");
+        source->revision = page->revision;
     }
     return true;
 }

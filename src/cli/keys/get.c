@@ -249,9 +249,9 @@ static int run_get(struct call_run *run)
         if (archived == NULL) return run->exit_code;
         request->revision = archive_state_point(archived).revision;
     } else if (at_time != NULL) {
-        const json_t *page = history_query_at(run, proto_bytes(request->key), at_time);
+        const Coracle__HistoryPage *page = history_query_at(run, proto_bytes(request->key), at_time);
         if (page == NULL) return run->exit_code;
-        request->revision = json_get_integer(page, "revision");
+        request->revision = page->revision;
     }
     struct key_style style = call_key_style(run);
     style.raw = raw;

@@ -7,9 +7,11 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "base/utf8.h"
 #include "cli/keys/history_archived.h"
 #include "cli/keys/history_writers.h"
 #include "cli/remote.h"
+#include "codec/base64.h"
 #include "codec/json.h"
 
 static struct history_archive archive;
@@ -20,52 +22,112 @@ static uint64_t limit = UINT64_MAX; /* unless --limit is given */
 static const char *at, *since;
 static const char *audit_files;
 
-/* A key that needs escapes is printed as a JSON string, so that each change takes one line. */
-static void append_history_key(const json_t *change, struct buffer *out)
+/* As in the node's JSON, any other key is shown in base64. */
+static bool is_text_key(struct bytes key)
 {
-    const json_t *key = json_object_get(change, "k");
-    if (json_text(key) == NULL) {
-        buffer_append_format(out, "%s (base64)", json_get_text(change, "k_base64"));
+    return key.size > 0 && memchr(key.data, '\0', key.size) == NULL && utf8_valid(key);
+}
+
+static void append_history_json(const Coracle__HistoryChange *change, const struct writer *writer, struct buffer *out)
+{
+    struct bytes key = proto_bytes(change->key);
+    if (is_text_key(key)) {
+        json_append_format(out, "{'k':");
+        json_append_terminal_safe(out, key);
+    } else {
+        json_append_format(out, "{'k_base64':");
+        json_append_base64(out, key);
+    }
+    history_change_append_json(change, out);
+    if (writer != NULL) buffer_append_format(out, ",\"who\":%s", writer->json);
+    buffer_append_byte(out, '}');
+}
+
+/* A key that needs escapes is printed as a JSON string, so that each change takes one line. */
+static void append_history_key(struct bytes key, struct buffer *out)
+{
+    if (!is_text_key(key)) {
+        base64_encode(key, out);
+        buffer_append_string(out, " (base64)");
         return;
     }
 
     size_t begin = out->size;
-    json_append_value(out, key, "");
+    json_append_terminal_safe(out, key);
     if (memchr(out->data + begin, '\\', out->size - begin) != NULL) return;
     buffer_truncate(out, begin);
-    buffer_append(out, json_bytes(key).data, json_bytes(key).size);
+    buffer_append(out, key.data, key.size);
 }
 
-/* Neighboring changes mostly have the same time, and converting it costs as much as the rest of a row. */
-static const char *history_row_time(const json_t *change)
+/* Neighboring changes mostly have the same time, and converting it costs more than the rest of a row. */
+static const char *history_row_time(int64_t time_s)
 {
-    static char given[CALENDAR_TEXT_BYTES], local[CALENDAR_TEXT_BYTES];
-    static const char *shown;
-    const char *time = json_get_text(change, "time");
-    if (strcmp(time, given) != 0) {
-        snprintf(given, sizeof given, "%s", time);
-        shown = history_time_text(change, "time", local);
-    }
-    return shown != NULL ? shown : "unknown";
+    static int64_t converted_s;
+    static char local[CALENDAR_TEXT_BYTES];
+    if (time_s == 0) return "unknown";
+    if (time_s != converted_s) timestamp_format(time_s, local);
+    converted_s = time_s;
+    return local;
 }
 
-#define COLUMNS "%9s  %-25s  %-6s  %8s  %-16s  "
+/* The widths of the cells. As for printf, a negative one aligns to the left. */
+enum { REVISION_CELL = 9, TIME_CELL = -25, OP_CELL = -6, SIZE_CELL = 8, LEASE_CELL = -16, WHO_CELL = -24 };
 
-#define WHO_COLUMN "%-24s  "
+/* Pads what was appended after `begin`, and adds the gap to the next column. printf would double the cost of a row. */
+static void end_history_cell(struct buffer *out, size_t begin, int width)
+{
+    size_t size = out->size - begin, full = MAX(size, (size_t)abs(width)), before = width > 0 ? full - size : 0;
+    size_t with_gap = full + 2;
+    buffer_reserve(out, with_gap - size);
+    uint8_t *cell = out->data + begin;
+    memmove(cell + before, cell, size);
+    memset(cell, ' ', before);
+    memset(cell + before + size, ' ', with_gap - before - size);
+    out->size = begin + with_gap;
+}
+
+static void append_text_cell(struct buffer *out, const char *text, int width)
+{
+    size_t begin = out->size;
+    buffer_append_string(out, text);
+    end_history_cell(out, begin, width);
+}
+
+static void append_number_cell(struct buffer *out, int64_t number, int width)
+{
+    size_t begin = out->size;
+    buffer_append_decimal(out, (uint64_t)number);
+    end_history_cell(out, begin, width);
+}
+
+static void append_history_heading(bool has_who, struct buffer *out)
+{
+    append_text_cell(out, "REVISION", REVISION_CELL);
+    append_text_cell(out, "TIME", TIME_CELL);
+    append_text_cell(out, "CHANGE", OP_CELL);
+    append_text_cell(out, "BYTES", SIZE_CELL);
+    append_text_cell(out, "LEASE", LEASE_CELL);
+    if (has_who) append_text_cell(out, "WHO", WHO_CELL);
+    buffer_append_string(out, "KEY\n");
+}
 
 /* `who` is NULL if the table has no WHO column. */
-static void append_history_row(const json_t *change, const char *who, struct buffer *out)
+static void append_history_row(const Coracle__HistoryChange *change, const char *who, struct buffer *out)
 {
-    char revision[24], size[24] = "", lease[24] = "";
-    snprintf(revision, sizeof revision, "%" PRId64, json_get_integer(change, "revision"));
-    if (json_object_get(change, "size") != NULL)
-        snprintf(size, sizeof size, "%" PRId64, json_get_integer(change, "size"));
-    if (json_object_get(change, "lease") != NULL) {
-        snprintf(lease, sizeof lease, "%016llx", strtoull(json_get_text(change, "lease"), NULL, 10));
+    append_number_cell(out, change->revision, REVISION_CELL);
+    append_text_cell(out, history_row_time(change->time_s), TIME_CELL);
+    append_text_cell(out, history_change_op_name(change), OP_CELL);
+    if (change->op == CORACLE__HISTORY_CHANGE__OP__DELETE) {
+        append_text_cell(out, "", SIZE_CELL);
+    } else {
+        append_number_cell(out, change->size, SIZE_CELL);
     }
-    buffer_append_format(out, COLUMNS, revision, history_row_time(change), json_get_text(change, "op"), size, lease);
-    if (who != NULL) buffer_append_format(out, WHO_COLUMN, who);
-    append_history_key(change, out);
+
+    char lease[24] = "";
+    if (change->lease != 0) snprintf(lease, sizeof lease, "%016" PRIx64, (uint64_t)change->lease);
+    append_text_cell(out, lease, LEASE_CELL);
+    if (who != NULL) append_text_cell(out, who, WHO_CELL);
+    append_history_key(proto_bytes(change->key), out);
 }
 
 enum page_end {
@@ -75,31 +137,24 @@ enum page_end {
 };
 
 /* Prints the changes of a page that are after the revision `start`, up to --limit. */
-static enum page_end print_history_page(const json_t *page, store_revision start, bool json, struct writers *writers,
-                                        uint64_t *printed)
+static enum page_end print_history_page(const Coracle__HistoryPage *page, store_revision start, bool json,
+                                        struct writers *writers, uint64_t *printed)
 {
     /* A page of the cluster may be empty, if other keys have had many changes. */
-    enum page_end end = start > 0 && json_get_integer(page, "revision") <= start ? PAGE_AT_START : PAGE_COMPLETE;
+    enum page_end end = start > 0 && page->revision <= start ? PAGE_AT_START : PAGE_COMPLETE;
     struct buffer out = {0};
-    const json_t *changes = json_object_get(page, "changes"), *change;
-    bool has_who = writers_look_up(writers, changes);
-    for (size_t i = 0; (change = json_array_get(changes, i)) != NULL; i++, ++*printed) {
+    bool has_who = writers_look_up(writers, page);
+    for (size_t i = 0; i < page->n_changes; i++, ++*printed) {
+        const Coracle__HistoryChange *change = page->changes[i];
         if (limit > 0 && *printed == limit) end = PAGE_AT_LIMIT;
-        if (start > 0 && json_get_integer(change, "revision") <= start) end = PAGE_AT_START;
+        if (start > 0 && change->revision <= start) end = PAGE_AT_START;
         if (end != PAGE_COMPLETE) break;
 
-        const struct writer *writer = writers_find(writers, json_get_integer(change, "revision"));
+        const struct writer *writer = writers_find(writers, change->revision);
         if (json) {
-            json_append_value(&out, change, "");
-            out.size--; /* reopens the object by dropping its closing brace */
-            if (writer != NULL) buffer_append_format(&out, ",\"who\":%s", writer->json);
-            json_append_format(&out, "}");
+            append_history_json(change, writer, &out);
         } else {
-            if (*printed == 0) {
-                buffer_append_format(&out, COLUMNS, "REVISION", "TIME", "CHANGE", "BYTES", "LEASE");
-                if (has_who) buffer_append_format(&out, WHO_COLUMN, "WHO");
-                buffer_append_string(&out, "KEY\n");
-            }
+            if (*printed == 0) append_history_heading(has_who, &out);
             append_history_row(change, writer != NULL ? writer->text : has_who ? "unknown" : NULL, &out);
         }
         buffer_append_byte(&out, '\n');
@@ -156,19 +211,19 @@ static int run_history(struct call_run *run)
         if (archive.location == NULL) history_find_start(run, key, is_prefix, since_text, &start);
     }
 
-    const json_t *page = NULL;
+    const Coracle__HistoryPage *page = NULL;
     enum page_end end = PAGE_COMPLETE;
     for (bool has_more = run->exit_code == CLI_OK; has_more; has_more = path.size > 0 && end == PAGE_COMPLETE) {
         arena_reset(&arena);
-        if (is_snapshot) {
-            page = snapshot_changes_next(run, &archived, &arena);
-        } else if (archive.location != NULL) {
-            page = archived_changes_next(run, &archived, &arena);
+        if (archive.location != NULL) {
+            const json_t *object =
+                (is_snapshot ? snapshot_changes_next : archived_changes_next)(run, &archived, &arena);
+            page = object != NULL ? history_page_of_json(object, &arena) : NULL;
         } else {
             page = history_query(run, buffer_bytes(&path), &arena);
         }
         if (page != NULL) end = print_history_page(page, start, run->remote.json, writers, &printed);
-        buffer_set(&path, bytes_of_string(json_get_text(page, "next")));
+        buffer_set(&path, bytes_of_string(page != NULL ? page->next : ""));
     }
 
     /* Without this error, a list that lacks its oldest changes would pass for all that has happened. */

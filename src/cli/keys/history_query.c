@@ -7,7 +7,7 @@
 
 #include "backup/storage/free_space.h"
 #include "base/calendar.h"
-#include "codec/json.h"
+#include "client/blocking/response_check.h"
 #include "kv/retention.h"
 #include "os/overflow.h"
 
@@ -32,33 +32,56 @@ void history_append_path(struct call_run *run, struct bytes key, bool is_prefix,
     buffer_append_format(path, "&at=%s", at[0] == '-' ? at : calendar_format(second, text));
 }
 
+static void report_history_failure(struct call_run *run)
+{
+    call_fail(run);
+    if (session_error(run->session) == ERR_COMPACTED && !run->remote.json) {
+        fputs("To read older history from an archive, add --archive=TARGET.\n", stderr);
+    } else if (session_error(run->session) == ERR_INTERNAL && !run->remote.json) {
+        fputs("If this is an etcd, only its archive knows the times of changes: add --archive=TARGET.\n"
+              "Without an archive, run `etcdctl snapshot save FILE` now, and add --archive=FILE.\n",
+              stderr);
+    }
+}
+
+/* Returns NULL if the request failed, or if the response isn't a page. The session then has the error. */
+static const Coracle__HistoryPage *fetch_history_page(struct session *session, const char *path, struct arena *arena)
+{
+    struct bytes body = session_get_accepting(session, path, HISTORY_PAGE_PROTOBUF);
+    if (body.data == NULL) return NULL;
+
+    /* No protobuf message begins with a brace, which would open a group. */
+    const Coracle__HistoryPage *page = NULL;
+    if (body.data[0] == '{') {
+        const json_t *object = response_parse_json((const char *)body.data, arena);
+        if (json_object_get(object, "changes") != NULL) page = history_page_of_json(object, arena);
+    } else {
+        page = history_page_unpack(body, arena);
+    }
+    if (page == NULL) session_record_undecodable(session);
+    return page;
+}
+
 /* Returns the page that was received for `path`. If it is NULL or invalid, prints the error and returns NULL. */
-static const json_t *check_history_page(struct call_run *run, const char *path, const json_t *page)
+static const Coracle__HistoryPage *check_history_page(struct call_run *run, const char *path,
+                                                      const Coracle__HistoryPage *page)
 {
     if (page == NULL) {
-        call_fail(run);
-        if (session_error(run->session) == ERR_COMPACTED && !run->remote.json) {
-            fputs("To read older history from an archive, add --archive=TARGET.\n", stderr);
-        } else if (session_error(run->session) == ERR_INTERNAL && !run->remote.json) {
-            fputs("If this is an etcd, only its archive knows the times of changes: add --archive=TARGET.\n"
-                  "Without an archive, run `etcdctl snapshot save FILE` now, and add --archive=FILE.\n",
-                  stderr);
-        }
+        report_history_failure(run);
         return NULL;
     }
 
     /* Reject a page whose "next" link points to itself, which would loop forever. */
-    if (json_get_integer(page, "revision") > 0 && strcmp(json_get_text(page, "next"), path) != 0) return page;
+    if (page->revision > 0 && strcmp(page->next, path) != 0) return page;
     run->exit_code = cli_fail(CLI_FAILED, "invalid response from %s", session_endpoint(run->session));
     return NULL;
 }
 
-const json_t *history_query(struct call_run *run, struct bytes path, struct arena *arena)
+const Coracle__HistoryPage *history_query(struct call_run *run, struct bytes path, struct arena *arena)
 {
     if (!call_connect(run, false)) return NULL;
     const char *terminated = arena_copy(arena, path.data, path.size);
-    return check_history_page(run, terminated,
-                              session_call_json(run->session, "GET", terminated, "", "changes", arena));
+    return check_history_page(run, terminated, fetch_history_page(run->session, terminated, arena));
 }
 
 bool history_find_start(struct call_run *run, struct bytes key, bool is_prefix, const char *since, store_revision *out)
@@ -69,15 +92,16 @@ bool history_find_start(struct call_run *run, struct bytes key, bool is_prefix, 
 
     *out = 0;
     if (call_connect(run, false)) {
-        const json_t *page = session_call_json(run->session, "GET", buffer_string(&path), "", "changes", &run->arena);
+        const Coracle__HistoryPage *page = fetch_history_page(run->session, buffer_string(&path), &run->arena);
         if (page != NULL || session_error(run->session) != ERR_COMPACTED)
-            *out = json_get_integer(check_history_page(run, buffer_string(&path), page), "revision");
+            page = check_history_page(run, buffer_string(&path), page);
+        if (page != NULL) *out = page->revision;
     }
     buffer_free(&path);
     return run->exit_code == CLI_OK;
 }
 
-const json_t *history_query_at(struct call_run *run, struct bytes key, const char *at)
+const Coracle__HistoryPage *history_query_at(struct call_run *run, struct bytes key, const char *at)
 {
     struct buffer path = {0};
     /* Truncate a long key so that it fits into the URL. The revision that the caller wants doesn't depend on the key,
@@ -85,7 +109,7 @@ const json_t *history_query_at(struct call_run *run, struct bytes key, const cha
     if (key.size > KEY_BYTES_THAT_FIT) key.size = KEY_BYTES_THAT_FIT;
     history_append_path(run, key, false, at, &path);
     buffer_append_string(&path, "&limit=1");
-    const json_t *page = history_query(run, buffer_bytes(&path), &run->arena);
+    const Coracle__HistoryPage *page = history_query(run, buffer_bytes(&path), &run->arena);
     buffer_free(&path);
     return page;
 }
@@ -119,18 +143,11 @@ struct archive_state *history_load_archive(struct call_run *run, const struct hi
     return state;
 }
 
-const char *history_time_text(const json_t *object, const char *name, char out[static CALENDAR_TEXT_BYTES])
-{
-    int64_t second;
-    return calendar_parse(bytes_of_string(json_get_text(object, name)), 0, &second) ? timestamp_format(second, out)
-                                                                                    : NULL;
-}
-
-void history_append_extent(const json_t *page, struct buffer *out)
+void history_append_extent(const Coracle__HistoryPage *page, struct buffer *out)
 {
     char text[CALENDAR_TEXT_BYTES];
-    int64_t oldest = json_get_integer(page, "oldest_revision");
-    const char *since = history_time_text(page, "oldest_time", text);
+    int64_t oldest = page->oldest_revision;
+    const char *since = page->oldest_time_s != 0 ? timestamp_format(page->oldest_time_s, text) : NULL;
     if (oldest > 1) {
         buffer_append_format(out, "The history goes back to revision %" PRId64 "%s%s. " RETENTION_ADVICE ".\n", oldest,
                              since != NULL ? ", with timestamps since " : "", since != NULL ? since : "");

@@ -5,6 +5,7 @@
 #ifndef CORACLE_CLI_KEYS_HISTORY_QUERY_H
 #define CORACLE_CLI_KEYS_HISTORY_QUERY_H
 
+#include "api/rest/history_page.h"
 #include "backup/timestamp.h"
 #include "cli/backup/archive.h"
 #include "cli/call.h"
@@ -16,13 +17,11 @@
 void history_append_path(struct call_run *run, struct bytes key, bool is_prefix, const char *at, struct buffer *path);
 /* Connects if necessary, and fetches a page of GET /v1/history, allocated in `arena`. On failure, prints the error and
    returns NULL. */
-const json_t *history_query(struct call_run *run, struct bytes path, struct arena *arena);
-/* Formats the timestamp field `name` of `object` for display. Returns `out`, or NULL if the field is missing. */
-const char *history_time_text(const json_t *object, const char *name, char out[static CALENDAR_TEXT_BYTES]);
+const Coracle__HistoryPage *history_query(struct call_run *run, struct bytes path, struct arena *arena);
 
 /* Fetches a one-item page of GET /v1/history, whose field "revision" is the store's revision at the time `at`. Needs
    read permission for `key`. */
-const json_t *history_query_at(struct call_run *run, struct bytes key, const char *at);
+const Coracle__HistoryPage *history_query_at(struct call_run *run, struct bytes key, const char *at);
 
 /* Sets *out to the store's revision at the time `since`, or to 0 if the history doesn't go back that far. On failure,
    prints the error and returns false. */
@@ -52,6 +51,6 @@ struct archive_state *history_load_archive(struct call_run *run, const struct hi
                                            store_revision revision, struct bytes value_prefix);
 
 /* Appends a line that says how far back the history goes, and which settings retain more. */
-void history_append_extent(const json_t *page, struct buffer *out);
+void history_append_extent(const Coracle__HistoryPage *page, struct buffer *out);
 
 #endif

@@ -272,21 +272,18 @@ static void writers_search_file(struct writers *writers, FILE *file)
 
 /* ---- all sources ---- */
 
-bool writers_look_up(struct writers *writers, const json_t *changes)
+bool writers_look_up(struct writers *writers, const Coracle__HistoryPage *page)
 {
     /* Keep the author of the previous page's last revision, since one revision can span several pages. */
     struct writer last = writers->count > 0 ? writers->items[--writers->count] : (struct writer){0};
     writers_clear_page(writers);
     MEM_APPEND(writers->items, writers->count, writers->capacity, last);
-    if (json_array_size(changes) == 0 || json_get_integer(json_array_get(changes, 0), "revision") != last.revision)
-        writers_clear_page(writers);
-    size_t index;
-    const json_t *change;
-    json_array_foreach (changes, index, change) {
-        store_revision revision = json_get_integer(change, "revision");
+    if (page->n_changes == 0 || page->changes[0]->revision != last.revision) writers_clear_page(writers);
+    for (size_t i = 0; i < page->n_changes; i++) {
+        store_revision revision = page->changes[i]->revision;
         if (writers->count > 0 && writers->items[writers->count - 1].revision <= revision) continue;
         MEM_GROW(writers->items, writers->count, writers->capacity);
-        writers->items[writers->count++] = (struct writer){.revision = revision, .second = record_time_s(change)};
+        writers->items[writers->count++] = (struct writer){.revision = revision, .second = page->changes[i]->time_s};
     }
     if (writers->queries_members) writers_search_members(writers);
     for (uint32_t i = 0; i < writers->file_count && oldest_unknown(writers, 0) != 0; i++) {

@@ -6,6 +6,7 @@
 #ifndef CORACLE_CLI_KEYS_HISTORY_WRITERS_H
 #define CORACLE_CLI_KEYS_HISTORY_WRITERS_H
 
+#include "api/rest/history_page.h"
 #include "cli/call.h"
 #include "store/store.h"
 
@@ -23,7 +24,7 @@ struct writers *writers_new(struct call_run *run, const char *files, bool querie
 void writers_free(struct writers *writers);
 /* Looks up who made each change in a page (newest first), and discards the previous page's results. The session must be
    open. Returns false if there is no audit log to consult. */
-bool writers_look_up(struct writers *writers, const json_t *changes);
+bool writers_look_up(struct writers *writers, const Coracle__HistoryPage *page);
 /* Returns the author of the revision, or NULL if unknown. The result is valid until the next writers_look_up. */
 const struct writer *writers_find(struct writers *writers, store_revision revision);
 /* If writers_find has returned NULL, appends an explanation of why the authors of some changes are unknown. */

@@ -285,7 +285,7 @@ static bool undo_find_target(struct undo_command *undo)
     if (flags.to != NULL) {
         undo->page = history_query_at(run, flags.all ? bytes_of("", 1) : plan->prefix, flags.to);
         if (undo->page == NULL) return false;
-        plan->then = json_get_integer(undo->page, "revision");
+        plan->then = undo->page->revision;
     }
     return true;
 }

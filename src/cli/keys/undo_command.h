@@ -23,8 +23,8 @@ struct undo_command {
     struct call_run *run;
     const struct undo_flags *flags;
     struct undo_plan plan;
-    int64_t to_s;       /* --to, as a Unix time */
-    const json_t *page; /* from history_query_at, or NULL */
+    int64_t to_s;                     /* --to, as a Unix time */
+    const Coracle__HistoryPage *page; /* from history_query_at, or NULL */
 
     /* For Kubernetes. */
     struct volume_protection protection;

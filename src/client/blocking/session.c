@@ -500,7 +500,8 @@ void *session_call_limited(struct session *session, enum client_method method, c
     return session_call_unary(session, method, request, bytes_of(NULL, 0), 0, response_bytes_max);
 }
 
-const char *session_call_rest(struct session *session, const char *method, const char *path, const char *body)
+static const char *session_send_rest(struct session *session, const char *method, const char *path, const char *accept,
+                                     const char *body)
 {
     /* A node closes the connection on so long a header, which would leave the outcome unknown. */
     if (strlen(path) > CLIENT_PATH_BYTES_MAX) {
@@ -516,6 +517,7 @@ const char *session_call_rest(struct session *session, const char *method, const
 
     struct client_request request = {
         .method = method,
+        .accept = accept,
         .path = path,
         .timeout = session_timeout(session),
         .once = true,
@@ -537,6 +539,22 @@ const char *session_call_rest(struct session *session, const char *method, const
     return NULL;
 }
 
+const char *session_call_rest(struct session *session, const char *method, const char *path, const char *body)
+{
+    return session_send_rest(session, method, path, NULL, body);
+}
+
+struct bytes session_get_accepting(struct session *session, const char *path, const char *media_type)
+{
+    const char *body = session_send_rest(session, "GET", path, media_type, "");
+    return bytes_of(body, body != NULL ? session->response.size : 0);
+}
+
+void session_record_undecodable(struct session *session)
+{
+    record_invalid_response(session, "it can't be decoded");
+}
+
 const json_t *session_call_json(struct session *session, const char *method, const char *path, const char *body,
                                 const char *required, struct arena *arena)
 {
@@ -545,7 +563,7 @@ const json_t *session_call_json(struct session *session, const char *method, con
 
     const json_t *root = response_parse_json(text, arena);
     if (json_object_get(root, required) != NULL) return root;
-    record_invalid_response(session, "it can't be decoded");
+    session_record_undecodable(session);
     return NULL;
 }
 

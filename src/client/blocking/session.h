@@ -92,6 +92,11 @@ void *session_call_limited(struct session *session, enum client_method method, c
  * the response body, which is valid until the next request, or NULL if the request failed.
  */
 const char *session_call_rest(struct session *session, const char *method, const char *path, const char *body);
+/* Like session_call_rest, for a GET that asks for `media_type` (a static string). The server may ignore that. The body
+   is followed by a NUL, and its data is NULL if the request failed. The caller must validate it. */
+struct bytes session_get_accepting(struct session *session, const char *path, const char *media_type);
+/* Records as the session's last error that the caller can't decode the body of a response. */
+void session_record_undecodable(struct session *session);
 /* Like session_call_rest, but parses the body with response_parse_json, in `arena`. Returns NULL if the request failed,
    or if the body isn't a JSON object with a member named `required`. */
 const json_t *session_call_json(struct session *session, const char *method, const char *path, const char *body,

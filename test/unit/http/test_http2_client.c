@@ -138,8 +138,8 @@ TEST(test_plain_requests)
     begin(&fixture);
     /* The second path is stored at the same address as the first. */
     char path[] = "/v1/a?x=1";
-    http2_client_request(fixture.client, "PUT", bytes_of_string(path), bytes_of_string("Bearer t.1"),
-                         bytes_of_string("{}"), "a");
+    struct http2_field authorization = {bytes_of_string("authorization"), bytes_of_string("Bearer t.1"), false};
+    http2_client_request(fixture.client, "PUT", bytes_of_string(path), &authorization, 1, bytes_of_string("{}"), "a");
     carry(&fixture);
     expect(&fixture, "closed a 0 responded: body=2\n");
     char events[256];
@@ -149,7 +149,7 @@ TEST(test_plain_requests)
              version_string());
     expect_events(&fixture.server, events);
     memcpy(path, "/v1/b", 5);
-    http2_client_request(fixture.client, "GET", bytes_of_string(path), (struct bytes){0}, (struct bytes){0}, "b");
+    http2_client_request(fixture.client, "GET", bytes_of_string(path), NULL, 0, (struct bytes){0}, "b");
     unary(&fixture, "/t/Unary", "c", bytes_of_string("beside"));
     carry(&fixture);
     expect(&fixture, "closed b 0 responded: body=0\nmessage c 6 beside\nclosed c 0 responded\n");

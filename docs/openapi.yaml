@@ -1173,7 +1173,7 @@ components:
       required: [reason, what, advice, command]
       additionalProperties: false
       properties:
-        reason: {type: string, description: 'A code such as `no_quorum`; docs/reference/recover.md lists them'}
+        reason: {type: string, description: 'A code such as `no_quorum`; docs/guides/troubleshooting.md lists them'}
         what: {type: string, description: The reason as a sentence}
         advice: {type: string, description: 'What else the node knows, and the section of a guide that applies'}
         command: {type: string, description: 'A command that shows more, and changes nothing'}

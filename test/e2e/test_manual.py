@@ -198,7 +198,7 @@ class NamesTest(TestCase):
     def test_each_obstacle_is_explained(self):
         codes = set(re.findall(r'X\(OBSTACLE_\w+, +"(\w+)"', sources("src/replog/host/obstacle.h"))) - {"none"}
         self.assertIn("no_quorum", codes)
-        self.assertEqual(codes - set(code_of((e2e.REPOSITORY / "docs/reference/recover.md").read_text())), set())
+        self.assertEqual(codes - set(code_of((e2e.REPOSITORY / "docs/guides/troubleshooting.md").read_text())), set())
 
     def test_metrics(self):
         # Some settings, fields and functions begin like metrics, so a name may be any word of the code.

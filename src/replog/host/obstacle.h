@@ -21,8 +21,8 @@
  * logged only after a delay. ERROR is for reasons that stop the cluster, or put data at risk.
  *
  * A new reason needs a row here, its advice in obstacle.c, and a rule in member_obstacle.c that finds it.
- * docs/reference/recover.md lists the codes, which a test checks. An obstacle only reports: to keep a node out of its
- * cluster, see member_is_out_of_service.
+ * docs/guides/troubleshooting.md lists the codes, which a test checks. An obstacle only reports: to keep a node out
+ * of its cluster, see member_is_out_of_service.
  */
 // clang-format off
 #define OBSTACLE_REASONS(X) \

@@ -35,7 +35,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Prometheus reaches only {{ $value }} members of {{ $labels.job }}, which is no majority."
-          description: "Run `coracle doctor` with all endpoints. See 'A quorum is lost' in docs/guides/troubleshooting.md."
+          description: "Run `coracle doctor` with all endpoints. See 'A quorum is lost' in docs/guides/lost-quorum.md."
 
       - alert: CoracleNoLeader
         expr: etcd_server_has_leader == 0

@@ -92,8 +92,6 @@ nav:
           - guides/backup.md
           - guides/restore.md
           - guides/archive.md
-          - guides/archive-s3.md
-          - guides/restore-drill.md
           - guides/undo.md
       - Operate:
           - guides/monitoring.md
@@ -127,7 +125,6 @@ nav:
           - guides/kubeadm.md
           - guides/kubeadm-archive.md
           - guides/kubernetes-undo.md
-          - guides/kubeadm-restore.md
   - Reference:
       - Commands:
           - All commands: reference/commands.md
@@ -155,21 +152,17 @@ nav:
           - reference/configuration.md
           - reference/settings.md
           - reference/tls.md
-          - reference/proxies.md
           - reference/console.md
-          - reference/audit-log.md
           - reference/chart.md
       - Members:
           - Admitting new members: reference/admission.md
-          - reference/learners.md
           - reference/recover.md
       - Backups and copies:
-          - reference/s3.md
+          - reference/archive.md
           - reference/mirror.md
       - Limits and formats:
           - reference/limits.md
           - reference/memory.md
-          - reference/quotas.md
           - reference/formats.md
       - Releases:
           - reference/compatibility.md
@@ -181,8 +174,6 @@ nav:
           - design/specified-parts.md
           - design/recovery.md
           - design/slow-members.md
-          - design/witness.md
-          - design/archive.md
           - design/pods.md
           - repository/SECURITY.md
           - design/security.md

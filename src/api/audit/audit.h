@@ -1,6 +1,6 @@
 /*
  * audit.h - the audit log: decides what is logged, and passes the lines to a sink (base/audit_sink.h).
- * docs/reference/audit-log.md describes the fields of a line.
+ * docs/guides/audit-log.md describes the fields of a line.
  *
  * Each member logs the requests that it received. A line has one of two sources:
  *

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the commands of docs/design/evidence.md, and writes their results into that page, with date and commit.
+"""Runs the commands of test/RUNS.md, and writes their results into that page, with date and commit.
 
 Name the rows to run. Some need root, and measurements need an otherwise idle machine. Each row's full output is kept in build/evidence/NAME.log.
 
@@ -38,7 +38,7 @@ import sys
 import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-PAGE = "docs/design/evidence.md"
+PAGE = "test/RUNS.md"
 OCCASIONAL_HEADING = "\n## Occasional runs\n"  # --all runs only the rows above it
 OWN_DIRECTORY = ROOT / "build/evidence"  # its NAME.json files are the results that aren't in the page yet
 CODE = [":!*.md", ":!docs/images", ":!mkdocs.yml"]  # pathspecs

@@ -18,7 +18,7 @@ LINK = re.compile(r"^ *```(?s:.*?)^ *```$|`[^`\n]*`|(\]\()([^):#\s]+)(?=[)#])", 
 EXAMPLE = re.compile(r"(?<=\n\n)\[[^]]+\]\(([./]+/examples/[^)]+)\)$(?!\n.)", re.M)
 SOURCE_PAGE = "---\nhide: [navigation, toc]\nsearch: {exclude: true}\n---\n"
 LANGUAGES = {".h": "c", "": "text"}  # otherwise the suffix is the language
-WIDE_PAGES = {"design/evidence.md", "reference/metrics.md"}  # their tables need the space of the table of contents
+WIDE_PAGES = {"repository/test/RUNS.md", "reference/metrics.md"}  # their tables need the space of the table of contents
 
 
 def place_in_site(path):

@@ -90,7 +90,7 @@ class PageTest(unittest.TestCase):
                 self.assertEqual({DEBIAN.get(found, found) for found in re.findall(pattern, read(path))}, {versions[what]})
 
     def test_each_version_is_tested_by_ci_nightly_or_by_its_row_of_evidence(self):
-        commands = {f"[{row.name}](../design/evidence.md)": evidence.words_of(row.command) for row in evidence.rows_of(read(evidence.PAGE))}
+        commands = {f"[{row.name}](../../{evidence.PAGE})": evidence.words_of(row.command) for row in evidence.rows_of(read(evidence.PAGE))}
         for what, _, tests, run in rows("what"):
             with self.subTest(what):
                 for name in self.full_names(tests):

@@ -1,4 +1,4 @@
-"""Tests that docs/design/evidence.md quotes the README and names commands that exist, and that `./dev evidence` writes what happened."""
+"""Tests that docs/design/evidence.md quotes the README, that it and test/RUNS.md name commands that exist, and that `./dev evidence` writes what happened."""
 
 import os
 import re
@@ -11,6 +11,8 @@ import unittest
 from support import cluster as e2e
 from tools import evidence
 
+CLAIMS_PAGE = "docs/design/evidence.md"
+
 
 def read(path):
     return (e2e.REPOSITORY / path).read_text()
@@ -21,10 +23,10 @@ def in_one_line(text):
 
 
 class PageTest(unittest.TestCase):
-    page, readme = read(evidence.PAGE), in_one_line(read("README.md"))
-    rows = evidence.rows_of(page)
-    claims_table, _, runs_tables = page.partition("\n## Instructions")[0].partition("\n## Runs for each release\n")
-    claims, short_tests, longer_runs = zip(*re.findall(r"^\| (?!claim |--- )(.*?)\|(.*?)\|(.*?)\|$", claims_table, re.MULTILINE), strict=True)
+    page, readme = read(CLAIMS_PAGE), in_one_line(read("README.md"))
+    runs_tables = read(evidence.PAGE).partition("\n## Instructions")[0]
+    rows = evidence.rows_of(runs_tables)
+    claims, short_tests, longer_runs = zip(*re.findall(r"^\| (?!claim |--- )(.*?)\|(.*?)\|(.*?)\|$", page, re.MULTILINE), strict=True)
 
     def test_the_readme_still_says_what_is_quoted(self):
         quotes = [quote.strip('"') for claim in self.claims for quote in re.findall(r'\*\*.*?\*\*|".*?"', claim)]
@@ -36,7 +38,7 @@ class PageTest(unittest.TestCase):
         introduction = in_one_line(self.page.partition("\n## ")[0])  # repeats the README's warning
         quoted = introduction + " ".join(self.claims)
         for claim in re.findall(r"\*\*.*?\*\*", self.readme):
-            self.assertTrue(claim in quoted, f"{evidence.PAGE} has no evidence for {claim}")
+            self.assertTrue(claim in quoted, f"{CLAIMS_PAGE} has no evidence for {claim}")
 
     def test_each_line_of_the_runs_is_a_row_with_its_own_name(self):
         lines = re.findall(r"^\| (?!name |--- )", self.runs_tables, re.MULTILINE)

@@ -84,11 +84,14 @@ class Readme(e2e.TestCase):
                 self.follow(0, steps, programs, 0, f"export PATH={programs}:$PATH CORACLE_ENDPOINTS={cluster.nodes[0].endpoint()}")
 
     def check_the_first_put(self, export, api):
-        start, first_put = (step.commands for step in steps_of(README))
+        start, first_put, first_import = (step.commands for step in steps_of(README))
         self.assertEqual(start, "./dev run\n./dev test\n")
         shell = self.paste(f"{export}\n{first_put}", self.directory(), api, [*ZSH, "-e"])
         self.assertEqual(shell.returncode, 0, shell)
         self.assertRegex(shell.stdout, r'(?s)"v":"blue"}\nkilled .*\nok\nstarted .*REVISION.*app/color.*app/color')
+        shell = self.paste(f"{export}\n{first_import}", self.directory(), api, [*ZSH, "-e"])
+        self.assertEqual(shell.returncode, 0, shell)
+        self.assertRegex(shell.stdout, r"(?s)Done: 1 created.*\ndb\.example\.org\n")
 
     def test_the_tours_can_be_pasted(self):
         self.assertEqual(Page(self, "start/tour").remaining(), [step.commands for step in TOUR])

@@ -72,9 +72,7 @@ nav:
       - clients/index.md
       - clients/go.md
       - clients/python.md
-      - clients/java.md
-      - clients/javascript.md
-      - clients/curl.md
+      - clients/others.md
       - clients/applications.md
   - Guides:
       - Set up a cluster:
@@ -180,13 +178,10 @@ nav:
           - design/dependencies.md
       - How it is tested:
           - design/evidence.md
-          - design/simulation.md
-          - design/chaos.md
-          - design/machines.md
+          - contributing/tests.md
           - design/performance.md
       - How to change it:
           - repository/CONTRIBUTING.md
           - contributing/changes.md
-          - contributing/tests.md
           - contributing/manual.md
           - contributing/releases.md

@@ -1,5 +1,6 @@
 /*
- * bounds.h - which histories the explorer tries, and the rules that it checks in them. docs/design/simulation.md explains both.
+ * bounds.h - which histories the explorer tries, and the rules that it checks in them. docs/contributing/tests.md
+ * explains both.
  */
 #ifndef CORACLE_TEST_EXPLORE_BOUNDS_H
 #define CORACLE_TEST_EXPLORE_BOUNDS_H

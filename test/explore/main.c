@@ -9,7 +9,7 @@
 
 enum { EXIT_CLEAN, EXIT_GAVE_UP, EXIT_USAGE, EXIT_BROKEN };
 
-/* docs/design/simulation.md gives the purpose of each set of bounds. Each list ends with a zeroed element. */
+/* test/explore/README.md gives the purpose of each set of bounds. Each list ends with a zeroed element. */
 static const struct bounds usual[] = {
     {3, .terms = 4, .messages = 1, .single_entries = true},
     {3, .terms = 3, .proposals = 1, .messages = 1},
@@ -89,7 +89,7 @@ static const struct option_table table = {
         "Tries all orders of events in a small cluster, with the production Raft code, and checks each state.\n"
         "Without --terms it runs the predefined bounds, which take about five minutes on two cores.\n"
         "If a rule is broken, it prints a shortest counterexample as a script for test/unit/replog/scripts.\n"
-        "Exit codes: 0 no rule is broken, 1 incomplete, 2 usage, 3 a rule is broken. See docs/design/simulation.md.\n",
+        "Exit codes: 0 no rule is broken, 1 incomplete, 2 usage, 3 a rule is broken. See docs/contributing/tests.md.\n",
     .examples = "./dev explore --terms=2 --proposals=1 --crashes=1\n"
                 "./dev explore --terms=1 --mutant=VOTES_TWICE\n",
     .rows = rows,

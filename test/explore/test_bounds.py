@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""No rule is broken within the predefined bounds, and the state counts match docs/design/simulation.md.
+"""No rule is broken within the predefined bounds, and the state counts match test/explore/README.md.
 
 A change to Raft may change these counts. Check that this is intended, and then update the document. A quick run uses the predefined bounds that have few
 states, and smaller versions of the others. A long run uses all predefined bounds.
@@ -28,7 +28,7 @@ SMALLER = [
 
 def documented():
     """Returns {bounds: (states, depth)}."""
-    rows = re.findall(r"^\| `(--.*)` \| ([\d,]+) \| (\d+) \|", (ROOT / "docs/design/simulation.md").read_text(), re.MULTILINE)
+    rows = re.findall(r"^\| `(--.*)` \| ([\d,]+) \| (\d+) \|", (ROOT / "test/explore/README.md").read_text(), re.MULTILINE)
     return {bounds: (int(states.replace(",", "")), int(depth)) for bounds, states, depth in rows}
 
 

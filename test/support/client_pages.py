@@ -34,9 +34,9 @@ class TestCase(tour.TestCase):
         self.assertEqual(done.returncode, 0, done)
         return done.stdout
 
-    def follow(self, page, before=""):
-        """`before` stands for the installation of the client library."""
-        (command,) = page.remaining()
+    def follow(self, page, before="", program=""):
+        """`before` stands for the installation of the client library. If the page has several programs, `program` chooses one."""
+        (command,) = (block for block in page.remaining() if program in block)
         self.assertEqual(self.paste(f"{self.exports}{before}\n{command}"), self.output)
 
         # The newest changes show that the program has really taken the lock, and released it.

@@ -27,7 +27,7 @@ class Java(tour.TestCase):
 
 class Manual(manual.TestCase):
     def test_the_program(self):
-        self.follow(Page(self, "clients/java"), f"ln -s {self.java_client()}/jars .")
+        self.follow(Page(self, "clients/others"), f"ln -s {self.java_client()}/jars .", program="Hello.java")
 
 
 if __name__ == "__main__":

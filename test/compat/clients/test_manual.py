@@ -36,10 +36,10 @@ class Programs(manual.TestCase):
         e2e.wait_until(lambda: e2e.coracle(*put).returncode == 0 and "PUT hello\n" in output.read_text(), "the watch prints the change")
 
     def test_javascript(self):
-        self.follow(Page(self, "clients/javascript"), f"export NODE_PATH={self.node_client()}/node_modules")
+        self.follow(Page(self, "clients/others"), f"export NODE_PATH={self.node_client()}/node_modules", program="hello.js")
 
     def test_curl(self):
-        self.follow(Page(self, "clients/curl"))
+        self.follow(Page(self, "clients/others"), program="hello.sh")
 
 
 if __name__ == "__main__":

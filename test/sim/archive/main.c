@@ -1,5 +1,5 @@
 /*
- * coracle-archive-sim - runs the archiver on simulated targets, clusters and clocks (docs/design/simulation.md).
+ * coracle-archive-sim - runs the archiver on simulated targets, clusters and clocks (docs/contributing/tests.md).
  */
 #include <inttypes.h>
 #include <malloc.h>

@@ -1,5 +1,6 @@
 /*
- * world.h - true time, randomness, the trace and the coverage counters of one simulated run (docs/design/simulation.md).
+ * world.h - true time, randomness, the trace and the coverage counters of one simulated run
+ * (docs/contributing/tests.md).
  *
  * Each seed runs in a process of its own with one thread, so the simulator's modules keep their state in globals.
  */

@@ -1,7 +1,7 @@
 /*
- * sweeps - runs the sweeps of docs/design/simulation.md: each byte of the last batch torn, each byte of a small log, raft
- * state and snapshot flipped, each disk operation of a run failed once. Without --full, it runs an evenly spread part
- * of the cases.
+ * sweeps - runs the sweeps of docs/contributing/tests.md: each byte of the last batch torn, each byte of a small log,
+ * raft state and snapshot flipped, each disk operation of a run failed once. Without --full, it runs an evenly spread
+ * part of the cases.
  *
  * Exit codes: 0 clean, 2 usage, 3 a case failed, 5 the process crashed.
  */

@@ -1,6 +1,6 @@
 /*
- * sim_sweep.h - runs the same short script again and again, with one thing changed each time (docs/design/simulation.md,
- * 'Sweeps').
+ * sim_sweep.h - runs the same short script again and again, with one thing changed each time
+ * (docs/contributing/tests.md, 'Sweeps').
  *
  * The cases of a sweep are numbered from 0. Each is a run of its own (sim_script.h), so any case can be run alone.
  * `begin` runs the part that all cases start with, and returns the number of cases. `run` runs one case.

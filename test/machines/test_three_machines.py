@@ -109,11 +109,11 @@ class ThreeMachinesTest(e2e.TestCase):
         for node in self.nodes:
             node.lengthen_timeouts()
 
-        archive = Page(self, "guides/archive")
+        archive = Page(None, "guides/archive")  # install/package also runs the blocks for S3 and for restores
         self.operator.set_up_three_machines()
         self.operator.back_up()
         self.operator.start_archive(archive)
-        self.operator.drill()
+        self.operator.drill(archive)
 
         # From here on, the operator starts no node and no archiver.
         certificates = self.computer.directory / "certs"
@@ -127,7 +127,7 @@ class ThreeMachinesTest(e2e.TestCase):
             wait_for_progress(writers)
 
         self.assert_nothing_is_lost({pair for writer in writers for pair in writer.acknowledged.items()})
-        self.operator.drill()
+        self.operator.drill(archive)
         self.operator.retire_archive(archive)
 
     def boot_all(self):

@@ -186,12 +186,12 @@ class Operator:
         self.back_up()
         self.restore_backup(restore)
         self.start_archive(archive)
-        self.drill()
+        self.drill(archive)
         self.observe()
-        self.restore_point_in_time(restore, timeline=2, next_color="green")
-        self.restore_point_in_time(restore, timeline=3, next_color="yellow")
+        self.restore_point_in_time(restore, archive, timeline=2, next_color="green")
+        self.restore_point_in_time(restore, archive, timeline=3, next_color="yellow")
         self.retire_archive(archive)
-        self.archive_to_s3(restore, s3_host)
+        self.archive_to_s3(archive, restore, s3_host)
         self.replace_secrets()
         self.restart_and_upgrade(next_binary)
         self.troubleshoot()
@@ -320,17 +320,16 @@ class Operator:
 
     def start_archive(self, page):
         node = self.nodes[0]
-        node.paste(page.block("ARCHIVE_TARGET"))
-        node.paste_until(page.block("archive check"))
+        node.paste(page.block("ARCHIVE_TARGET=/var"))
+        node.paste_until(page.block("archive check /var"))
         self.computer.paste_until(page.block("archive list"), "node-1:/var/lib/coracle-archive")
         self.put_and_await_archive("green")
         self.test.assertIn("app/color", node.paste(page.block("coracle history")))
-        node.paste_until(page.block("journalctl"), "base backup completed")
+        node.paste_until(page.block("journalctl -u coracle-archive -n"), "base backup completed")
 
-    def drill(self):
-        page = Page(self.test, "guides/restore-drill")
+    def drill(self, page):
         self.nodes[0].paste_until(page.block("systemctl start"), "restore drill passed")
-        self.nodes[0].paste(page.block("systemctl enable"))
+        self.nodes[0].paste(page.block("--now coracle-archive-drill"))
         self.computer.paste_until(page.block("archive list"), "passed")
 
     def observe(self):
@@ -356,7 +355,7 @@ class Operator:
         shown = self.computer.paste_until(page.block("coracle usage"), "app/")
         self.test.assertEqual(len(re.findall(r"^coracle_\w+_bytes \d", shown, re.M)), 4, shown)
 
-    def restore_point_in_time(self, page, timeline, next_color):
+    def restore_point_in_time(self, page, archive, timeline, next_color):
         node = self.nodes[0]
         point = int(time.time()) + 1  # the archive already has green
         e2e.wait_until(lambda: time.time() > point, "the next second")
@@ -365,7 +364,7 @@ class Operator:
         self.computer.paste(page.block(":point.snap"))
         self.restore(page, "green")
         node.wait_for_log(f"--new-timeline={timeline}", "coracle-archive")
-        node.paste(page.block("--new-timeline").replace("timeline=2", f"timeline={timeline}"))
+        node.paste(archive.block("--new-timeline").replace("timeline=2", f"timeline={timeline}"))
         self.test.assertEqual(node.run("cat /etc/coracle/archive.env").count("--new-timeline"), 1)
         self.put_and_await_archive(next_color)
         self.computer.paste_until("coracle archive list", "node-1:")
@@ -375,17 +374,16 @@ class Operator:
         self.computer.paste(page.block("archive forget"))
         self.test.assertNotIn("node-1:", self.computer.paste_until("coracle archive list"))
 
-    def archive_to_s3(self, restore, host):
-        page = Page(self.test, "guides/archive-s3")
+    def archive_to_s3(self, page, restore, host):
         server = s3_servers.Server(self.test, host=host)
         names = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REGION"
         variables = {"AWS_ENDPOINT_URL": server.environment["AWS_ENDPOINT_URL_S3"], **{name: server.environment[name] for name in names}}
         self.computer.paste(shlex.join(["export", *(f"{name}={value}" for name, value in variables.items())]))
         self.computer.paste(page.block("openssl rand"))
-        at_once(self.nodes[:2], page.block("systemctl enable"))
-        self.computer.paste_until(page.block("archive check"), "restore drill passed")
+        at_once(self.nodes[:2], page.block("rm archive.env"))
+        self.computer.paste_until(page.block("archive check s3"), "restore drill passed")
         self.computer.paste_until("! coracle archive check s3://backups/coracle", "encrypted")
-        self.computer.paste_until(page.block("coracle backup"))
+        self.computer.paste_until(restore.block("--archive=s3"))
         at_once(self.nodes[:2], "systemctl stop coracle-archive")
         self.put_color("wrong")
         self.restore(restore, "yellow")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Follows docs/guides/kubeadm-archive.md and kubeadm-restore.md on the machines of kubeadm_machines.py: archives a real etcd, deletes a namespace, and
+"""Follows docs/guides/kubeadm-archive.md on the machines of kubeadm_machines.py: archives a real etcd, deletes a namespace, and
 gets it back, first with the undo of kubernetes-undo.md, and then with a restore. test_undo.py tries the undo with real pods.
 
 The commands are those of the pages, except for the time. A second restore with --keep-revisions shows what the jump of the revisions prevents.
@@ -41,7 +41,6 @@ class GuideTest(e2e.TestCase):
         e2e.run(*GO, "-C", HERE, "build", *BUILD_FLAGS, "-o", system / "usr/bin", "./informer")
         self.machines = kubeadm_machines.start_machines(self, system, compaction_interval="20s")
         self.first, self.page = self.machines[0], Page(self, "guides/kubeadm-archive")
-        self.restore_page = Page(self, "guides/kubeadm-restore")
 
     def test_a_deleted_namespace_returns(self):
         for step in (
@@ -57,7 +56,7 @@ class GuideTest(e2e.TestCase):
         ):
             print(step.__name__, flush=True)
             step()
-        at_once(self.machines, self.restore_page.block("rm -r restore.db"))
+        at_once(self.machines, self.page.block("rm -r restore.db"))
         self.assertEqual(at_once(self.machines, "ls -A /var/lib/etcd"), ["member\n"] * 3)
 
     # ---- The steps ----
@@ -132,7 +131,7 @@ class GuideTest(e2e.TestCase):
     def continue_archive(self):
         self.first.wait_for_log("--new-timeline=2", "coracle-archive")
         self.wait_for_alert("firing")
-        self.first.paste(self.restore_page.block("--new-timeline"))
+        self.first.paste(Page(None, "guides/archive").block("--new-timeline"))
         self.wait_for_alert("inactive")
         self.wait_for_compaction()
         self.assert_archive_equals_etcd(timelines=[1, 2])
@@ -170,31 +169,31 @@ class GuideTest(e2e.TestCase):
         self.wait_until_archived()
 
     def find_the_second(self):
-        history = self.first.paste(self.restore_page.block("coracle history"))
+        history = self.first.paste(self.page.block("coracle history"))
         print(history)
         history = history.partition(" create ")[0]  # the namespace may have been deleted before
         (deleted,), changed = re.findall(r"(\S+) +delete ", history), re.findall(r"(\S+) +change  ", history)
         for time, phase in (deleted, "Terminating\n"), (changed[-1], "Active\n"):
-            self.assertEqual(self.first.paste(re.sub(r"export at=\S+", f"export at={time}", self.restore_page.block("export at="))), phase)
+            self.assertEqual(self.first.paste(re.sub(r"export at=\S+", f"export at={time}", self.page.block("export at="))), phase)
 
     def restore(self, flags=""):
         """The guide gives up what is written until the API servers stop. A client that isn't stopped must lose nothing else."""
         (self.first.root / "root/writer").write_text(WRITER)
         self.first.paste("systemd-run --unit=writer bash /root/writer")
-        print(self.first.paste(self.restore_page.block("coracle backup").replace("$archive", f"$archive {flags}")))
-        for output in at_once(self.machines, self.restore_page.block("etcdutl")):
+        print(self.first.paste(self.page.block("coracle backup").replace("$archive", f"$archive {flags}")))
+        for output in at_once(self.machines, self.page.block("etcdutl")):
             self.assertIn("restored snapshot", output.splitlines()[-1])
 
         self.first.paste("systemctl kill --signal=STOP paused")
-        at_once(self.machines, self.restore_page.block("crictl ps"))
+        at_once(self.machines, self.page.block("crictl ps"))
         self.first.paste("sleep 1; : >/run/acknowledged")
-        at_once(self.machines, self.restore_page.block("mv stopped/"))
+        at_once(self.machines, self.page.block("mv stopped/"))
         kubeadm_machines.wait_for_api_servers(self.machines)
         self.first.paste("systemctl kill --signal=CONT paused")
-        self.assertRegex(self.first.paste(self.restore_page.block("kubectl get")), r"(?s)shop +Active.*/web .*secret/last-second")
+        self.assertRegex(self.first.paste(self.page.block("kubectl get")), r"(?s)shop +Active.*/web .*secret/last-second")
         for machine in self.machines:
-            machine.paste_until(self.restore_page.block("/health\n"), '"health":"true"')
-        at_once(self.machines, self.restore_page.block("restart kubelet"))
+            machine.paste_until(self.page.block("/health\n"), '"health":"true"')
+        at_once(self.machines, self.page.block("restart kubelet"))
 
         self.first.paste_until("cat /run/acknowledged", "configmap/")
         acknowledged = self.first.paste("systemctl stop writer; cat /run/acknowledged").split()

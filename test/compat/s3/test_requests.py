@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Counts the requests of a restore and of the archiver, with a real S3 server that takes 25 ms for each.
 
-The long version has the 96,000 change files of a busy day, and prints the measurements in docs/reference/s3.md.
+The long version has the 96,000 change files of a busy day, and prints the measurements in docs/design/performance.md.
 """
 
 # needs: go

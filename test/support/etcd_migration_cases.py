@@ -160,7 +160,7 @@ class Migration(coracle.TestCase):
         old.end()
         for machine in machines:
             shutil.copytree(old.directory, machine.home / "etcd-data")
-        self.restore(page, re.sub("(?m)^coracle restore .*\n", page.block("restore etcd-data"), page.block("coracle restore last.db")))
+        self.restore(page, page.block("restore etcd-data"))
         self.assertIn("latest", computer.paste("coracle get /app/key"))
 
         certificates = self.make_certificates(client="operator")

@@ -639,6 +639,25 @@ static void check_credentials(const struct config *config, struct buffer *proble
     if (credentials_load(config, &credentials, text) != ERR_OK) config_add_problem(problems, "%s", text);
 }
 
+/* A node keeps its files in DATA_DIR/member. Naming that subdirectory would create an empty store inside the real one.
+   If such a store exists already, it is in use, and is accepted. */
+static void check_data_dir_is_not_nested(const struct config *config, struct buffer *problems)
+{
+    char *inner = config_data_directory(config->data_dir), *outer = path_join(config->data_dir, "../member");
+    char *state = path_join(config->data_dir, "state");
+    struct stat given, found;
+    bool is_member = stat(config->data_dir, &given) == 0 && stat(outer, &found) == 0 && given.st_dev == found.st_dev &&
+                     given.st_ino == found.st_ino;
+    if (is_member && access(state, F_OK) == 0 && !config_is_directory(inner) &&
+        access(config->raft_state_file, F_OK) != 0) {
+        config_problem(config, problems, &config->data_dir, "is the subdirectory `member` of a node's data directory",
+                       "name the directory that contains it");
+    }
+    mem_free(inner);
+    mem_free(outer);
+    mem_free(state);
+}
+
 bool config_check_paths(const struct config *config, struct buffer *problems)
 {
     const struct {
@@ -653,6 +672,7 @@ bool config_check_paths(const struct config *config, struct buffer *problems)
         {&config->snapshot_path, config->snapshot_directory, check_directory_setting},
     };
     size_t problems_before = problems->size;
+    check_data_dir_is_not_nested(config, problems);
     struct created_directory *created = NULL;
     char *data = config_data_directory(config->data_dir);
     bool is_checked = false, is_good = true;

@@ -30,7 +30,8 @@ void undo_plan_compare_histories(struct undo_plan *plan, const Mvccpb__KeyValue 
 {
     /* A key that hasn't been written since the target revision must have been the same at that revision. */
     bool is_older = now != NULL && now->mod_revision <= plan->then;
-    plan->has_other_history |= is_older && (then == NULL || then->mod_revision != now->mod_revision);
+    plan->has_other_history |= is_older && (then == NULL || then->mod_revision != now->mod_revision ||
+                                            !bytes_equal(proto_bytes(then->value), proto_bytes(now->value)));
 }
 
 struct undo_step *undo_plan_list(struct undo_plan *plan, struct bytes key, enum undo_action action)

@@ -84,6 +84,15 @@ class TransactionTest(InputCase):
         self.assertIn("zero byte", self.coracle("etcdctl", "txn", stdin="\nput a\0b 1\n\n\n", code=3))
         self.assertEqual(self.stored(), {})
 
+    def test_an_empty_key_deletes_nothing(self):
+        self.put(b"a", b"1")
+        for rest in "--prefix", "--from-key", "z":
+            message = self.coracle("txn", stdin=f'\ndel "" {rest}\n', code=2)
+            self.assertIn("the key is empty", message)
+        self.assertEqual(self.stored(), {b"a": b"1"})
+        self.coracle("txn", stdin="\n" + re.search("write (del .*? --from-key)", message)[1])
+        self.assertEqual(self.stored(), {})
+
     def test_a_flag_in_quotes_is_part_of_the_key(self):
         for key in b"a --range b", b"a         b", b"x", b"y":
             self.put(key, b"")
@@ -147,6 +156,55 @@ class TextFileTest(InputCase):
         for content, reason in ('{"node_id": "a"}'.encode("utf-16"), "UTF-16"), (b'{"node_id": "a",}', "not valid JSON"):
             (line,) = self.coracle("serve", f"--config-file={self.write(content)}", "--check", code=2).splitlines()
             self.assertIn(reason, line)
+
+
+class MistakeTest(InputCase):
+    def test_an_empty_pipe_is_no_value(self):
+        self.put(b"a", b"1")
+        self.assertIn("the value is missing", self.coracle("put", "a", "--file=-", stdin="", code=2))
+        self.assertEqual(self.stored(), {b"a": b"1"})
+        self.coracle("put", "a", f"--file={self.write(b'')}")
+        self.assertEqual(self.stored(), {b"a": b""})
+
+    def test_no_user_gets_an_empty_or_unintended_password(self):
+        for words in ["root:"], ["root", "--interactive=false"]:
+            self.assertIn("password is empty", self.coracle("etcdctl", "user", "add", *words, stdin="\n", code=128))
+        self.assertIn("exclusive", self.coracle("user", "add", "root:one", f"--new-user-password-file={self.write(b'two')}", code=2))
+        self.assertEqual(self.coracle("user", "list"), "")
+
+    def test_an_undo_of_a_misspelled_prefix_fails(self):
+        then = self.put(b"web/a", b"1")
+        self.coracle("del", "web/", "--prefix")
+        self.assertIn("Check its spelling", self.coracle("undo", "/web/", f"--rev={then}", "--yes", code=3))
+        for _ in range(2):
+            self.coracle("undo", "web/", f"--rev={then}", "--yes")
+        self.assertEqual(self.stored(), {b"web/a": b"1"})
+
+    def test_an_undo_rejects_the_backup_of_another_cluster(self):
+        other = self.cluster(1).start().wait_for_leader()
+        self.coracle("put", "app/db", "staging", f"--endpoints={other.endpoint()}")
+        self.coracle("backup", "staging.snap", f"--endpoints={other.endpoint()}")
+        self.coracle("backup", "staging.db", "--format=etcd", f"--endpoints={other.endpoint()}")
+        self.put(b"app/db", b"production")  # at the same revision
+        self.assertIn("another history", self.coracle("undo", "app/", "--archive=staging.db", "--yes", code=1))
+
+        self.coracle("backup", "own.snap")
+        self.put(b"app/db", b"changed")
+        self.assertIn("the endpoints belong to cluster", self.coracle("undo", "app/", "--archive=staging.snap", "--yes", code=1))
+        self.assertEqual(self.stored(), {b"app/db": b"changed"})
+        self.coracle("undo", "app/", "--archive=own.snap", "--yes")
+        self.assertEqual(self.stored(), {b"app/db": b"production"})
+        self.coracle("undo", "app/", "--archive=staging.snap", "--timeline=1", "--yes")
+        self.assertEqual(self.stored(), {b"app/db": b"staging"})
+
+    def test_no_store_is_created_inside_another(self):
+        self.coracle("serve", "--init", "--id=one", "--data-dir=data")
+        self.coracle("backup", "saved.snap")
+        for words in ["restore", "saved.snap", "--id=one"], ["serve", "--init", "--id=one"]:
+            for directory in "data/member", "data/member/":
+                self.assertIn("name the directory that contains it", self.coracle(*words, f"--data-dir={directory}", code=2))
+        self.assertFalse((self.files / "data/member/member").exists())
+        self.coracle("serve", "--init", "--id=one", "--data-dir=other/member")
 
 
 class CommandTest(InputCase):

@@ -686,8 +686,10 @@ struct archive_state *archive_state_load_snapshot(const char *path, struct recov
         (struct archive_state){.timeline = 1, .newest_timeline = 1, .store = store_new(), .later_leases = store_new()};
     buffer_set(&state->value_prefix, target_point.value_prefix);
     if (read_snapshot_into_state(path, state, problem) &&
-        choose_snapshot_revision(path, state, target_point.revision, problem))
+        choose_snapshot_revision(path, state, target_point.revision, problem)) {
+        state->cluster_id = snapshot_cluster_id(&state->header);
         return state;
+    }
     archive_state_free(state);
     return NULL;
 }

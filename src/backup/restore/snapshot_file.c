@@ -238,6 +238,12 @@ static bool stop_after_users(void *user, const struct snapshot_header *header, c
     return !*is_read;
 }
 
+uint64_t snapshot_cluster_id(const struct snapshot_header *header)
+{
+    /* An offline log needs a cluster ID, and is given 1 if the files have none. */
+    return header->cluster_id > 1 ? header->cluster_id : 0;
+}
+
 bool snapshot_file_read_origin(const char *path, struct snapshot_origin *out)
 {
     struct snapshot_summary summary = {0};
@@ -250,8 +256,7 @@ bool snapshot_file_read_origin(const char *path, struct snapshot_origin *out)
     }
 
     const struct snapshot_header *header = &summary.header;
-    /* An offline log needs a cluster ID, and is given 1 if the files have none. */
-    *out = (struct snapshot_origin){.cluster_id = header->cluster_id > 1 ? header->cluster_id : 0,
+    *out = (struct snapshot_origin){.cluster_id = snapshot_cluster_id(header),
                                     .fork_id = header->members.fork_id,
                                     .revision = header->position,
                                     .index = header->index,

@@ -47,6 +47,9 @@ void snapshot_file_report_rejected(const struct snapshot_summary *summary, const
 /* Adds the number of live keys in a KV_CHUNK_KEYS payload to *count. Returns false if the payload is corrupt. */
 bool snapshot_count_keys(uint64_t *count, struct bytes payload);
 
+/* Returns the ID of the cluster that the snapshot is from, or 0 if it doesn't say, as in etcd's format. */
+uint64_t snapshot_cluster_id(const struct snapshot_header *header);
+
 /* Where and when a backup was taken. */
 struct snapshot_origin {
     uint64_t cluster_id; /* 0 if the file doesn't say */

@@ -30,12 +30,14 @@ static bool read_put_value(struct call_run *run, struct buffer *content, struct 
     }
     if (file == NULL && put_options.ignore_value) return true;
     if (file == NULL && !run->as_etcdctl && isatty(STDIN_FILENO)) fputs("Type the value, then press Ctrl-D.\n", stderr);
-    if (!cli_read_file(file != NULL ? file : "-", VALUE_BYTES_MAX, content)) {
+    const char *path = file != NULL ? file : "-";
+    if (!cli_read_file(path, VALUE_BYTES_MAX, content)) {
         run->exit_code = run->as_etcdctl ? CTL_BAD_ARGUMENTS : CLI_FAILED;
         return false;
     }
     *value = content->size > 0 ? buffer_bytes(content) : bytes_of("", 0);
-    if (value->size == 0 && file == NULL) {
+    /* A pipe is also empty if the program before it has failed. */
+    if (value->size == 0 && strcmp(path, "-") == 0) {
         call_reject(run, CTL_BAD_ARGUMENTS,
                     "the value is missing; pass it as an argument or on stdin. For an empty value, pass \"\"");
     }

@@ -307,7 +307,12 @@ static Etcdserverpb__RequestOp *txn_parse_operation(struct txn_text_parser *pars
         static_assert(sizeof rows == sizeof ctl_rows, "both have the same flags");
         if (txn_parse_flags(parser, parser->as_etcdctl ? ctl_rows : rows, ARRAY_COUNT(rows), count - 1, words + 1, keys,
                             &key_count)) {
-            request = del_request(&options, keys, key_count, parser->arena, parser->problem);
+            if (keys[0][0] == '\0' && !parser->as_etcdctl) {
+                buffer_append_string(parser->problem, "the key is empty; is a shell variable unset? To delete all "
+                                                      "keys, write del \"\\x00\" --from-key");
+            } else {
+                request = del_request(&options, keys, key_count, parser->arena, parser->problem);
+            }
         }
         operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
     } else {

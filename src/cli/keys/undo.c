@@ -200,13 +200,24 @@ static int undo_check_exact_key(const struct undo_command *undo)
     const struct undo_plan *plan = &undo->plan;
     bool is_listed = false;
     for (size_t i = 0; i < plan->count; i++) is_listed = is_listed || bytes_equal(plan->steps[i].key, plan->prefix);
-    if (!plan->is_exact || is_listed || plan->unchanged_count > 0) return CLI_OK;
+    if (is_listed || plan->unchanged_count > 0) return CLI_OK;
     return undo_reject(undo, ERR_NOT_FOUND,
                        "that key didn't exist at revision %" PRId64 ", and doesn't exist now. Check its spelling%s",
                        plan->then,
                        plan->api_prefix.size > 0 ? ". Some kinds have unexpected keys, such as minions/ for Nodes; an "
                                                    "undo with --only-deleted --dry-run lists what is lost"
                                                  : "");
+}
+
+/* Without this error, an undo of a misspelled prefix would pass for a success. */
+static int undo_check_prefix(const struct undo_command *undo)
+{
+    const struct undo_plan *plan = &undo->plan;
+    /* For Kubernetes, a plan also leaves out the objects that an undo never writes. */
+    if (flags.all || plan->api_prefix.size > 0 || plan->count > 0 || plan->unchanged_count > 0) return CLI_OK;
+    return undo_reject(
+        undo, ERR_NOT_FOUND,
+        "no key with that prefix existed at revision %" PRId64 ", and none exists now. Check its spelling", plan->then);
 }
 
 /* Loads the archive with the values that the plan needs, as far as that is known. Returns false after printing an
@@ -237,7 +248,8 @@ static int undo_build_plan(struct undo_command *undo)
 
     int exit_code = undo_plan_kubernetes(undo);
     if (exit_code == CLI_OK) exit_code = undo_check_archive(undo);
-    return exit_code == CLI_OK ? undo_check_exact_key(undo) : exit_code;
+    if (exit_code != CLI_OK) return exit_code;
+    return plan->is_exact ? undo_check_exact_key(undo) : undo_check_prefix(undo);
 }
 
 /* ---- the command ---- */

@@ -122,8 +122,9 @@ static int undo_check_kubernetes(struct undo_command *undo)
     }
     if (facts.is_other_cluster && history_archive_is_snapshot(&undo->flags->archive)) {
         return undo_reject(undo, ERR_WRONG_CLUSTER,
-                           "%s is a snapshot of another Kubernetes cluster, since the namespace "
-                           "kube-system has another UID there. Check --archive and --endpoints",
+                           "%s seems to be a snapshot of another Kubernetes cluster, since the namespace "
+                           "kube-system has another UID there, or exists only on one side. Check --archive and "
+                           "--endpoints. If this cluster has lost all its keys, restore the snapshot instead",
                            undo->flags->archive.location);
     }
     if (facts.is_before_cluster) {

@@ -242,19 +242,16 @@ static bool new_password_from_argument(const char *where, const char *text, stru
    twice, or reads one word with --interactive=false. Only a prompt rejects an empty password. */
 static bool new_password_as_etcdctl(const char *user, const char *visible, struct buffer *out)
 {
-    if (visible != NULL) {
-        buffer_append(out, visible, strlen(visible) + 1);
-        return true;
-    }
-    if (!interactive) {
-        password_read_as_etcdctl(NULL, out);
-        return true;
-    }
-
     char prompt[512];
     snprintf(prompt, sizeof prompt, "Password of %s: ", user);
-    password_read_as_etcdctl(prompt, out);
+    if (visible != NULL) {
+        buffer_append(out, visible, strlen(visible) + 1);
+    } else {
+        password_read_as_etcdctl(interactive ? prompt : NULL, out);
+    }
+    /* etcdctl checks this only at its prompt, so that "root:$UNSET" lets everybody log in as root. */
     if (out->data[0] == '\0') return cli_error("the new password is empty");
+    if (visible != NULL || !interactive) return true;
 
     struct buffer again = {0};
     snprintf(prompt, sizeof prompt, "Type password of %s again for confirmation: ", user);
@@ -272,6 +269,8 @@ static bool read_new_password(struct call_run *run, const char *after_name, stru
     run->exit_code = run->as_etcdctl ? CTL_BAD_ARGUMENTS : CLI_USAGE;
     if (run->as_etcdctl && password != NULL && password[0] == '\0') password = NULL; /* as from an unset variable */
     if (run->as_etcdctl) return new_password_as_etcdctl(user, after_name != NULL ? after_name : password, out);
+    if (after_name != NULL && password_file != NULL)
+        return cli_error("NAME:PASSWORD and --new-user-password-file are mutually exclusive");
     if (after_name != NULL) return new_password_from_argument("NAME:PASSWORD", after_name, out);
     if (password != NULL && password_file != NULL) {
         return cli_error("--new-user-password and --new-user-password-file are mutually exclusive");

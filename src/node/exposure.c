@@ -5,8 +5,8 @@
 #include "node/data_dir.h"
 
 #define WAIVER                                                                                                         \
-    "Or, if you trust every host that can reach this node, set CORACLE_TRUSTED_NETWORK=true. See '" API_CLOSED_SECTION \
-    "' in docs/guides/troubleshooting.md"
+    "Or, if you trust every host that can reach this node, set CORACLE_TRUSTED_NETWORK=true on all nodes. See "        \
+    "'" API_CLOSED_SECTION "' in docs/guides/troubleshooting.md"
 
 static bool is_closed(const struct config *config)
 {
@@ -64,7 +64,8 @@ static const char *missing_peer_credential(const struct config *config)
                "certificates. " WAIVER;
     if (content == DATA_DIR_MEMBER || config->join_token != NULL) return NULL;
     return "for a new cluster, give all nodes the same secret, or peer certificates. To enter a cluster that has "
-           "neither, give the join token from `coracle member add` or `coracle member replace`. " WAIVER;
+           "neither, give a join token: from `coracle member replace NAME` if this node was a member, and otherwise "
+           "from `coracle member add`. " WAIVER;
 }
 
 void exposure_check(const struct config *config, const struct configuration *cluster, const struct join_listen *listen,
@@ -72,10 +73,12 @@ void exposure_check(const struct config *config, const struct configuration *clu
 {
     bool is_witness = configuration_find_name(cluster, config->node_id)->witness;
     if (is_closed(config) && !is_witness && reaches_network_without_tls(&listen->clients)) {
-        add_exposure_problem(config, &config->client_tls.cert_file, &listen->clients.items[0],
-                             "turn on TLS with cert_file and key_file, and require credentials: client certificates "
-                             "with trusted_ca_file, or authentication with root_password_file. " WAIVER,
-                             problems);
+        add_exposure_problem(
+            config, &config->client_tls.cert_file, &listen->clients.items[0],
+            "turn on TLS with cert_file and key_file, and require credentials: client certificates "
+            "with trusted_ca_file, or authentication with root_password_file. `coracle cert init` creates "
+            "certificates. " WAIVER,
+            problems);
     }
 
     const char *remedy = distrusts_addresses(config, &listen->peers) ? missing_peer_credential(config) : NULL;

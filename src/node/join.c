@@ -390,7 +390,8 @@ bool join_resolve(struct config *config, struct configuration *out, char *listen
     }
     if (listed && joins) {
         config_problem(config, problems, &config->join, "can't be used with cluster_config_path",
-                       "use cluster_config_path for the initial members, and join for nodes that are added later");
+                       "use cluster_config_path for the initial members, and join for nodes that are added or replaced "
+                       "later; remove the other setting");
         return false;
     }
     bool good = !listed || read_initial_members(config, out, problems);

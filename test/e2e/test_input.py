@@ -93,6 +93,9 @@ class TransactionTest(InputCase):
         self.coracle("txn", stdin="\n" + re.search("write (del .*? --from-key)", message)[1])
         self.assertEqual(self.stored(), {})
 
+    def test_json_on_the_stdin_of_etcdctl_is_named(self):
+        self.assertIn("must be passed as a file", self.coracle("etcdctl", "txn", stdin='{"success":[]}\n', code=3))
+
     def test_a_flag_in_quotes_is_part_of_the_key(self):
         for key in b"a --range b", b"a         b", b"x", b"y":
             self.put(key, b"")
@@ -151,6 +154,11 @@ class TextFileTest(InputCase):
         for content, reason in (b"secret \n", "ends with a space"), (b"secret\t\r\n", "or a tab"), ("secret\n".encode("utf-16"), "UTF-16"):
             self.assertIn(reason, self.coracle("user", "add", "ann", f"--new-user-password-file={self.write(content)}", code=2))
         self.assertEqual(self.coracle("user", "list"), "")
+
+    def test_a_check_of_the_settings_names_an_ambiguous_root_password(self):
+        for password, is_named in (b"secret \n", True), (b"secret\n", False):
+            done = e2e.coracle("serve", "--single-node", "--check", f"--root-password-file={self.write(password)}", cwd=self.files)
+            self.assertEqual((done.returncode, "ends with a space" in done.stderr), (0, is_named), done)
 
     def test_settings_that_cannot_be_parsed_get_one_message(self):
         for content, reason in ('{"node_id": "a"}'.encode("utf-16"), "UTF-16"), (b'{"node_id": "a",}', "not valid JSON"):

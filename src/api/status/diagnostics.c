@@ -234,8 +234,8 @@ static void check_deleted_files(const struct cluster_state *cluster, const struc
     struct diagnostic *diagnostic =
         symptom_add(out, &deleted, state, 0, "Files of %s were deleted or replaced", member_label(state));
     WHY(diagnostic,
-        "The data is still in memory, so make a backup before any node stops. Then read 'Files were deleted' "
-        "in docs/guides/troubleshooting.md.");
+        "The data is still in memory, so make a backup before any node stops; you may have to restore it. Then read "
+        "'Files were deleted' in docs/guides/troubleshooting.md.");
     diagnostic_suggest_backup(cluster, diagnostic);
 }
 

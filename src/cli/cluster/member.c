@@ -280,9 +280,10 @@ static void print_how_to_start(const char *id, const char *replaced_id, const js
                "--initial-cluster-state=existing and the variable CORACLE_JOIN_TOKEN=%s\n",
                id, token);
     } else {
-        printf("added %s; start its node within an hour, %swith %s--join=%s --join-token=%s\n", id,
-               as_etcd ? "as `coracle serve` " : "", witness ? "--witness " : "", address_to_join(now, replaced_id),
-               token);
+        printf(
+            "added %s; start its node within an hour, on an empty data directory, %swith %s--join=%s --join-token=%s\n",
+            id, as_etcd ? "as `coracle serve` " : "", witness ? "--witness " : "", address_to_join(now, replaced_id),
+            token);
     }
 }
 

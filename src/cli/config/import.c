@@ -10,6 +10,7 @@
 #include "cli/confirm.h"
 #include "cli/keys/undo_quota.h"
 #include "cli/progress.h"
+#include "undo/kubernetes_keys.h"
 
 #define UNCHANGED "nothing was changed"
 /* With --in-batches, a larger change isn't tried as one request. This is the default of --max-request-bytes. */
@@ -213,7 +214,8 @@ static int import_check_keys(const struct import_command *import)
     if (plan->kubernetes_key.size > 0) {
         return import_reject_key(import, ERR_BAD_REQUEST, "", plan->kubernetes_key,
                                  " belongs to Kubernetes, whose objects only its API server may write. Use kubectl, or "
-                                 "`coracle undo` to bring back deleted objects");
+                                 "`coracle undo` to bring back deleted objects. Kubernetes is recognized by a key that "
+                                 "ends with /" KUBERNETES_SYSTEM_NAMESPACE "; if that is your own, use `coracle txn`");
     }
     for (size_t i = 0; i < plan->changes.count; i++) {
         if (plan->changes.steps[i].action != UNDO_LEASE_HELD) continue;

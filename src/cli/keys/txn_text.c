@@ -172,6 +172,10 @@ static Etcdserverpb__Compare *txn_parse_compare(struct txn_text_parser *parser, 
     Etcdserverpb__Compare *compare = arena_alloc(parser->arena, sizeof *compare);
     etcdserverpb__compare__init(compare);
 
+    if (*at == '{') {
+        buffer_append_string(parser->problem, "this looks like JSON, which must be passed as a file");
+        return NULL;
+    }
     char *word = txn_next_word(parser, &at, "(");
     if (word == NULL) return NULL;
     if (*at != '(') {

@@ -128,10 +128,13 @@ static int undo_check_kubernetes(struct undo_command *undo)
                            undo->flags->archive.location);
     }
     if (facts.is_before_cluster) {
-        return undo_reject(undo, ERR_PRECONDITION,
-                           "at revision %" PRId64 ", this Kubernetes cluster didn't exist yet, "
-                           "so there is nothing to bring back. Find a later revision with `coracle history`",
-                           plan->then);
+        return undo_reject(
+            undo, ERR_PRECONDITION,
+            "at revision %" PRId64
+            ", this Kubernetes cluster didn't exist yet, since there was no key %.*s" KUBERNETES_SYSTEM_NAMESPACE
+            ". So there is nothing to bring back. Find a later revision "
+            "with `coracle history`",
+            plan->then, (int)plan->api_prefix.size, (const char *)plan->api_prefix.data);
     }
     plan->has_other_history |= facts.is_other_cluster;
 

@@ -78,7 +78,8 @@ static bool check_variable(const char *variable, const Mvccpb__Event *event)
     return strchr(variable, '=') != NULL ||
            cli_error("the command didn't run for revision %" PRId64
                      ", because %s would have a zero byte or exceed %u KiB. "
-                     "To get such changes, read the output of `coracle watch --json` instead of giving a command",
+                     "`coracle watch --json` shows such changes, and `coracle export --watch` runs a command after "
+                     "each change, with the values as files",
                      event->kv->mod_revision, variable, VARIABLE_BYTES_MAX / 1024);
 }
 

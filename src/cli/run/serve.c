@@ -15,7 +15,9 @@
 #include "cli/run/local_cluster.h"
 #include "cli/run/lone_store.h"
 #include "client/endpoints.h"
+#include "kv/users.h"
 #include "node/context.h"
+#include "node/credentials.h"
 #include "node/exposure.h"
 #include "node/pod.h"
 #include "os/limits.h"
@@ -102,6 +104,17 @@ int serve_run(const struct config *config, const struct configuration *cluster, 
     return exit_code;
 }
 
+/* Only a warning, because a cluster that has authentication already starts with such a password. */
+static void check_root_password(struct config *config)
+{
+    struct node_credentials credentials;
+    char text[ERROR_TEXT_BYTES];
+    if (credentials_load(config, &credentials, text) == ERR_OK &&
+        users_password_is_ambiguous(credentials.root_password))
+        config_add_problem(&config->warnings,
+                           "root_password_file: a new cluster won't serve, because " USERS_AMBIGUOUS_PASSWORD_TEXT);
+}
+
 int serve_command(int argument_count, char **arguments)
 {
     struct config config;
@@ -126,6 +139,7 @@ int serve_command(int argument_count, char **arguments)
         if (problems.size == 0 && !config.print_config && !config.init)
             lone_store_check(&config, config.check ? &config.warnings : &problems);
         if (config.check) join_check_listen_host(&config, &problems);
+        if (config.check) check_root_password(&config);
         if (problems.size > 0) {
             cli_print_error(buffer_bytes(&problems));
             exit_code = NODE_EXIT_CONFIG;

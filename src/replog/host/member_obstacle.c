@@ -48,10 +48,13 @@ static bool find_rejection(const struct member *member, struct obstacle *out)
     if (reason == ERR_WRONG_ADDRESS) return obstacle_set(out, OBSTACLE_WRONG_ADDRESS);
     if (reason != ERR_PEER_UNAUTHENTICATED && reason != ERR_JOIN_TOKEN_EXPIRED && reason != ERR_REMOVED) return false;
 
-    obstacle_explain(out, "%s. ",
-                     reason == ERR_JOIN_TOKEN_EXPIRED ? "The join token has expired"
-                     : member->config->token != NULL  ? "The join token was already used, or its member was removed"
-                                                      : "This node's key is unknown, and it has no join token");
+    obstacle_explain(
+        out, "%s. ",
+        reason == ERR_JOIN_TOKEN_EXPIRED ? "The join token has expired"
+        : member->config->token != NULL
+            ? "The join token was already used, or its member was removed, or the data directory is from before "
+              "the token was issued, and must be moved aside"
+            : "This node's key is unknown, and it has no join token");
     return obstacle_set(out, OBSTACLE_NO_CREDENTIAL);
 }
 

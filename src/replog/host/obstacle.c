@@ -20,7 +20,7 @@ static const char *const advice[OBSTACLE_REASON_COUNT] = {
     [OBSTACLE_BOOTSTRAPPING] = "This node has no data, and a new cluster needs all its members to begin. " SEE_WAITING,
     [OBSTACLE_LISTENING] = "This node has no data, and its settings list no other member. " SEE_WAITING,
     [OBSTACLE_LISTED] = "This node's settings list no other member, but a member has dialed its peer address. So it "
-                        "creates no cluster of its own. " SEE_WAITING,
+                        "creates no cluster of its own, until it is restarted while no such member runs. " SEE_WAITING,
     [OBSTACLE_STATE_LOST] = "This node can't continue from its own files. " SEE_WAITING,
     [OBSTACLE_NO_CONTACT] = "No member responds at the peer addresses in this node's settings. " SEE_WAITING,
     [OBSTACLE_NOT_ADDED] = "This node has reached the cluster, but only a leader can add it. " SEE_WAITING,

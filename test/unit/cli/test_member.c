@@ -164,10 +164,12 @@ TEST(each_command_is_one_request)
         const char *line, *requested, *printed;
     } cases[] = {
         {"add 10.0.0.4:6666", "POST /v1/cluster/members {\"peer_urls\":[\"10.0.0.4:6666\"]}",
-         "added 0000000000000004; start its node within an hour, with --join=10.0.0.1:6666 --join-token=cjt1"},
+         "added 0000000000000004; start its node within an hour, on an empty data directory, with --join=10.0.0.1:6666 "
+         "--join-token=cjt1"},
         {"add a:1,b:2 --learner --force",
          "POST /v1/cluster/members {\"peer_urls\":[\"a:1\",\"b:2\"],\"learner\":true,\"force\":true}",
-         "added 0000000000000004; start its node within an hour, with --join=10.0.0.1:6666 --join-token=cjt1"},
+         "added 0000000000000004; start its node within an hour, on an empty data directory, with --join=10.0.0.1:6666 "
+         "--join-token=cjt1"},
         {"remove node-4", "DELETE /v1/cluster/members/node-4", "removed 0000000000000004\n"},
         {"remove 0000000000000004 --force", "DELETE /v1/cluster/members/0000000000000004?force=true",
          "removed 0000000000000004\n"},

@@ -310,7 +310,7 @@ paths:
       description: |
         The events `put` and `delete` have the data `{"k":…,"v":…,"revision":…}`. If changes that the client hasn't received yet have been compacted, the stream ends with the event `compacted`. After that event, read the keys again, and resume the watch from the event's id.
 
-        If the member has been cut off from the others for two election timeouts, it ends the stream, and starts no new one until it has caught up. Resume at another member. Only a learner keeps its streams open, and continues them when it has reconnected, because the clients at a second site have no other member.
+        If the member has been cut off from the others for two election timeouts, it ends the stream, and starts no new one until it has caught up. Resume at another member. A learner is the exception, because its clients at a second site may have no other member. It keeps its streams open, and continues them when it has reconnected.
 
         While there are no changes, the stream sends an event id every 15 s. To resume after a lost connection, pass the latest id in `Last-Event-ID`. This works even if the watched keys haven't changed for a long time. An EventSource that has lost
         its connection sends that header by itself.
@@ -396,7 +396,7 @@ paths:
       operationId: renewLease
       summary: Renews a lease for its full TTL
       description: |
-        Send this request about every third of the TTL, to any member. It changes no key, so watchers see nothing. It needs permission to write all keys of the lease. It writes nothing to the log, unless the leader has recorded the remaining time of a lease that wasn't renewed for a while.
+        Send this request about every third of the TTL, to any member. It changes no key, so watchers see nothing. The user needs permission to write all keys of the lease. A renewal writes to the Raft log only if the leader has checkpointed the lease's remaining time, which happens when a lease isn't renewed for a while.
 
         The response 404 means that the lease and its keys are gone. Grant a new lease, and put the keys again. After a 5XX or a lost response, repeat the request at another member.
       responses:
@@ -416,9 +416,9 @@ paths:
       description: |
         This is the lock of `coracle lock`, `coracle elect` and etcd's clients. It needs permission to read and write the keys below `NAME/`. The lock is held until you release it, or until the lease expires. Keep renewing the lease while you wait, too.
 
-        A lease is one contender. So after a 5XX or a lost response, repeat the request at any member: if the lease has the lock, you get the same response again. If you don't want the lock any more, revoke the lease instead, because the lost request may still take effect.
+        All requests with the same lease share one position in the lock's queue, so a retry is safe. After a 5XX or a lost response, repeat the request at any member: if the lease has the lock, you get the same response again. If you don't want the lock any more, revoke the lease instead, because the lost request may still take effect.
 
-        The response is 409 if `wait` has passed, and the request then leaves the queue. So does a request whose client disconnects, unless a newer request has the same lease. The response is 404 if the lease is gone.
+        If `wait` has passed, the response is 409, and the request leaves the queue. A request also leaves the queue if its client disconnects, unless a newer request has the same lease. The response is 404 if the lease is gone.
       parameters:
         - $ref: '#/components/parameters/contender'
         - {name: wait, in: query, description: 'How long to wait for other holders: seconds, or a duration such as `500ms`. `0` tries once. By default there is no limit', schema: {type: string, pattern: '^([0-9]{1,9}|[0-9]{1,6}(ms|s|m))$'}}
@@ -450,7 +450,7 @@ paths:
     delete:
       operationId: releaseLock
       summary: Releases a lock, or leaves its queue
-      description: Only the key of this lease is removed, so it never takes the lock from another holder. The lease stays. After a 5XX or a lost response, revoke the lease instead of using it for this lock again. The lost request may still take effect, and would release the lock again.
+      description: The request deletes only this lease's key in the lock's queue, so it never takes the lock from another holder. The lease isn't revoked. After a 5XX or a lost response, revoke the lease instead of using it for this lock again. The lost request may still take effect, and would release the lock again.
       parameters:
         - $ref: '#/components/parameters/contender'
       responses:
@@ -1062,7 +1062,7 @@ paths:
       operationId: showOpenApi
       summary: Returns the OpenAPI description of this member's release
       description: |
-        It needs no credentials, and is served even if the console is off. It is compressed only if `Accept-Encoding` asks for gzip.
+        The document needs no credentials, and is served even if the console is off. It is compressed only if `Accept-Encoding` asks for gzip.
 
         Clients from openapi-python-client and openapi-typescript are tested. With openapi-fetch, put keys with `POST /v1/data`, or pass a `bodySerializer` that returns the value unchanged. Otherwise it encodes the body of a PUT as JSON, and the quotes become part of the value.
       responses:
@@ -1093,7 +1093,7 @@ components:
     at:
       name: at
       in: query
-      description: Reads the state at the start of this second, by the leader's clock. An RFC 3339 timestamp, or a relative time, such as `-10m` or `-1h30m`. Not together with `revision`. Rejected if a leader's clock was behind or ahead then, so that the time may mean several revisions
+      description: Reads the state at the start of this second, by the leader's clock. An RFC 3339 timestamp, or a relative time, such as `-10m` or `-1h30m`. Not together with `revision`. A time is rejected if a leader's clock was wrong at that time, because it could then match several revisions
       schema: {type: string}
     verbose:
       name: verbose
@@ -1108,12 +1108,12 @@ components:
     ttl:
       name: ttl
       in: query
-      description: Time to live in seconds. Then the key is deleted, unless it is put again. The key gets a lease of its own, which `POST /v1/leases/{id}/keepalive` renews. That lease can't be shared, and is revoked when the key is deleted or put again.
+      description: Time to live in seconds. After this time, the key is deleted, unless it has been put again. The key gets a lease of its own, which `POST /v1/leases/{id}/keepalive` renews. That lease can't be shared, and is revoked when the key is deleted or put again.
       schema: {type: integer, minimum: 1, maximum: 9000000000}
     lease:
       name: lease
       in: query
-      description: Attaches the key to this lease from `POST /v1/leases`, so that the key is deleted with it. A later put without `lease` detaches the key. The response is 404 if the lease is gone, and 400 if the put also has `ttl`, or if `ttl` has made the lease
+      description: Attaches the key to this lease from `POST /v1/leases`, so that the key is deleted with it. A later put without `lease` detaches the key. The response is 404 if the lease is gone, and 400 if the put also has `ttl`, or if the lease was created by a put with `ttl`
       schema: {$ref: '#/components/schemas/LeaseId'}
     contender:
       name: lease

@@ -403,8 +403,8 @@ static int archive_forget_command(int argument_count, char **arguments)
             "alerts. No file is deleted. TARGET is a name from `coracle archive list`, or a local directory. Stop\n"
             "the archiver first, or it will register the archive again. With authentication, this needs the root\n"
             "role. Prints the remaining records.\n\n"
-            "An archiver that is waiting because its target is empty needn't be stopped. It starts a new archive\n"
-            "as soon as the record is removed.\n",
+            "If an archive's files are gone but its record exists, the archiver waits for the files to return.\n"
+            "You can leave such an archiver running: it starts a new archive as soon as the record is removed.\n",
         .examples = "  coracle archive forget s3://backups/coracle\n"
                     "  coracle archive forget --last-backup\n",
         OPTION_ROWS(rows),
@@ -517,7 +517,7 @@ int archive_command(int argument_count, char **arguments)
             "keep", &keep, "TIME,…",
             "Retention, as a list of periods. Within the first period, any point in time can be restored. Each further "
             "period keeps one base backup per unit: 4w keeps one per week for four weeks. The units are s, m, h, d and "
-            "w. Time without a running archiver doesn't count. The newest base backup is always kept."),
+            "w. Files age only while an archiver runs. The newest base backup is always kept."),
         OPT_TEXT("copy-every", &copy_every, "TIME",
                  "Take a base backup this often. A restore replays all changes since the last one."),
         OPT_TEXT("interval", &interval, "TIME",

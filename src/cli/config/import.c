@@ -311,8 +311,8 @@ const struct call import_calls[] = {
      .description =
          "Prints how the keys below PREFIX differ from SOURCE, and writes the difference after confirmation.\n"
          "The whole change is one revision. If another client has put a key below PREFIX since the plan was\n"
-         "made, nothing is written, and the exit code is 5. A deletion doesn't count. The command also works\n"
-         "with an etcd.\n\n"
+         "made, nothing is written, and the exit code is 5. Another client's deletion doesn't stop the\n"
+         "import. The command also works with an etcd.\n\n"
          "SOURCE is a directory, a JSON file, or - for JSON on stdin. Each file of a directory becomes a\n"
          "value, and its path is appended to PREFIX; .git is left out. The JSON comes from `coracle export`,\n"
          "`etcdctl get -w json` or `consul kv export`, and its keys must begin with PREFIX.\n\n"

@@ -334,17 +334,16 @@ static int run_undo(struct call_run *run)
 
 static const struct option_row undo_flag_rows[] = {
     OPT_TEXT("to", &flags.to, "TIME", "Revert to the start of this second: " TIMESTAMP_EXAMPLES "."),
-    OPT_NUMBER("rev", &flags.revision, "REVISION", "Revert to this revision. This also works with etcd.",
-               .high = INT64_MAX),
+    OPT_NUMBER("rev", &flags.revision, "REVISION",
+               "Revert to this revision. Unlike --to, this also works with an etcd.", .high = INT64_MAX),
     OPT_SWITCH("all", &flags.all, "Revert all keys. Takes no PREFIX."),
     OPT_SWITCH("exact", &flags.exact, "Revert only the key PREFIX, and no key that merely begins with it."),
     OPT_TEXT("namespace", &flags.namespace_name, "NAME",
              "Recreate the deleted objects of this Kubernetes namespace, as --only-deleted does. The namespace "
-             "itself may be gone, terminating or alive. PREFIX is then the API server's --etcd-prefix, by "
-             "default " KUBERNETES_DEFAULT_PREFIX "."),
-    OPT_SWITCH(
-        "only-deleted", &flags.only_deleted,
-        "Only recreate deleted keys, and cancel deletions that Kubernetes has begun. Other keys aren't changed."),
+             "itself may be gone, terminating or alive. With this flag, PREFIX is the API server's "
+             "--etcd-prefix, by default " KUBERNETES_DEFAULT_PREFIX "."),
+    OPT_SWITCH("only-deleted", &flags.only_deleted,
+               "Recreate deleted keys, and cancel deletions that Kubernetes has begun. Change nothing else."),
     OPT_SWITCH("include-leased", &flags.include_leased,
                "Also recreate, overwrite and delete keys with a lease. This can revive a released lock, or take a lock "
                "from its holder."),
@@ -353,11 +352,11 @@ static const struct option_row undo_flag_rows[] = {
                "the keys of locks, also add --include-leased."),
     HISTORY_ARCHIVE_ROWS(&flags.archive),
     OPT_SWITCH("force", &flags.force,
-               "For Kubernetes: write the objects even if the result won't last, or lacks objects that were deleted on "
-               "purpose. The volumes still get and keep the policy Retain."),
+               "For Kubernetes: write the objects even if Kubernetes would delete them again, for example because "
+               "you have deleted their owner on purpose. The volumes still get the reclaim policy Retain."),
     OPT_SWITCH("volumes-protected", &flags.volumes_protected,
-               "For Kubernetes: say that you have set all volumes to Retain yourself. That is needed only if the undo "
-               "can't read them, as with encryption."),
+               "For Kubernetes: confirm that you have set the reclaim policy of all PersistentVolumes to Retain. "
+               "That is needed only if the undo can't read these objects, as when the API server encrypts them."),
     OPT_SWITCH("dry-run", &flags.dry_run, "Only print what would change, and check the quotas."),
     OPT_SWITCH("yes", &flags.yes, "Don't prompt for confirmation."),
 };

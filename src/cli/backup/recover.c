@@ -315,7 +315,8 @@ int recover_command(int argument_count, char **arguments)
     bool run = false, json = false;
     const struct option_row rows[] = {
         OPT_SWITCH("run", &run, "Restart the node as a cluster of one. Without this flag, nothing is changed."),
-        OPT_TEXT("gone", &gone, "NODE,…", "Give up the data of these members, which may be newer than this node's."),
+        OPT_TEXT("gone", &gone, "NODE,…", "Give up the data of these members, which may be newer than this node's.",
+                 .may_be_empty = true),
         OPT_TEXT("data-dir", &data_dir, "DIR", "The node's data directory."),
         OPT_TEXT("config-file", &config_file, "PATH",
                  "The node's config file, which says where its data is. The default is " PACKAGE_SETTINGS "."),

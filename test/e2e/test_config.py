@@ -62,7 +62,7 @@ class ProblemsTest(e2e.TestCase):
             "--rpc-port=65536",
             "--election-timeout=soon",
             "--heartbeat=-5",
-            "--rpc-timeout=1s",
+            "--rpc-timeout=1sec",
             "--api-timeout=",
             "--max-conn-retry-attempts=0",
             "--join-mode=carrier-pigeon",

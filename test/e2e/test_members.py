@@ -547,7 +547,7 @@ class OperatorTest(e2e.TestCase):
         e2e.wait_until(lambda: "waiting for the new node" in errors.read_text(), "the command follows the progress")
         machines.join(dead, "node-9", rest)
         self.assertEqual((following.wait(e2e.WAIT_S), output.read_text()), (0, ""), errors.read_text())
-        lines = errors.read_text().splitlines()
+        lines = e2e.without_manual_line(errors.read_text()).splitlines()
         self.assertIn("hasn't started; if its join token is lost, run `coracle member remove", lines[0])
         self.assertEqual(lines[-1], "done: the old member has left")
         wait_for_members([*rest, dead])

@@ -12,7 +12,7 @@
  *
  * A node with a log expects a peer at its listed address. It also tries the claimed one in two cases:
  *
- * - The peer is new: it has no log, and isn't listed.
+ * - The peer is new: it has no log, and isn't listed. Once it is listed, it must be found at the listed address, too.
  * - The peer has a newer configuration that lists it there, because this node has missed a `member update`.
  *
  * An empty node talks to the nodes that its settings lead to, and to the members that those tell it about. It must also

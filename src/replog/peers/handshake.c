@@ -367,6 +367,17 @@ static void handshake_enter_state(struct peer_connection *connection, enum hands
 static void reevaluate_peer(struct peer_connection *connection, bool has_update)
 {
     if (!enforce_admission(connection, decide_admission(connection, &connection->identity.hello))) return;
+
+    /* A new node is found at whichever address it claims. If it was cloned before it joined, the cluster may meanwhile
+       have added the original, at another address. This node would then take the clone for that member. */
+    if (connection->was_located_unlisted && !connection->peer->is_non_member) {
+        connection->was_located_unlisted = false;
+        if (!location_find_peer(connection)) {
+            peer_connection_reset(connection, false);
+            return;
+        }
+    }
+
     enum handshake_state state = evaluate_peer(connection);
     if (state != HANDSHAKE_CLOSED) handshake_enter_state(connection, state, has_update);
 }
@@ -532,6 +543,7 @@ static void adopt_connection(struct peer_connection *connection, struct peer *pe
 
     if (peer->connection != NULL && peer->connection != connection) peer_connection_reset(peer->connection, false);
     connection->peer = peer;
+    connection->was_located_unlisted = peer->is_non_member && !peers->assumed;
     peer->connection = connection;
     timer_stop(&peer->retry);
     if (peer->copy.incarnation == hello->incarnation) peer->copy.seen_at = 0;

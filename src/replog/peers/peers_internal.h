@@ -34,6 +34,7 @@ struct peer_connection {
     bool reported;            /* peers_handler.connected was called, so `lost` must follow */
     uint32_t address_changes; /* by later Hello messages */
     bool has_received_located;
+    bool was_located_unlisted;    /* this node has a log, and found the peer before its configuration listed the peer */
     bool goodbye;                 /* the peer has announced a graceful shutdown */
     struct member_url url;        /* the dialed address; for an accepted connection, `host` is the remote address */
     uint64_t origin;              /* the remote host of an accepted connection (address_origin) */

@@ -216,9 +216,15 @@ class ArchiveTest(archiver.TestCase):
         writer = self.archiver().wait_for_base_backups(1)
         timestamp = next_second()
         self.command("role", "add", "reader")
-        writer.wait_for_base_backups(2).stop()
-        # The request that detected the change has also reported the archive's status to the node.
-        output = e2e.coracle("doctor", f"--endpoints={self.endpoints}").stdout
+        writer.wait_for_base_backups(2)
+
+        # Each check of the users also reports the archive's status. The one that detected the change may predate the first base backup's end.
+        def report_with_backup():
+            text = e2e.coracle("doctor", f"--endpoints={self.endpoints}").stdout
+            return text if "no base backup yet" not in text else None
+
+        output = e2e.wait_until(report_with_backup, "the node knows of a base backup", interval=0.5)
+        writer.stop()
         self.assertIn("The archive has", output)
         self.assertNotIn("has never been backed up", output)
         self.assertEqual(call(self.restored(self.target), "auth/role/list", {})["roles"], ["reader"])

@@ -31,7 +31,7 @@ OWN_LINES = [
     "role grant-permission reader write a/1 --range=a/3",
 ]
 # A flag's empty value is documented for these.
-MAY_BE_EMPTY = {("usage", "separator"), ("k8s scale", "previous")}
+MAY_BE_EMPTY = {("usage", "separator"), ("k8s scale", "previous"), ("recover", "gone")}
 SHARED_FLAGS_PER_COMMAND = 3
 
 

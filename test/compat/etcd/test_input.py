@@ -39,7 +39,7 @@ FLAGS = [
     "--max-txn-ops=0x8 --max-concurrent-streams=0 --auth-token-ttl=0 --bcrypt-cost=0 --self-signed-cert-validity=0 --quota-backend-bytes -1"
     " --watch-progress-notify-interval=-1s --warning-unary-request-duration=-1s --grpc-keepalive-interval=-1s --grpc-keepalive-timeout=-1s",
     "--max-txn-ops=010 --bcrypt-cost=99 --max-learners=+1 --watch-progress-notify-interval=1ms --max-request-bytes=1_000_000_000"
-    " --initial-cluster-token= --auth-token= --auto-compaction-retention=-1h",
+    " --initial-cluster-token= --auth-token=",
 ]
 GET_FLAGS = """--limit=-1 --limit=0x1 --limit=+1 --limit= --rev=-1 --rev=02 --min-mod-rev=-1 --max-mod-rev=-1 --min-create-rev=-1 --max-create-rev=-1
 --order= --sort-by= --consistency= --keys-only=T --keys-only=False --keys-only= --discovery-srv= --user= --dial-timeout=-1s""".split()
@@ -125,6 +125,12 @@ class Input(e2e.TestCase):
         for flags in FLAGS:
             with self.subTest(flags):
                 self.assert_both_allow_eight_operations(flags=flags)
+
+    def test_a_negative_retention_is_accepted(self):
+        """etcd accepts it, too, but then compacts at once, and sometimes crashes because its server hasn't started."""
+        done = e2e.coracle("etcd", "--explain-flags", "--auto-compaction-retention=-1h")
+        self.assertEqual(done.returncode, 0, done)
+        self.assertNotEqual(e2e.coracle("etcd", "--explain-flags", "--auto-compaction-retention=-soon").returncode, 0)
 
     def test_flags_of_the_tools(self):
         tools = [[programs / "etcdctl", f"--endpoints=127.0.0.1:{member.port}"] for programs, member in zip((self.theirs, self.ours), self.both())]

@@ -207,7 +207,7 @@ paths:
         - {name: key, in: query, description: Lists the versions of this key, schema: {type: string, minLength: 1}}
         - {name: prefix, in: query, description: Lists the changes of the keys with this prefix. May be empty, schema: {type: string}}
         - {name: limit, in: query, description: The maximum length of a page, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
-        - {name: skip, in: query, description: Skips this many of the newest changes in the whole store. For `next`, schema: {type: integer, minimum: 1, maximum: 9223372036854775807}}
+        - {name: skip, in: query, description: 'Skips this many changes, counted back from `revision` over all keys. The path in `next` uses it to continue within a revision', schema: {type: integer, minimum: 1, maximum: 9223372036854775807}}
         - $ref: '#/components/parameters/revision'
         - $ref: '#/components/parameters/at'
       responses:
@@ -221,7 +221,7 @@ paths:
                 additionalProperties: false
                 properties:
                   revision: {$ref: '#/components/schemas/Revision'}
-                  oldest_revision: {$ref: '#/components/schemas/Revision'}
+                  oldest_revision: {$ref: '#/components/schemas/Revision', description: The oldest revision that can still be read. Earlier revisions have been compacted}
                   oldest_time: {type: string, format: date-time, description: 'The first time that `at` may name. Missing if there is no such limit, or if no times are known yet'}
                   changes:
                     type: array
@@ -349,7 +349,7 @@ paths:
       - $ref: '#/components/parameters/leaseId'
     get:
       operationId: showLease
-      summary: Shows how long a lease lasts
+      summary: Shows a lease's granted and remaining TTL
       responses:
         '200':
           description: The lease, as the leader sees it
@@ -414,7 +414,7 @@ paths:
       operationId: acquireLock
       summary: Waits for a lock, or for the leadership of an election
       description: |
-        This is the lock of `coracle lock`, `coracle elect` and etcd's clients. It needs permission to read and write the keys below `NAME/`. The lock is held until you release it, or until the lease expires. Keep renewing the lease while you wait, too.
+        `coracle lock`, `coracle elect` and etcd's clients use the same locks. The user needs permission to read and write the keys below `NAME/`. The lock is held until you release it, or until the lease expires. Keep renewing the lease while you wait, too.
 
         All requests with the same lease share one position in the lock's queue, so a retry is safe. After a 5XX or a lost response, repeat the request at any member: if the lease has the lock, you get the same response again. If you don't want the lock any more, revoke the lease instead, because the lost request may still take effect.
 
@@ -438,8 +438,8 @@ paths:
         5XX: {$ref: '#/components/responses/Error'}
     get:
       operationId: showLock
-      summary: Shows who holds a lock, or who leads
-      description: The response is 404 if nobody does. To follow the changes, watch the prefix `NAME/`, and ask again after each event.
+      summary: Shows who holds a lock, or who leads an election
+      description: The response is 404 if nobody holds the lock. To follow the changes, watch the prefix `NAME/`, and ask again after each event.
       responses:
         '200': {$ref: '#/components/responses/Holder'}
         '400': {$ref: '#/components/responses/Error'}
@@ -485,7 +485,7 @@ paths:
                            last_index, last_term, snapshot_index, recovering, diverged, disk_full, unencrypted_ports, admission, members]
                 properties:
                   cluster_id: {$ref: '#/components/schemas/Id'}
-                  fork_id: {type: integer, description: 'Tells the forks of a cluster apart, which keep its ID. 0 if it was never forked'}
+                  fork_id: {type: integer, description: 'Distinguishes the forks of a cluster (see `coracle recover`). All forks have the same `cluster_id`. 0 if the cluster was never forked'}
                   node_id: {type: string, description: This member's name}
                   member_id: {$ref: '#/components/schemas/Id'}
                   version: {type: string, description: Version of this member's binary}
@@ -504,7 +504,7 @@ paths:
                   diverged: {type: boolean, description: This member's data differs from the majority's}
                   disk_full: {type: boolean, description: This member's disk has no space or no inodes for more writes}
                   lacks_inodes: {type: boolean, enum: [true], description: This member's file system has run out of inodes}
-                  witness: {type: boolean, enum: [true], description: 'This member is a witness. Only then `revision`, `apply_hash` and `alarms` are missing'}
+                  witness: {type: boolean, enum: [true], description: 'This member is a witness. Only the response of a witness lacks `revision`, `apply_hash` and `alarms`'}
                   catching_up: {type: boolean, enum: [true], description: This member hasn't caught up since its start or is loading a snapshot. It serves no data until then}
                   unavailable: {type: boolean, enum: [true], description: 'This member rejects requests, because it has no leader or is too far behind'}
                   obstacle: {$ref: '#/components/schemas/Obstacle'}
@@ -535,7 +535,7 @@ paths:
       parameters:
         - {name: prefix, in: query, description: 'By default, all keys', schema: {type: string}}
         - {name: separator, in: query, description: 'The separator that ends a sub-prefix. If it is empty, keys are not grouped', schema: {type: string, default: /}}
-        - {name: limit, in: query, description: 'The length of `largest`. It is shorter if the names exceed 256 KiB', schema: {type: integer, minimum: 1, maximum: 1000, default: 20}}
+        - {name: limit, in: query, description: 'The maximum number of items in `largest`. The list is shorter if its keys and prefixes together exceed 256 KiB', schema: {type: integer, minimum: 1, maximum: 1000, default: 20}}
       responses:
         '200':
           description: The stats of the entire prefix, and of its largest sub-prefixes and keys
@@ -546,7 +546,7 @@ paths:
                 required: [changes_seconds, items, largest]
                 properties:
                   changes_seconds: {type: integer, minimum: 0, description: 'How far back `changes` reach: five minutes, or less if the history is shorter'}
-                  items: {type: integer, minimum: 0, description: 'The number of sub-prefixes and keys directly below the prefix, with deleted ones that have history'}
+                  items: {type: integer, minimum: 0, description: 'The number of sub-prefixes and keys directly below the prefix, including deleted ones that still have history'}
                   largest:
                     description: Ordered by `bytes_with_history`
                     type: array
@@ -569,9 +569,9 @@ paths:
         This request needs the role root, and works without a quorum. The member collects the load from its peers, and waits at most 1 s for them. The period from `since` to `until` is rounded to a multiple of 2 s, or of 20 s if `since` exceeds 20. Names in the response are escaped to printable ASCII. Rows with little load may be merged into one row, whose name then contains a `*`.
       parameters:
         - {name: since, in: query, description: 'The start of the period, in seconds ago', schema: {type: integer, minimum: 1, maximum: 900, default: 6}}
-        - {name: until, in: query, description: 'Its end, in seconds ago', schema: {type: integer, minimum: 0, maximum: 899, default: 0}}
+        - {name: until, in: query, description: 'The end of the period, in seconds ago', schema: {type: integer, minimum: 0, maximum: 899, default: 0}}
         - {name: client, in: query, description: 'Only the load of this client id, user, host or program', schema: {type: string}}
-        - {name: limit, in: query, description: The most rows in a list, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+        - {name: limit, in: query, description: The maximum number of rows in each list, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
         - {name: hide_prefixes, in: query, description: Leaves out keys and prefixes, schema: {type: boolean, default: false}}
       responses:
         '200':
@@ -582,7 +582,7 @@ paths:
                 type: object
                 required: [seconds, members, total, clients, prefixes, requests, timeline, slowest]
                 properties:
-                  seconds: {type: integer, minimum: 0, description: The time that is really covered}
+                  seconds: {type: integer, minimum: 0, description: The length of the period that the response actually covers}
                   members:
                     type: array
                     items:
@@ -591,8 +591,8 @@ paths:
                       properties:
                         node_id: {type: string}
                         responded: {type: boolean}
-                        seconds: {type: integer, description: Less if the member has restarted}
-                        busy: {type: number, description: 'The CPU time of its process, as a part of one core. It can exceed 1'}
+                        seconds: {type: integer, description: The period that this member covers. It is shorter if the member has restarted}
+                        busy: {type: number, description: 'The CPU usage of the member process as a fraction of one core. It can exceed 1'}
                   total: {$ref: '#/components/schemas/Load'}
                   clients:
                     type: array
@@ -604,7 +604,7 @@ paths:
                         user: {type: string}
                         host: {type: string}
                         program: {type: string, description: From the user agent}
-                        mostly: {type: string, description: 'Its heaviest request, or empty'}
+                        mostly: {type: string, description: 'The heaviest request of this client, or empty'}
                   prefixes:
                     type: array
                     items:
@@ -619,7 +619,7 @@ paths:
                       allOf: [{$ref: '#/components/schemas/Load'}]
                       required: [request]
                       properties:
-                        request: {type: string, description: The method and its shape}
+                        request: {type: string, description: The kind of request (such as a list without a limit)}
                   timeline:
                     type: object
                     required: [step_seconds, end, total, clients]
@@ -628,7 +628,7 @@ paths:
                       end: {type: integer, description: Unix time}
                       total: {type: array, items: {type: number}, description: '`busy` of all members in each step, oldest first'}
                       clients:
-                        description: The same for the first six clients
+                        description: Like `timeline.total` for each of the first six clients
                         type: array
                         items:
                           type: object
@@ -689,7 +689,7 @@ paths:
                         k: {$ref: '#/components/schemas/Key'}
                         k_base64: {$ref: '#/components/schemas/Base64Key'}
                         quota: {$ref: '#/components/schemas/Quota'}
-                        sampled: {type: boolean, enum: [true], description: 'There are too many prefixes below this `*` to visit all. Large ones are found'}
+                        sampled: {type: boolean, enum: [true], description: 'Too many prefixes match this `*` to visit them all. So `fullest` may miss small prefixes'}
                         fullest:
                           description: The prefix itself, or for a `*` the prefixes that are nearest to the limit
                           type: array
@@ -743,7 +743,7 @@ paths:
       operationId: showFindings
       summary: Returns diagnostics of the cluster's health, with suggested actions
       parameters:
-        - {name: hide_prefixes, in: query, description: 'Name no prefix, as for a user who may not read all keys', schema: {type: boolean}}
+        - {name: hide_prefixes, in: query, description: 'Leaves prefixes out of the diagnostics. This always happens for a user who may not read all keys', schema: {type: boolean}}
       responses:
         '200':
           description: A one-sentence summary and the diagnostics, most severe first
@@ -789,7 +789,7 @@ paths:
         5XX: {$ref: '#/components/responses/Error'}
     delete:
       operationId: forgetBackup
-      summary: Forgets an archive or the last backup, which clears its alarms. No file is deleted
+      summary: Forgets an archive or the last backup, which stops its alerts. No file is deleted
       description: Give exactly one of the parameters. With authentication, the user needs the role root.
       parameters:
         - {name: target, in: query, description: The name of an archive, schema: {type: string}}
@@ -1093,7 +1093,7 @@ components:
     at:
       name: at
       in: query
-      description: Reads the state at the start of this second, by the leader's clock. An RFC 3339 timestamp, or a relative time, such as `-10m` or `-1h30m`. Not together with `revision`. A time is rejected if a leader's clock was wrong at that time, because it could then match several revisions
+      description: Reads the state at the start of this second, by the leader's clock. Give an RFC 3339 timestamp, or a relative time such as `-10m` or `-1h30m`. It can't be combined with `revision`. A time is rejected if a leader's clock was wrong at that time, because it could then match several revisions
       schema: {type: string}
     verbose:
       name: verbose
@@ -1156,8 +1156,8 @@ components:
       description: The load in one row of a `GET /v1/load` response, summed over the period whose length is in the response's field `seconds`
       required: [share, estimated, watches, requests, bytes_received, bytes_sent, keys_visited, keys_returned, events, leases, errors]
       properties:
-        share: {type: number, minimum: 0, maximum: 1, description: 'The part of the CPU time of all members. The work of requests is estimated; passwords and handshakes are measured'}
-        estimated: {type: boolean, description: The counts are lower bounds}
+        share: {type: number, minimum: 0, maximum: 1, description: 'This row''s fraction of the CPU time of all members. The time for requests is estimated; the time for password checks and handshakes is measured'}
+        estimated: {type: boolean, description: True if the counts in this row may be too low}
         watches: {type: integer, description: The average number of open watches}
         requests: {type: integer}
         bytes_received: {type: integer}
@@ -1177,7 +1177,7 @@ components:
         what: {type: string, description: The reason as a sentence}
         advice: {type: string, description: 'What else the node knows, and the section of a guide that applies'}
         command: {type: string, description: 'A command that shows more, and changes nothing'}
-    Level: {enum: [note, warning, bad], description: A note requires no action}
+    Level: {enum: [note, warning, bad], description: The severity. The level `note` requires no action}
     Tag: {type: string, pattern: '^(\*|(W/)?("[1-9][0-9]{0,17}"|[1-9][0-9]{0,17}))$'}
     Base64:
       description: Instead of `v`, if that isn't UTF-8. Padded, in the standard alphabet (RFC 4648)
@@ -1231,7 +1231,7 @@ components:
       properties:
         keys: {type: integer, minimum: 0}
         bytes: {type: integer, minimum: 0, description: Size of the keys and values}
-        bytes_with_history: {type: integer, minimum: 0, description: The size with the old versions and deletions that aren't compacted}
+        bytes_with_history: {type: integer, minimum: 0, description: The size including the old versions and deletions that aren't compacted}
         changes: {type: integer, minimum: 0, description: Puts and deletions in the last `changes_seconds`}
         quota: {$ref: '#/components/schemas/Quota'}
     Quota:
@@ -1326,7 +1326,7 @@ components:
       required: [policy, secret]
       additionalProperties: false
       properties:
-        policy: {type: string, enum: [addresses, credentials], description: 'Under `addresses`, a node at a listed address needs no credential'}
+        policy: {type: string, enum: [addresses, credentials], description: 'With the policy `addresses`, a node at a listed address needs no credential'}
         secret: {type: boolean, description: The cluster has a secret}
     Members:
       type: array
@@ -1337,21 +1337,21 @@ components:
         properties:
           node_id: {type: string, description: Empty until the node has started for the first time}
           member_id: {$ref: '#/components/schemas/Id'}
-          rpc_address: {type: string, description: Where the other members reach it}
-          api_address: {type: string, description: Where clients reach it}
+          rpc_address: {type: string, description: The member's address for its peers}
+          api_address: {type: string, description: The member's address for clients}
           api_tls: {type: boolean, enum: [true], description: Clients have to use TLS at this address}
           key_id: {type: string, pattern: '^[0-9a-f]{32}$', description: 'The first half of the member''s public key, by which a join token names it. Missing until it is known'}
           version: {type: string, description: Version of the member's binary. Missing until it is known}
-          reachable: {type: boolean, description: The member that responds is connected to it}
-          is_leader: {type: boolean, description: The member that responds knows it as the leader}
+          reachable: {type: boolean, description: The responding member is connected to this member}
+          is_leader: {type: boolean, description: The responding member considers this member the leader}
           learner: {type: boolean, description: The member has no vote until it is promoted}
           serves_clients: {type: boolean, enum: [true], description: The learner was started with --serve-clients}
-          priority: {type: integer, minimum: 0, maximum: 100, description: The healthy voter with the highest one should lead. Missing while the member isn't reachable}
+          priority: {type: integer, minimum: 0, maximum: 100, description: The leader priority. The healthy voter with the highest priority should lead. Missing while the member isn't reachable}
           requires_auth: {type: boolean, description: The member was started with --root-password-file. Missing while the member isn't reachable}
           witness: {type: boolean, enum: [true], description: 'The member votes, but has no data and serves no clients'}
           joining: {type: boolean, enum: [true], description: The member gets its vote once it has caught up}
           replaces: {$ref: '#/components/schemas/Id', description: The member that leaves once this one votes}
-          round_trip_us: {type: integer, minimum: 0, description: 'From the leader to a voter and back, as the leader last reported it'}
+          round_trip_us: {type: integer, minimum: 0, description: 'The round-trip time between the leader and this voter, as the leader last reported it'}
           entries_behind: {type: integer, minimum: 0, description: 'Committed entries that the member lacked when the leader last reported'}
           slow:
             type: object
@@ -1366,12 +1366,12 @@ components:
           match_index: {type: integer, minimum: 0, description: The last log entry that the member is known to have}
           log_sync_us: {type: integer, minimum: 0, description: How long a write of the member's log took on average in the last three minutes. 0 if there was none}
           data_bytes: {type: integer, minimum: 0, description: 'Uncompressed size of the member''s keys, values and history'}
-          memory_used_bytes: {type: integer, minimum: 0, description: 'The size of the store after compression, in whole MiB. The member is full at three quarters of the limit'}
-          memory_overflow_bytes: {type: integer, minimum: 0, description: 'What didn''t fit into memory, and is in a scratch file, in whole MiB'}
+          memory_used_bytes: {type: integer, minimum: 0, description: 'The size of the store after compression, in whole MiB. The member is full at three quarters of `memory_limit_bytes`'}
+          memory_overflow_bytes: {type: integer, minimum: 0, description: 'Size of the data that didn''t fit into memory, and is in a scratch file, in whole MiB'}
           memory_limit_bytes: {type: integer, minimum: 0, description: The memory that the member may use}
-          disk_free_bytes: {type: integer, minimum: 0, description: 'Free space on the member''s disk. If log and snapshots are on two disks, on the one with less to spare'}
-          disk_needed_bytes: {type: integer, minimum: 0, description: How much of that the log and two snapshots of the present state need}
-          needs_snapshot: {type: boolean, description: The member is too far behind for the log. Only the leader reports this}
+          disk_free_bytes: {type: integer, minimum: 0, description: 'Free space on the member''s disk. If the log and the snapshots are on different disks, this is the disk with less headroom'}
+          disk_needed_bytes: {type: integer, minimum: 0, description: The free disk space that the log and two snapshots of the current data need}
+          needs_snapshot: {type: boolean, description: The member is too far behind to catch up from the log. Only the leader reports this}
     Error:
       type: object
       required: [error]
@@ -1397,7 +1397,7 @@ components:
               lease: {$ref: '#/components/schemas/LeaseId'}
               ttl: {type: integer, description: The granted TTL in seconds. Very short TTLs are raised to the minimum}
     Holder:
-      description: The holder of the lock. To write only while you hold it, make a transaction conditional on `k` and `create_revision`
+      description: The holder of the lock. To write only while you hold the lock, use a transaction with the condition that the key `k` still has this `create_revision`
       content:
         application/json:
           schema:
@@ -1406,7 +1406,7 @@ components:
             additionalProperties: false
             properties:
               k: {type: string, description: 'The holder''s key: the name, a slash, and the lease in hexadecimal'}
-              k_base64: {$ref: '#/components/schemas/Base64'}
+              k_base64: {$ref: '#/components/schemas/Base64', description: 'Instead of `k`, if that isn''t UTF-8'}
               v: {type: string, description: The holder's value; only for `GET`}
               v_base64: {$ref: '#/components/schemas/Base64'}
               lease: {$ref: '#/components/schemas/LeaseId'}
@@ -1472,7 +1472,7 @@ components:
             properties:
               revision: {$ref: '#/components/schemas/Revision'}
               ttl: {type: integer, description: 'The granted TTL in seconds. Very short TTLs are raised to the minimum'}
-              lease: {$ref: '#/components/schemas/LeaseId', description: The lease that `ttl` has made for this key}
+              lease: {$ref: '#/components/schemas/LeaseId', description: The lease that was created for this key because the put had `ttl`}
     Members:
       description: The members
       content:

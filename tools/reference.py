@@ -204,8 +204,9 @@ def command_pages(program):
         pages. Results go to stdout, and everything else to stderr. With `--json`, the result is printed as JSON. Scripts can rely on the
         flags, the JSON and the [exit codes](errors.md#exit-codes) of the commands that are marked as stable."""
     empty = """An empty argument or flag value is a usage error, because it usually comes from an unset shell variable. The exceptions are an empty
-        VALUE, `usage --separator=`, and an empty KEY with a flag such as `--prefix`, which means all keys. `coracle del` needs `--all` for that. An
-        empty environment variable counts as unset. `etcd`, `etcdctl` and `etcdutl` read empty arguments as etcd's programs do."""
+        VALUE, `coracle usage --separator=`, and an empty KEY with a flag such as `--prefix`. Such a KEY means all keys, but `coracle del` rejects it:
+        to delete all keys, pass `--all`. An empty environment variable counts as unset. `etcd`, `etcdctl` and `etcdutl` read empty arguments as
+        etcd's programs do."""
     texts = [[block for lines in connection.sections.get(name, []) for block in help_blocks(lines)] for name in ("DESCRIPTION", "ENVIRONMENT")]
     output = {flag.name: flag for one in helps.values() for flag in interface.flags_of(one) if is_output_flag(flag)}
     shared = ["## Output flags", flag_list(output.values())]
@@ -252,11 +253,13 @@ def allowed_values(remedy):
 SETTINGS_INTRODUCTION = """These are the settings of a node, which `coracle serve` runs. Each has a flag, an environment variable, and a field in the JSON
 file that `--config-file` names. A flag overrides the variable, which overrides the file. The variable's name is `CORACLE_` and the flag in capitals.
 So `--id`,
-`CORACLE_ID` and `node_id` are one setting. A switch is turned on as in `--witness`, and off as in `--console=false`."""
+`CORACLE_ID` and `node_id` are one setting. To turn a boolean setting on, pass its flag alone, as in `--witness`. To turn it off, add `=false`, as in
+`--console=false`."""
 
 SETTINGS_UNITS = """Times are milliseconds, unless a setting says otherwise. In a flag or a variable, a time may have a unit, as in `5s` or
-`1h30m`. A size is a number of bytes, or ends with `KiB`, `MiB` or `GiB`. Where the table
-has no default, the setting is off, or its description gives the rule. To check the settings, see [Configuration](configuration.md)."""
+`1h30m`. A size is a number of bytes, or ends with `KiB`, `MiB` or `GiB`. If the table
+shows no default, either the setting is off by default, or its description explains the default. To check the settings, see
+[Configuration](configuration.md)."""
 
 
 def settings_page(program):
@@ -292,18 +295,19 @@ Name the job in Prometheus `coracle-etcd`, as `deploy/prometheus/prometheus.yaml
 for etcd look for `etcd`. Some metrics differ a little from etcd's:"""
 
 ETCD_DIFFERENCES = [
-    """Database sizes are in-memory sizes. History is compacted to free space for live keys, so only `etcd_mvcc_db_total_size_in_bytes` minus
-    `coracle_store_history_bytes` can reach the quota. There is nothing to defragment.""",
+    """Database sizes are in-memory sizes. A member compacts its history when live keys need the space. So to see how near the quota is, subtract
+    `coracle_store_history_bytes` from `etcd_mvcc_db_total_size_in_bytes`. There is nothing to defragment.""",
     """`etcd_disk_wal_fsync_duration_seconds` and `etcd_disk_backend_commit_duration_seconds` measure two kinds of disk writes in etcd. In Coracle, both
     measure the time to write and sync the log.""",
     "`grpc_server_handled_total` also counts calls of the JSON gateway, but neither REST requests nor the gateway's streams and locks.",
     """`grpc_server_handling_seconds` has only gRPC calls, so no alert notices slow requests to the JSON gateway. The metric is always on, where etcd needs
     `--metrics=extensive`. If your clients wait in `Lock` or `Campaign`, exclude these methods from the alert `etcdGRPCRequestsSlow`.""",
-    """Without a quorum, a member rejects the Go client's calls at once, and the client retries. So an outage shows as many `Unavailable` calls, and not in
-    `etcd_server_proposals_failed_total`.""",
-    """The durations of requests, hashes and snapshot downloads also count only gRPC calls. All histograms have buckets from 1 ms to 8 s, so use the sum and the
-    count for snapshots that take longer.""",
-    "Round-trip times are single samples, and only between voters. etcd smooths them. `etcd_network_known_peers` has no row for the member itself.",
+    """Without a quorum, a member rejects the Go client's calls at once, and the client retries. So an outage appears as a large number of calls with the
+    status `Unavailable`, and doesn't raise `etcd_server_proposals_failed_total`.""",
+    "The histograms of the durations of requests, hashes and snapshot downloads count only gRPC calls.",
+    "All histograms have buckets from 1 ms to 8 s. For snapshots that take longer, compute the average from the histogram's sum and count.",
+    "Round-trip times are measured only between voters. Coracle reports single samples, while etcd smooths them.",
+    "`etcd_network_known_peers` has no series for the member itself.",
     "Most counts of bytes on the network are rounded up to whole MiB, so the traffic of a quiet cluster appears in steps.",
     "`etcd_mvcc_delete_total` counts deleted keys. `etcd_mvcc_range_total` and `etcd_mvcc_txn_total` count the calls that this member has received.",
     """`etcd_server_slow_apply_total` and `etcd_server_heartbeat_send_failures_total` don't reveal a slow disk, because in Coracle a slow disk delays
@@ -350,13 +354,14 @@ RETRY_COLUMN = [
 ]
 
 SCOPES = {
-    "request": ("Errors of a request", "The connection stays open."),
+    "request": ("Errors of a request", "After one of these errors, only the request has failed, and the client's connection stays open."),
     "connection": ("Errors that close a connection", "Errors about a peer or a join token appear in the node's log."),
     "node": ("Errors of a node", "These concern a node or its files rather than one request. Most appear in its log, or come from commands that read files."),
 }
 
-ETCD_ERRORS = """Clients of the [etcd API](etcd.md) get etcd's statuses and messages. A message that begins with `coracle:` has no counterpart in etcd. HTTP is
-the status in the JSON gateway. After `UNAVAILABLE`, the outcome of a write is unknown, unless the message belongs to a code that is safe to retry.
+ETCD_ERRORS = """Clients of the [etcd API](etcd.md) get etcd's statuses and messages. A message that begins with `coracle:` has no counterpart in etcd. The
+column *HTTP* is the status that the JSON gateway sends. After `UNAVAILABLE`, the outcome of a write is unknown, unless Coracle's code in the last column
+is marked as safe to retry in the tables above.
 A [transaction whose response turns out too large](etcd-differences.md#large-transactions) may have been applied; its message then says so."""
 
 
@@ -374,8 +379,8 @@ def errors_page():
         fenced("json", ['{"error": {"code": "not_found", "message": "key not found"}}']),
         "## Exit codes",
         table(["code", "meaning"], codes),
-        paragraph("""After code 4, stderr says whether the request may have taken effect. Code 5 comes from `--if-revision` and `coracle edit`, with
-            the error `precondition_failed`. A command that runs another program, such as `coracle lock`, exits
+        paragraph("""After exit code 4, stderr says whether the request may have taken effect. Exit code 5 comes from `--if-revision`, `coracle edit`
+            and `coracle import`, with the error `precondition_failed`. A command that runs another program, such as `coracle lock`, exits
             with that program's code. `coracle etcdctl` has etcdctl's codes. If a command checks something, such as `coracle doctor`,
             its [description](commands.md) says what exit code 1 means."""),
         "## When to retry",
@@ -444,7 +449,7 @@ def link_to_operation(operation):
 def once(text, operation, first_uses):
     """Returns a long text the first time, and afterward a link to the request that has it."""
     first = first_uses.setdefault(text, operation)
-    return text if first is operation or len(text) < REPEATED_CHARACTERS_MAX else f"As for {link_to_operation(first)}."
+    return text if first is operation or len(text) < REPEATED_CHARACTERS_MAX else f"The same as for {link_to_operation(first)}."
 
 
 def message_blocks(lead, message, describe):

@@ -21,7 +21,8 @@ static const struct call_group {
 } groups[] = {
     {"lease", "manage leases, which delete their keys on expiry: grant, revoke, keepalive, ttl, list",
      "A lease expires unless it is renewed. Its keys are then deleted.\n"
-     "IDs are hexadecimal, but decimal in JSON, as in etcd. An ID of over 16 digits is read as decimal.\n"},
+     "As in etcd, lease IDs are hexadecimal, except in JSON, where they are decimal. If you pass an ID of\n"
+     "more than 16 digits, it is read as decimal.\n"},
     {"user", "manage users, their passwords and their roles",
      "Once authentication is enabled (`coracle auth enable`), every request needs a user, and is\n"
      "limited to the permissions of that user's roles.\n"},

@@ -50,8 +50,8 @@
 const struct setting settings_table[] = {
     {.flag = "id", .field = "node_id", .environment = "NODE_ID",
      TEXT(node_id),
-     .help = "Name of this node, as listed in the cluster configuration. Defaults to the host name, but a single-node "
-             "cluster needs this setting or --single-node."},
+     .help = "Name of this node, as listed in the cluster configuration. Defaults to the host name. A single-node "
+             "cluster has no such default, so it needs this setting or --single-node."},
 
     {.flag = "single-node", .field = "single_node",
      SWITCH(single_node), .default_text = "false",
@@ -73,9 +73,9 @@ const struct setting settings_table[] = {
 
     {.flag = "trusted-network", .field = "trusted_network",
      SWITCH(trusted_network), .default_text = "false",
-     .help = "Declare that every host which can reach this node may read and change all data. Without it, a node that "
-             "listens beyond loopback needs TLS and credentials for its clients, and admits no node by its address "
-             "alone. Whatever protection is configured still applies."},
+     .help = "Declare that every host which can reach this node may read and change all data. Without this setting, "
+             "a node that listens beyond loopback needs TLS and credentials for its clients. It also admits no new "
+             "member by its address alone. The setting doesn't switch off any protection that you have configured."},
 
     {.flag = "listen-metrics-urls", .field = "listen_metrics_urls",
      TEXT(listen_metrics_urls), .placeholder = "URL,…",
@@ -90,9 +90,9 @@ const struct setting settings_table[] = {
 
     {.flag = "trusted-proxies", .field = "trusted_proxies",
      TEXT(trusted_proxies), .placeholder = "CIDR,…",
-     .help = "Comma-separated list of the IP addresses or CIDR ranges of reverse proxies. For a request from one "
-"of these proxies, the audit log and the per-client limits use the client address in the proxy's "
-"header. Don't list an address that a client could have."},
+     .help = "Comma-separated list of the IP addresses or CIDR ranges of reverse proxies. For a request from one of "
+             "these proxies, the audit log and the per-client limits use the client address in the proxy's header. "
+             "Don't list an address that a client could have, since that client could then claim any address."},
 
     {.flag = "trusted-proxy-header", .field = "trusted_proxy_header",
      CHOICE(server.trusted_proxies.header), .choices = "x-forwarded-for|forwarded", .default_text = "x-forwarded-for",
@@ -129,8 +129,8 @@ const struct setting settings_table[] = {
     {.flag = "data-dir", .field = "data_dir",
      PATH(data_dir),
      .help = "Data directory. As in etcd, the files are stored in its subdirectory member/; the settings for the "
-             "paths of the log, the state and the snapshots can move them elsewhere. Defaults to <id>.coracle or, if "
-             "that doesn't exist, the systemd service's StateDirectory=."},
+             "paths of the log, the state and the snapshots can move them elsewhere. Defaults to <id>.coracle. "
+             "Under systemd, the default is the service's StateDirectory=, unless <id>.coracle already exists."},
 
     {.flag = "log-entry-path", .field = "write_ahead_log_entry_path",
      PATH(log_entry_path),
@@ -204,11 +204,11 @@ const struct setting settings_table[] = {
 
     {.flag = "snapshot-state-percent", .field = "snapshot_state_percent",
      PERCENT(server.member.snapshot_state_percent), .min = 1, .max = 10000,
-     .help = "How much the log must grow between two snapshots, as a percentage of the stored data's size. The "
-             "log must also grow by snapshot_log_bytes. A lower percentage makes restarts faster, but causes more "
-             "disk writes. The log and the data are measured before compression, but the data counts as at most "
-             "twice its compressed size. With more than 64 MiB of data, log entries that just add large values "
-             "don't count as growth, since a snapshot would merely copy those values."},
+     .help = "How much the log must grow between two snapshots, as a percentage of the stored data's size. The log "
+             "must also grow by snapshot_log_bytes. A lower percentage makes restarts faster, but causes more disk "
+             "writes. Both sizes are measured before compression, except that the data's size is capped at twice "
+             "its compressed size. With more than 64 MiB of data, log entries that just add large values don't "
+             "count as growth, since a snapshot would merely copy those values."},
 
     {.flag = "log-cache-bytes", .field = "log_cache_bytes",
      BYTES(server.member.cache_bytes_max), .min = 64 * KIB, .max = 64 * GIB,
@@ -217,7 +217,8 @@ const struct setting settings_table[] = {
 
     {.flag = "log-tail-bytes", .field = "log_tail_bytes",
      BYTES(server.member.log_tail_bytes), .min = 0, .max = 1024 * GIB,
-     .help = "How much of the log to retain after a snapshot, so that lagging followers can catch up without one."},
+     .help = "How much of the log to retain after a snapshot, so that lagging followers can catch up from the log "
+             "instead of a snapshot."},
 
     {.flag = "scrub-interval", .field = "scrub_interval_in_millis",
      MILLIS(server.member.scrub_interval), .min = 0, .max = 90 * 24 * HOUR_MS,
@@ -267,9 +268,9 @@ const struct setting settings_table[] = {
      BYTES(server.connection_memory_max), .min = 4 * MIB, .max = 1024 * GIB,
      .help = "An extra limit on the memory for clients' connections, watches and buffers. By default, clients may "
              "use three quarters of the node's memory limit, minus the size of the stored data: 568 MiB with a "
-             "limit of 1 GiB and 200 MiB of data. The node measures that use. This setting adds a fixed limit, "
-             "which the node compares with an estimate of what clients hold. Above either limit, new watches "
-             "wait, and the node closes connections."},
+             "limit of 1 GiB and 200 MiB of data. That default limit applies to measured memory use. This setting "
+             "adds a fixed limit, which applies to an estimate of the clients' memory. Above either limit, new "
+             "watches wait, and the node closes connections."},
 
     {.flag = "idle-timeout", .field = "idle_timeout_in_millis",
      MILLIS(server.idle_timeout), .min = 100, .max = 24 * HOUR_MS,
@@ -304,8 +305,8 @@ const struct setting settings_table[] = {
 
     {.flag = "confine", .field = "confine",
      SWITCH(confine), .default_text = "true",
-     .help = "Keep this process from running programs, tracing and mounting (seccomp). Unless core_dumps is on, also "
-             "keep it from writing outside its own directories (Landlock)."},
+     .help = "Sandbox the node, so that it can't run programs, trace processes or mount file systems (seccomp). "
+             "Unless core_dumps is on, the node also can't write outside its own directories (Landlock)."},
 
     {.flag = "cert-file", .field = "cert_file",
      PATH(client_tls.cert_file),
@@ -441,9 +442,9 @@ const struct setting settings_table[] = {
 
     {.flag = "witness", .field = "witness",
      SWITCH(witness), .default_text = "false",
-     .help = "Join as a witness: a lightweight tiebreaker for two or four data members that votes and keeps recent "
-             "log entries, but stores no data and serves no clients. For an initial member, set \"witness\": true in "
-             "the cluster configuration instead."},
+     .help = "Join as a witness: a lightweight tiebreaker for a cluster with two or four data members. A witness "
+             "votes and keeps recent log entries, but stores no data and serves no clients. For an initial member, "
+             "set \"witness\": true in the cluster configuration instead."},
 
     {.flag = "max-learners", .field = "max_learners",
      NUMBER(server.member.learners_max), .min = 0, .max = 2,

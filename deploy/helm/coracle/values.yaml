@@ -1,6 +1,6 @@
 # docs/reference/chart.md explains how to use these values. A comment that begins with "--" is also a row of the table in README.md.
 
-# -- The number of members, from 1 to 7. Three survive the loss of one, and five the loss of two. It can be changed in both directions.
+# -- The number of members, from 1 to 7. Three survive the loss of one, and five the loss of two. You can raise or lower the number later.
 replicaCount: 3
 
 # A parent chart shares these with all its subcharts.
@@ -9,13 +9,13 @@ global:
   imageRegistry: ""
   # -- More Secrets for the registry, as names or as `{name: …}`.
   imagePullSecrets: []
-  # -- The class of the volumes that have none of their own. Helm leaves the class of an existing release as it is.
+  # -- The storage class of the volumes whose own `storageClass` isn't set. Helm leaves the class of an existing release as it is.
   storageClass: ""
   compatibility:
     openshift:
       # -- `force` leaves the user and group IDs to OpenShift, and `auto` does so if it finds OpenShift's API.
       adaptSecurityContext: disabled
-# -- The keys of `global` that don't apply to this chart, such as `[storageClass]`.
+# -- The keys of `global` that this chart should ignore, such as `[storageClass]`.
 ignoreGlobal: []
 
 image:
@@ -41,7 +41,7 @@ commonAnnotations: {}
 # -- The cluster's DNS domain, for the names in cert-manager's certificate and in the release's notes.
 clusterDomain: cluster.local
 
-# -- Lets the members serve clients without TLS, or without credentials. It switches nothing off. Without it, the chart needs `tls.enabled`, and `auth.enabled` or `tls.clientCertAuth`.
+# -- Lets the members serve clients without TLS, or without credentials. It disables neither TLS nor authentication. Without this value, the chart requires `tls.enabled`, and either `auth.enabled` or `tls.clientCertAuth`.
 trustedNetwork: false
 
 auth:
@@ -51,13 +51,13 @@ auth:
   rootPassword: ""
   # -- A Secret with root's password.
   existingSecret: ""
-  # -- The key in that Secret.
+  # -- The key within `existingSecret`.
   existingSecretKey: root-password
 
 clusterSecret:
   # -- A Secret with the cluster secret, which admits members: one line of at least 32 characters. It is generated if this isn't set.
   existingSecret: ""
-  # -- The key in that Secret.
+  # -- The key within `existingSecret`.
   existingSecretKey: cluster-secret
 
 # -- Users, each with `name`, `permissions` and optionally `password`, or `existingSecret` and `existingSecretKey`. A user that the chart has created is deleted when it is removed here.
@@ -74,7 +74,7 @@ quotas: []
 #    keys: 100000
 
 tls:
-  # -- Clients must use TLS. Members always use it among themselves. Needs `existingSecret` or `certManager.enabled`.
+  # -- Clients must use TLS. Members always use TLS among themselves. Needs `existingSecret` or `certManager.enabled`.
   enabled: false
   # -- A Secret with `tls.crt`, `tls.key` and `ca.crt`. The members reload it without a restart.
   existingSecret: ""
@@ -87,13 +87,13 @@ tls:
     issuerRef: {}
     # -- How long the certificate is valid.
     duration: 2160h
-    # -- How long before its expiry it is renewed. Members warn from 30 days before.
+    # -- How long before its expiry the certificate is renewed. Members warn about a certificate that expires within 30 days.
     renewBefore: 840h
     # -- Names that the certificate covers in addition to those of the Services and the pods.
     extraDnsNames: []
 
 persistence:
-  # -- Otherwise a member's data lasts only as long as its pod, which is for tests. It can't be changed later.
+  # -- Stores each member's data on a persistent volume. If false, the data is lost with the pod, which suits only tests. This value can't be changed later.
   enabled: true
   # -- The size of each member's volume: five times the data, plus 1 GB. Kubernetes rejects a later change.
   size: 10Gi
@@ -106,7 +106,7 @@ volumePermissions:
   # -- An init container, which runs as root, gives the volume to the member's user. It is for storage that ignores `fsGroup`.
   enabled: false
 
-# -- Resources of a member. All data is in memory. With its history counted 1.5 times, it should fit into 60 % of the limit.
+# -- Resources of a member. All data is in memory. The current data plus 1.5 times the history should fit into 60 % of the memory limit.
 resources:
   requests:
     cpu: 100m
@@ -118,7 +118,7 @@ resources:
 logLevel: info
 # -- `json` or `text`.
 logFormat: json
-# -- The addresses or CIDR ranges of an ingress controller, whose `X-Forwarded-For` names the client. List none that a client can have.
+# -- The addresses or CIDR ranges of an ingress controller, whose `X-Forwarded-For` names the client. Don't list an address that a client could have.
 trustedProxies: []
 # -- More flags of `coracle serve`, such as `--auto-compaction-retention=1h`.
 extraArgs: []
@@ -128,7 +128,7 @@ extraEnv: []
 initContainers: []
 # -- More volumes for the members.
 extraVolumes: []
-# -- Where the members mount them.
+# -- Where the members mount `extraVolumes`.
 extraVolumeMounts: []
 # -- Labels for the members' pods.
 podLabels: {}
@@ -137,9 +137,9 @@ podAnnotations: {}
 
 # -- `soft` prefers a machine for each member, `hard` requires it, and `none` adds no rule.
 podAntiAffinity: soft
-# -- The members' affinity. If it has `podAntiAffinity`, that replaces the rule above.
+# -- The members' affinity. If it has `podAntiAffinity`, that replaces the rule from the value `podAntiAffinity`.
 affinity: {}
-# -- How members are spread. A constraint without a `labelSelector` gets the members' own.
+# -- How members are spread. A constraint without a `labelSelector` selects the members' pods.
 topologySpreadConstraints:
   - topologyKey: topology.kubernetes.io/zone
     maxSkew: 1
@@ -185,19 +185,19 @@ rbac:
 service:
   # -- The type of the Service for clients, whose port is 2379.
   type: ClusterIP
-  # -- Its port on the machines, with the type `NodePort` or `LoadBalancer`. By default, Kubernetes chooses one.
+  # -- The Service's port on the machines, with the type `NodePort` or `LoadBalancer`. By default, Kubernetes chooses one.
   nodePort: 0
   # -- `PreferClose` keeps clients in their zone while it has a ready member. It needs Kubernetes 1.31; from 1.34 on, use `PreferSameZone` or `PreferSameNode`.
   trafficDistribution: ""
-  # -- Its annotations.
+  # -- The Service's annotations.
   annotations: {}
 
 podDisruptionBudget:
-  # -- Evictions take one member at a time.
+  # -- Creates a PodDisruptionBudget, so that only one member is evicted at a time.
   enabled: true
 
 networkPolicy:
-  # -- Only members reach the peer port, and only the peers below reach the other two.
+  # -- Creates a NetworkPolicy. Only members then reach the peer port, and `clients` and `metrics` say who reaches the other two ports.
   enabled: false
   # -- Who reaches port 2379 besides the release's own pods, as `from` of a NetworkPolicy. The default is the release's namespace.
   clients:
@@ -253,9 +253,9 @@ archive:
     size: 20Gi
     # -- Defaults to the cluster's default class; `-` means none.
     storageClass: ""
-    # -- Its access modes.
+    # -- The access modes of the archive's volume.
     accessModes: [ReadWriteOnce]
-    # -- A volume claim to use instead.
+    # -- An existing volume claim for the archive, instead of a new one.
     existingClaim: ""
   serviceAccount:
     # -- Creates a service account for the archiver.
@@ -268,9 +268,9 @@ archive:
   extraArgs: []
   # -- More environment variables for the archiver.
   extraEnv: []
-  # -- Annotations for its pod.
+  # -- Annotations for the archiver's pod.
   podAnnotations: {}
-  # -- Its resources.
+  # -- The archiver's resources.
   resources:
     requests:
       cpu: 20m
@@ -279,13 +279,13 @@ archive:
 restore:
   # -- What a new cluster starts from: `s3://BUCKET/PREFIX`, or the path of an archive, a backup or etcd's snapshot within `existingClaim`.
   from: ""
-  # -- The volume claim with that path. Each member's pod mounts it.
+  # -- The volume claim that contains the path in `restore.from`. Each member's pod mounts it.
   existingClaim: ""
   # -- Restores an archive to this time, such as `2026-12-24T14:02:00Z`. The default is its newest state.
   time: ""
   # -- Keeps the revisions, so that watches resume. Use it only if nothing was written after the snapshot.
   keepRevisions: false
-  # -- Drops the restored users and roles. Otherwise `auth` must have the restored root's password. With `auth.enabled: false`, data that was saved without its users needs this.
+  # -- Drops the restored users and roles. If you keep them, the values in `auth` must have the restored root's password. Set this value if the backup was saved without its users, and `auth.enabled` is false.
   withoutUsers: false
   # -- A Secret whose key `key` decrypts the archive.
   keySecret: ""
@@ -308,7 +308,7 @@ jobs:
   podLabels: {}
   # -- Annotations for the pods of the Jobs and of `helm test`, for example to keep a service mesh's sidecar out.
   podAnnotations: {}
-  # -- Their resources.
+  # -- Resources of the pods of the Jobs and of `helm test`.
   resources:
     requests:
       cpu: 10m

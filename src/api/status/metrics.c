@@ -133,9 +133,11 @@ static void write_consensus(struct buffer *out, const struct api *api)
                  "1 while this member doesn't count toward a quorum, because its log was corrupt or lost.",
                  status->recovering);
     metric_gauge(out, "coracle_diverged", "1 when this member's state differs from the majority's.", status->diverged);
-    metric_gauge(
-        out, "coracle_split", "1 if a fork has stopped this member, or while another fork runs at a member's address.",
-        api->host->member.obstacle.reason == OBSTACLE_SPLIT || api->host->member.obstacle.reason == OBSTACLE_FORKED);
+    metric_gauge(out, "coracle_split",
+                 "1 if another member has forked the cluster and removed this member, or while a node "
+                 "of another fork runs at a member's address.",
+                 api->host->member.obstacle.reason == OBSTACLE_SPLIT ||
+                     api->host->member.obstacle.reason == OBSTACLE_FORKED);
     metric_gauge(out, "coracle_disk_full",
                  "1 while this member rejects writes as the leader, because its disk is out of space or inodes.",
                  status->disk_full);
@@ -229,7 +231,8 @@ static void write_limits(struct buffer *out, const struct kv_status *status)
 {
     metric_gauge(
         out, "coracle_history_limit_bytes",
-        "The smallest history_bytes setting of all members. Part of the quota. Memory or disk may set a lower limit.",
+        "The smallest history_bytes setting of all members. History counts toward the quota. A lack of memory or "
+        "disk space may limit it further.",
         status->history_bytes_budget);
     metric_counter(out, "coracle_history_early_compactions_total",
                    "Compactions that came early because this member's memory, disk or settings allow no more history.",
@@ -241,11 +244,11 @@ static void write_limits(struct buffer *out, const struct kv_status *status)
     metric_gauge(out, "coracle_memory_limit_bytes", "The memory that this member may use, in bytes.",
                  status->memory_limit_bytes);
     metric_gauge(out, "coracle_memory_used_bytes",
-                 "The size of the store after compression, in whole MiB. History is compacted early to keep it below "
-                 "65 % of the limit, and the member is full at 75 %.",
+                 "The size of the store after compression, in whole MiB. History is compacted early to keep this "
+                 "size below 65 % of the memory limit. The member is full at 75 %.",
                  status->memory_used_bytes);
     metric_gauge(out, "coracle_memory_overflow_bytes",
-                 "What didn't fit into memory, and is in a scratch file on the disk, in whole MiB.",
+                 "Size of the data that didn't fit into memory, and is in a scratch file on the disk, in whole MiB.",
                  status->memory_overflow_bytes);
     metric_gauge(out, "coracle_memory_full", "1 if this member has no memory for new data.", status->memory_is_full);
 }
@@ -264,7 +267,8 @@ static void write_watches(struct buffer *out, const struct api *api)
     uint64_t budget_bytes = api->memory.measured_bytes - (uint64_t)client_memory_excess_bytes(&api->memory);
     metric_gauge(
         out, "coracle_client_memory_bytes",
-        "Memory in use besides the store, with clients' socket buffers, in whole MiB. Most of it is for clients.",
+        "Memory in use outside the key-value store, including clients' socket buffers, in whole MiB. Most of it is "
+        "for clients.",
         api->memory.measured_bytes / KV_COMPRESSED_UNIT_BYTES * KV_COMPRESSED_UNIT_BYTES);
     metric_gauge(out, "coracle_client_memory_budget_bytes",
                  "The value of coracle_client_memory_bytes above which new watches wait, and connections are closed.",
@@ -387,17 +391,19 @@ static void write_slow_members(struct buffer *out, const struct api *api)
 {
     static const char age[] = "coracle_log_write_age_seconds";
     write_verdicts(out, api, "coracle_member_slow_seconds",
-                   "The time that a slow member takes, by cause: network, cpu, lag or disk. 0 if it isn't slow, and "
-                   "3600 if its links keep breaking.",
+                   "The measured delay of a slow member, by cause: network, cpu, lag or disk. 0 if the member isn't "
+                   "slow, and 3600 if its peer connections keep breaking.",
                    false);
     write_verdicts(out, api, "coracle_member_slow_reference_seconds",
-                   "The time that the others take instead. 0 if the member isn't slow.", true);
+                   "For comparison with coracle_member_slow_seconds: the time that the other members take. 0 if the "
+                   "member isn't slow.",
+                   true);
     metric_counter(
         out, "coracle_slow_leader_handovers_total",
         "Changes of leader that this member began or joined, because the leader was slow or had a broken link.",
         api->host->slow.handover_count);
     metric_gauge(out, "coracle_sheds_clients",
-                 "1 while this member is slow, and sheds the clients that have other endpoints.",
+                 "1 while this member is slow, and therefore sends away the clients that have other endpoints.",
                  replog_current(api->replog)->sheds);
     metric_gauge(out, "coracle_unavailable",
                  "1 while this member rejects requests, because it has no leader or is too far behind.",
@@ -667,7 +673,7 @@ static void write_client_versions(struct buffer *out, const struct api_host *hos
 {
     static const char name[] = "etcd_server_client_requests_total";
     metric_header(out, name, "counter",
-                  "Calls by the client's version, which is unknown unless it is one of 3.0 to 3.9.");
+                  "Calls, by the client's API version. Versions other than 3.0 to 3.9 count as unknown.");
     for (int is_unary = 0; is_unary <= 1; is_unary++) {
         const char *type = is_unary ? "unary" : "stream";
         uint64_t unknown = 0;
@@ -713,7 +719,9 @@ static void write_health_checks(struct buffer *out, const struct api_host *host)
 static void write_budgets(struct buffer *out, const struct api_host *host)
 {
     static const char name[] = "coracle_over_budget_total";
-    metric_header(out, name, "counter", "Requests rejected, watches delayed and connections closed at a limit.");
+    metric_header(out, name, "counter",
+                  "Requests rejected, watches delayed and connections closed because the "
+                  "limit in the label was reached.");
     for (unsigned i = 0; i < LIMIT_COUNT; i++) {
         buffer_append_format(out, "%s{budget=\"%s\"} %" PRIu64 "\n", name, limit_name(i), host->rejections.totals[i]);
     }
@@ -759,7 +767,9 @@ static void write_encryption(struct buffer *out, const struct api_host *host)
         buffer_append_format(out, "%s{port=\"%s\"} %" PRIu64 "\n", failed, ports[i],
                              host->encryption[i].reloads_failed);
     }
-    metric_header(out, closed, "counter", "Inbound TLS handshakes that timed out, or were evicted for others.");
+    metric_header(out, closed, "counter",
+                  "Inbound TLS handshakes that timed out, or were closed to make way for "
+                  "new ones.");
     for (unsigned i = 0; i < API_PORT_COUNT; i++) {
         buffer_append_format(out, "%s{port=\"%s\"} %" PRIu64 "\n", closed, ports[i],
                              host->encryption[i].handshakes_closed);

@@ -237,9 +237,9 @@ enum error api_write_prefix_metrics(const struct api_call *call, const struct ht
                  "Changes in the last five minutes under each of the largest prefixes.", out);
 
     write_quota_metric(fullest, "coracle_prefix_quota_keys", offsetof(struct prefix_use, limit.keys),
-                       "The limit on keys of each of the prefixes that are nearest to their quotas.", out);
+                       "The quota in keys, for each of the prefixes that are nearest to their quotas.", out);
     write_quota_metric(fullest, "coracle_prefix_quota_bytes", offsetof(struct prefix_use, limit.bytes),
-                       "The limit on bytes of each of the prefixes that are nearest to their quotas.", out);
+                       "The quota in bytes, for each of the prefixes that are nearest to their quotas.", out);
     write_quota_metric(fullest, "coracle_prefix_quota_used_keys", offsetof(struct prefix_use, used.keys),
                        "Keys under each of the prefixes that are nearest to their quotas.", out);
     write_quota_metric(fullest, "coracle_prefix_quota_used_bytes", offsetof(struct prefix_use, used.bytes),

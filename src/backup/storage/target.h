@@ -31,8 +31,9 @@
 #define TARGET_HELP                                                                                                    \
     "For s3://BUCKET/PREFIX, credentials are found as by the AWS CLI: AWS_ACCESS_KEY_ID and\n"                         \
     "AWS_SECRET_ACCESS_KEY, a web identity, AWS_PROFILE in ~/.aws (keys or credential_process), or the\n"              \
-    "container endpoint. An EC2 instance's role needs AWS_EC2_METADATA_DISABLED=false. The profile or\n"               \
-    "AWS_REGION, AWS_ENDPOINT_URL, AWS_CA_BUNDLE and AWS_S3_ADDRESSING_STYLE describe the server.\n"
+    "container endpoint. To use an EC2 instance's role, set AWS_EC2_METADATA_DISABLED=false. Configure\n"              \
+    "the S3 server in the AWS profile, or with AWS_REGION, AWS_ENDPOINT_URL, AWS_CA_BUNDLE and\n"                      \
+    "AWS_S3_ADDRESSING_STYLE.\n"
 
 struct target;
 

@@ -521,8 +521,8 @@ int archive_command(int argument_count, char **arguments)
         OPT_TEXT("copy-every", &copy_every, "TIME",
                  "Take a base backup this often. A restore replays all changes since the last one."),
         OPT_TEXT("interval", &interval, "TIME",
-                 "Write changes this often, from 1s to 1h. This bounds the data loss. A longer interval proportionally "
-                 "reduces the number of requests to the archive's storage."),
+                 "Write changes this often, from 1s to 1h. The interval bounds how much data a restore can lose. A "
+                 "longer interval means proportionally fewer requests to the archive's storage."),
         OPT_NUMBER(
             "new-timeline", &archiver->new_timeline, "N",
             "Let a restored cluster continue the archive of the cluster that it replaces, as timeline N. The archiver "
@@ -556,8 +556,8 @@ int archive_command(int argument_count, char **arguments)
             "To encrypt a new archive, create a key with `(umask 077; openssl rand -hex 32 >archive.key)`, and\n"
             "pass --key-file=archive.key. Keep a copy of the key elsewhere: without it, nothing can be restored.\n"
             "A new archive in S3 needs either a key or --no-encryption.\n\n"
-            "If TARGET had an archive but is empty, as when a share isn't mounted, the archiver waits for it.\n"
-            "To start a new archive there instead, run `coracle archive forget`.\n\n"
+            "If TARGET once had an archive but is now empty, as when a network share isn't mounted, the archiver\n"
+            "waits for the files to return. To start a new archive there instead, run `coracle archive forget`.\n\n"
             "`coracle restore TARGET` restores an archive. Subcommands, each with its own --help:\n"
             "  check   show what can be restored, or run a restore drill\n"
             "  list    show the archives and the last backup that the cluster has recorded\n"

@@ -682,9 +682,9 @@ int debug_command(int argument_count, char **arguments)
             "  state     the Raft state, or the WAL or snapshot metadata\n"
             "\n"
             "If FILE is the data directory of a stopped node or a stopped etcd, `log` prints the term and index\n"
-            "of its last entry. Once all members are stopped, the one with the highest term, and then the\n"
-            "highest index, has every acknowledged write. Compare only lines with the same cluster_id and\n"
-            "fork_id; the latter is printed if the cluster was ever forked.\n"
+            "of its last entry. Once all members are stopped, the member with the highest term has every\n"
+            "acknowledged write; if terms are equal, the highest index decides. Compare only members with the\n"
+            "same cluster_id and fork_id. The fork_id is printed only if the cluster was ever forked.\n"
             "\n"
             "Exit code 0: the file is intact; 1: it is corrupt or unreadable.\n",
         .examples = "  coracle debug state one.coracle/member/state\n"

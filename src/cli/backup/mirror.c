@@ -79,10 +79,9 @@ static const struct option_row mirror_flags[] = {
         "copy-again", &copy_again,
         "Copy all keys again first, which fixes any differences that `coracle compare` found. This discards what "
         "other clients have written to the destination."),
-    OPT_TEXT(
-        "accept-source", &accept_token, "TOKEN",
-        "Overwrite the destination although the source's history has changed. The mirror prints TOKEN when it stops "
-        "for that reason. TOKEN works only once."),
+    OPT_TEXT("accept-source", &accept_token, "TOKEN",
+             "Overwrite the destination although the source was wiped, restored or replaced. The mirror prints TOKEN "
+             "when it stops for that reason. TOKEN works only once."),
 };
 
 const struct call mirror_calls[] = {

@@ -65,8 +65,8 @@ const struct call alarm_calls[] = {
      .summary = "disarm all alarms",
      .description =
          "Disarms and prints the alarms that don't clear automatically, such as NOSPACE for an exceeded quota.\n"
-         "Delete keys first, or raise the quota on all nodes. The alarm for a full disk or full memory\n"
-         "clears automatically once there is free space.\n",
+         "Before you disarm that alarm, delete keys, or raise the quota on all nodes. The alarm for a full\n"
+         "disk or full memory clears automatically once there is free space.\n",
      .run = run_alarm_disarm},
     {0},
 };

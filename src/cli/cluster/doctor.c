@@ -524,9 +524,9 @@ const struct call doctor_calls[] = {
      .summary = "diagnose the cluster and suggest fixes, or collect data for a bug report",
      .description =
          "Asks all endpoints at once, and prints the cluster's problems, most severe first. The diagnostics\n"
-         "come from a node that serves, if there is one. If the endpoints belong to different clusters or\n"
-         "forks, the command reports that first. It also names each endpoint that doesn't serve or doesn't\n"
-         "respond. --json prints the same in the format of GET " SURVEY_REPORT_PATH ".\n"
+         "come from a node that can serve requests, if there is one. The command warns first if the endpoints\n"
+         "belong to different clusters or forks. It also names each endpoint that can't serve requests or\n"
+         "doesn't respond. --json prints the same in the format of GET " SURVEY_REPORT_PATH ".\n"
          "Exit code 0: nothing needs attention; 1: something does; 4: no node responded.\n",
      .examples = "  coracle doctor\n"
                  "  coracle doctor --endpoints=10.0.0.1:7777,10.0.0.2:7777\n"

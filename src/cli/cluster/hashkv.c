@@ -116,8 +116,8 @@ const struct call hashkv_calls[] = {
     {.usage = "hashkv",
      .summary = "compare the nodes' data by hash",
      .description = "Prints a hash of each endpoint's key-value data. Members at the same revision and the same\n"
-                    "compaction revision have the same hash. Exit code 1: the hashes differ, or couldn't be compared,\n"
-                    "because there is only one hash, or because the compaction revisions differ.\n",
+                    "compaction revision have the same hash. Exit code 1: the hashes differ, or can't be compared. A\n"
+                    "comparison needs at least two hashes, and equal compaction revisions.\n",
      .examples = "  coracle hashkv --endpoints=10.0.0.1:7777,10.0.0.2:7777,10.0.0.3:7777\n",
      .own_flags = CALL_FLAGS(hashkv_flags),
      .run = run_hashkv},

@@ -456,16 +456,17 @@ int k8s_prepare_command(int argument_count, char **arguments)
     const struct option_row rows[] = {
         OPT_TEXT("secrets", &secrets, "JSON",
                  "The Secrets to generate: a list of objects with \"metadata\", \"key\" and optionally \"username\"."),
-        OPT_SWITCH("secrets-only", &is_secrets_only, "Don't follow the update."),
+        OPT_SWITCH("secrets-only", &is_secrets_only, "Only generate the Secrets; don't watch the StatefulSet."),
     };
     const struct option_table table = {
         .usage = "coracle k8s prepare [flags]",
         .description =
-            "The Helm chart runs this command in a Job. It generates the keys of Secrets that don't exist yet,\n"
-            "and fails if a password in use was deleted.\n\n"
-            "Then it follows the update of the StatefulSet in CORACLE_STATEFULSET, until no pod is outdated.\n"
-            "While no pod is ready, the command deletes outdated pods that can't start. It never deletes a pod\n"
-            "that is running with its data, or a pod whose data would be lost.\n\n"
+            "The Helm chart runs this command in a Job. It generates the values that the Secrets in --secrets\n"
+            "don't have yet. It fails if a password that is in use was deleted from its Secret.\n\n"
+            "The command then watches the StatefulSet that CORACLE_STATEFULSET names, until no pod has an\n"
+            "outdated template. While no pod is ready, the command deletes outdated pods that can't start, so\n"
+            "that Kubernetes recreates them. It never deletes a pod that is running with its data, or a pod whose\n"
+            "data would be lost.\n\n"
             "If " HAD_DATA_VARIABLE " names a ConfigMap, the command also waits until a pod is ready,\n"
             "and records there that the release has had data.\n",
         .examples = "  coracle k8s prepare\n",

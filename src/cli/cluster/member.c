@@ -469,8 +469,8 @@ const struct call member_calls[] = {
          "node with the flags that this command prints. They include a join token, which is valid for one node\n"
          "and one hour; keep it secret. A node that has the cluster secret (--cluster-secret-file) needs no\n"
          "join token: it adds itself if you set its --join flag to the peer address of any member.\n"
-         "Don't give the new node --cluster-config-path. If the responding node runs as `coracle etcd`, the\n"
-         "printed settings are those for `coracle etcd`, too.\n",
+         "Don't give the new node --cluster-config-path.\n\n"
+         "If the responding node runs as `coracle etcd`, the command prints settings for `coracle etcd`.\n",
      .examples = "  coracle member add 10.0.0.4:6666\n"
                  "  coracle serve --id=node-4 --join=10.0.0.1:6666 --join-token=…    # on 10.0.0.4\n",
      .flags = CALL_FLAGS(add_flags),
@@ -505,8 +505,8 @@ const struct call member_calls[] = {
      .summary = "replace a member with a new node",
      .description =
          "Replaces a member, running or not, with a new node. The new node catches up, and then takes over the\n"
-         "vote of the old member, which is removed. The cluster does this on its own, so you can interrupt\n"
-         "this command, and repeat it to follow the progress.\n",
+         "vote of the old member, which is removed. The cluster completes these steps on its own, so you can\n"
+         "interrupt this command. Run it again to follow the progress.\n",
      .examples = "  coracle member replace node-3 --with=10.0.0.9:6666\n"
                  "  coracle serve --id=node-3 --join=10.0.0.1:6666 --join-token=…    # on 10.0.0.9\n",
      .flags = CALL_FLAGS(replace_flags),

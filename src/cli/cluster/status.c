@@ -195,12 +195,11 @@ const struct call status_calls[] = {
          "Prints the members, their versions and the leader, which members the leader can reach, and how many\n"
          "entries each member is behind. \"-\" means that a node wasn't queried, or didn't respond. The\n"
          "PRIORITY column appears if any member was started with --priority.\n\n"
-         "The command queries all endpoints at once. It warns about each slow member, and each endpoint that\n"
-         "doesn't serve or doesn't respond. If the endpoints belong to different clusters or forks, that\n"
-         "warning comes first. --json prints one node's response, and lists the endpoints' problems in the\n"
-         "field \"findings\".\n"
-         "Exit code 1: the endpoints belong to different clusters or forks; 4: no endpoint has a leader\n"
-         "with a quorum.\n",
+         "The command queries all endpoints at once. It warns first if they belong to different clusters, or\n"
+         "to different forks of one cluster (see `coracle recover`). It also warns about each slow member, and\n"
+         "each endpoint that can't serve requests or doesn't respond. --json prints one node's response, and\n"
+         "lists the endpoints' problems in the field \"findings\". Exit code 1: the endpoints belong to\n"
+         "different clusters or forks; 4: no endpoint has a leader with a quorum.\n",
      .examples = "  coracle status\n"
                  "  coracle status --endpoints=10.0.0.1:7777,10.0.0.2:7777 --json\n",
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,

@@ -279,10 +279,10 @@ const struct call quota_calls[] = {
     {.usage = "quota set PREFIX",
      .summary = "limit the size and the number of the keys below a prefix",
      .description =
-         "Sets the quota of PREFIX, and replaces both of its previous limits; 0 means no limit. A quota counts\n"
-         "the current keys and values, uncompressed. At the limit, new keys below PREFIX are rejected. Deletes\n"
-         "always succeed, and so do updates that add at most 1 KiB. Larger updates may exceed the limit by a\n"
-         "tenth.\n\n"
+         "Sets the quota of PREFIX. Each call replaces both limits, --bytes and --keys; 0 means no limit. A\n"
+         "quota counts the current keys and values, uncompressed. At either limit, new keys below PREFIX are\n"
+         "rejected. Deletes always succeed, and so do updates that grow a value by at most 1 KiB. A larger\n"
+         "update is rejected if the prefix would exceed --bytes by more than a tenth.\n\n"
          "If the last component of PREFIX is *, each prefix at that level gets a quota of its own, unless it\n"
          "already has one. Quote the * for the shell. With authentication, this command needs the role root.\n",
      .examples = "  coracle quota set /registry/events/ --bytes=2GiB --keys=1000000\n"
@@ -294,8 +294,8 @@ const struct call quota_calls[] = {
      .summary = "list the quotas, and how much of each is used",
      .description =
          "Lists the quotas. For a quota with *, also lists the 20 fullest prefixes that match. If hundreds of\n"
-         "prefixes match, the command may miss small ones, and the row says \"sampled\". For complete numbers,\n"
-         "use `coracle usage`.\n\n"
+         "prefixes match, the command may miss small prefixes, and the quota's row says \"sampled\". For\n"
+         "complete numbers, use `coracle usage`.\n\n"
          "This command needs permission to read all keys. --json prints the response of GET /v1/quotas.\n",
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,
      .run = run_quota_list},

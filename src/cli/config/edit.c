@@ -192,13 +192,14 @@ const struct call edit_calls[] = {
      .summary = "change a value in your editor",
      .description =
          "Opens the value in $VISUAL, $EDITOR or vi. When the editor exits, prints the diff, and saves the\n"
-         "text unless somebody has changed the key meanwhile, which gives exit code 5. The key keeps its\n"
-         "lease. A missing key is created. To cancel, leave the text unchanged, or make the editor fail, as\n"
-         ":cq does in vi. A binary value and an empty text are rejected.\n\n"
-         "The text is in a private directory in $TMPDIR or /tmp. If it can't be saved, it stays there, and the\n"
-         "error shows a command that saves it.\n\n"
-         "Most editors end a file with a newline. That is dropped if the value had none, or if the value is\n"
-         "new and has only one line. To add a final newline to a value, add an empty line.\n",
+         "text. If somebody has changed the key meanwhile, nothing is saved, and the exit code is 5. The key\n"
+         "keeps its lease. A missing key is created. To cancel, leave the text unchanged, or make the editor\n"
+         "fail, as :cq does in vi. A binary value and an empty text are rejected.\n\n"
+         "You edit a temporary file in a private directory in $TMPDIR or /tmp. If the text can't be saved to\n"
+         "the key, that file is kept, and the error shows a command that saves it.\n\n"
+         "Most editors end a file with a newline. The command drops that newline if the old value didn't end\n"
+         "with one, or if the key is new and its value has only one line. To give a value a final newline, add\n"
+         "an empty line.\n",
      .examples = "  coracle edit app/nginx.conf\n"
                  "  VISUAL='code --wait' coracle edit app/settings.json\n",
      .prints_only_text = true,

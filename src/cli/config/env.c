@@ -253,10 +253,10 @@ const struct call env_calls[] = {
          "Whoever may write below PREFIX controls PROGRAM: a variable such as LD_PRELOAD makes it run other\n"
          "code. PROGRAM doesn't inherit the CORACLE_ and ETCDCTL_ variables that name a user, password, token,\n"
          "client certificate or key.\n\n"
-         "PROGRAM isn't started if there are no keys, if two keys give the same name, or if a key would change\n"
-         "an inherited variable. Nor is it if a name is empty, or if a value has a zero\n"
-         "byte or doesn't fit into 128 KiB. The exit code is 127 if PROGRAM isn't found in the caller's PATH,\n"
-         "and 126 if it can't be run.\n",
+         "PROGRAM isn't started if there are no keys, if two keys map to the same variable, or if a key would\n"
+         "change an inherited variable. It also isn't started if a variable's name would be empty, or if a\n"
+         "value has a zero byte or doesn't fit into 128 KiB. The exit code is 127 if PROGRAM isn't found in\n"
+         "the caller's PATH, and 126 if it can't be run.\n",
      .examples = "  coracle env app/ -- printenv DB_HOST\n"
                  "  coracle env app/ --override -- ./server --port=8080\n",
      .own_flags = CALL_FLAGS(env_flags),

@@ -295,12 +295,13 @@ static int run_import(struct call_run *run)
 
 static const struct option_row import_flag_rows[] = {
     OPT_SWITCH("delete", &flags.deletes, "Also delete the keys below PREFIX that SOURCE lacks."),
-    OPT_TEXT("from", &flags.from, "OLD", "The keys of the dump begin with OLD. Replace that with PREFIX."),
+    OPT_TEXT("from", &flags.from, "OLD", "In the keys of a JSON SOURCE, replace the prefix OLD with PREFIX."),
     OPT_SWITCH("diff", &flags.diff, "Show how the values change, even if the output isn't a terminal."),
     OPT_SWITCH(
         "in-batches", &flags.in_batches,
-        "If the change doesn't fit into one request, write it as several revisions. Readers then see parts of "
-        "it, and a key that another client writes meanwhile is skipped. After an interruption, run the command again."),
+        "If the change doesn't fit into one request, write it as several revisions. Readers may then see a partial "
+        "import. A key that another client writes meanwhile is skipped. After an interruption, run the command "
+        "again."),
     OPT_SWITCH("dry-run", &flags.dry_run, "Only print what would change, and check that it fits."),
     OPT_SWITCH("yes", &flags.yes, "Don't prompt for confirmation."),
 };
@@ -310,14 +311,14 @@ const struct call import_calls[] = {
      .summary = "write a directory or a dump below a prefix, as one revision",
      .description =
          "Prints how the keys below PREFIX differ from SOURCE, and writes the difference after confirmation.\n"
-         "The whole change is one revision. If another client has put a key below PREFIX since the plan was\n"
-         "made, nothing is written, and the exit code is 5. Another client's deletion doesn't stop the\n"
-         "import. The command also works with an etcd.\n\n"
+         "The whole change is one revision. If another client has put a key below PREFIX since the comparison,\n"
+         "nothing is written, and the exit code is 5. Another client's deletion doesn't stop the import. The\n"
+         "command also works with an etcd.\n\n"
          "SOURCE is a directory, a JSON file, or - for JSON on stdin. Each file of a directory becomes a\n"
          "value, and its path is appended to PREFIX; .git is left out. The JSON comes from `coracle export`,\n"
          "`etcdctl get -w json` or `consul kv export`, and its keys must begin with PREFIX.\n\n"
-         "On a terminal, the plan has a diff of the values. Elsewhere it names only the keys, so that no\n"
-         "secret gets into a log. Keys with a lease belong to a running program, and are never copied,\n"
+         "On a terminal, the command prints a diff of the values. Elsewhere it prints only the keys, so that\n"
+         "no secret gets into a log. Keys with a lease belong to a running program, and are never copied,\n"
          "overwritten or deleted. Kubernetes' keys are rejected.\n",
      .examples = "  coracle import ./config app/ --delete\n"
                  "  coracle import ./config app/ --delete --dry-run\n"

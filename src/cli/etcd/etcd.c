@@ -890,7 +890,7 @@ int etcd_command(int argument_count, char **arguments)
     rows[0] = (struct option_row)OPT_SWITCH(
         "explain-flags", &given.only_checks,
         "Check the other flags and variables, print how Coracle handles each, and exit. The exit code is 2 if a "
-        "node would reject them. Without any, print all of etcd's flags.");
+        "node would reject them. If you pass no other flags or variables, print all of etcd's flags.");
     rows[1] = (struct option_row)OPT_SWITCH("version", &version, "Print the supported etcd version.");
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
         bool shown = etcd_flags[i].effect == READ_HERE;
@@ -937,10 +937,9 @@ int etcd_restore_command(int argument_count, char **arguments)
     uint64_t map_bytes = 0;
     const char *format = NULL;
     struct option_row rows[ARRAY_COUNT(taken) + ARRAY_COUNT(also) + 7] = {
-        OPT_NUMBER(
-            "bump-revision", &flags.bump, "N",
-            "Start at least N revisions later, and past earlier restores, and compact everything before that, so that "
-            "clients notice the restore."),
+        OPT_NUMBER("bump-revision", &flags.bump, "N",
+                   "Start at least N revisions above FILE's, and above the revisions of earlier restores. All older "
+                   "revisions are compacted, so that clients notice the restore."),
         OPT_SWITCH("mark-compacted", &mark_compacted, NULL),
         OPT_SWITCH("skip-hash-check", &flags.skips_hash_check,
                    "Accept a member's database file, which has no checksum, and may lack the newest writes."),
@@ -961,8 +960,9 @@ int etcd_restore_command(int argument_count, char **arguments)
         rows[row_count++] = (struct option_row){.name = etcd_flags[i].name,
                                                 .value = &given.values[i],
                                                 .placeholder = "VALUE",
-                                                .help = etcd_flags[i].effect == READ_HERE ? etcd_flags[i].text
-                                                                                          : "the same as for the node"};
+                                                .help = etcd_flags[i].effect == READ_HERE
+                                                            ? etcd_flags[i].text
+                                                            : "the value that the node will be started with"};
     }
     const struct option_table table = {
         .usage = "etcdutl snapshot restore FILE [flags]",

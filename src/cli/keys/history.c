@@ -270,8 +270,8 @@ static const struct option_row history_flags[] = {
                .high = INT64_MAX),
     OPT_TEXT("at", &at, "TIME", "Start with the last change before this time: " TIMESTAMP_EXAMPLES "."),
     OPT_TEXT("since", &since, "TIME",
-             "Show only the changes from this time on. TIME is as for --at, or a duration such as 1h. If the history "
-             "doesn't go back that far, prints what there is, and exits with 1."),
+             "Show only the changes from this time on. TIME is as for --at, or a duration such as 1h. If the "
+             "history doesn't go back that far, the command prints the changes that it has, and exits with 1."),
     OPT_TEXT("audit-log", &audit_files, "FILE,…", "Also search these audit log files for who made each change."),
 };
 

@@ -34,9 +34,9 @@ struct history_archive {
 };
 #define HISTORY_ARCHIVE_ROWS(archive)                                                                                  \
     OPT_TEXT("archive", &(archive)->location, "TARGET",                                                                \
-             "Read from this archive (see `coracle archive`) instead of the cluster. TARGET may also be a file "       \
-             "from `etcdctl snapshot save` or `coracle backup`. Such a file has no timestamps, so use --rev with "     \
-             "`coracle get` and `coracle undo`."),                                                                     \
+             "Read from this archive (see `coracle archive`) instead of the cluster. TARGET may also be a file from "  \
+             "`etcdctl snapshot save` or `coracle backup`. Such a file has no timestamps, so give `coracle get` and "  \
+             "`coracle undo` a revision (--rev) instead of a time."),                                                  \
         OPT_NUMBER("timeline", &(archive)->timeline, "N",                                                              \
                    "Read this timeline of the archive; `coracle archive check` lists them.", .low = 1,                 \
                    .high = ARCHIVE_NUMBER_MAX),                                                                        \

@@ -17,8 +17,8 @@ struct key_condition {
 
 #define KEY_CONDITION_ROW(text)                                                                                        \
     OPT_TEXT("if-revision", (text), "N",                                                                               \
-             "Only if the key was last changed at this revision, which `coracle get --json` shows. 0 means that the "  \
-             "key doesn't exist. Otherwise nothing changes, and the exit code is 5.")
+             "Change the key only if it was last changed at this revision, which `coracle get --json` shows. With "    \
+             "0, the key must not exist. If the condition fails, nothing changes, and the exit code is 5.")
 
 /* Parses the value of --if-revision. Records a usage error in `run` if it is invalid. */
 struct key_condition key_condition_parse(struct call_run *run, const char *text);

@@ -579,7 +579,8 @@ static int run_elect(struct call_run *run)
 
 #define TTL_ROW                                                                                                        \
     OPT_DURATION("ttl", &ttl_s, "SECONDS",                                                                             \
-                 "Lease TTL: how long others wait if this client fails. etcd's default minimum is 2 seconds.",         \
+                 "Lease TTL: how long others wait if this client fails. With etcd, the minimum TTL is 2 seconds by "   \
+                 "default.",                                                                                           \
                  .unit = DURATION_S, .low = 1, .high = 86400, .is_signed = true)
 #define WAIT_ROW                                                                                                       \
     OPT_DURATION("wait", &wait_s, "SECONDS", "Stop waiting after this time, with exit code 1. 0 means no limit.",      \

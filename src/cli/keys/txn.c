@@ -169,8 +169,8 @@ const struct call txn_calls[] = {
          "\n"
          "The JSON of POST /v1/txn also works: {\"if\": […], \"then\": […], \"else\": […]}. So does that of etcd's\n"
          "gateway: {\"compare\": […], \"success\": […], \"failure\": […]}. Unknown fields and an empty transaction\n"
-         "are errors. The input may have 64 MiB, and a text 100,000 conditions and operations. JSON may have\n"
-         "131,072 values and 512 levels.\n\n"
+         "are errors. The input is limited to 64 MiB. The text format allows 100,000 conditions and\n"
+         "operations, and JSON allows 131,072 values and 512 levels of nesting.\n\n"
          "Prints SUCCESS if all conditions hold, otherwise FAILURE, and then the result of each operation.\n"
          "The exit code is 0 in both cases.\n",
      .examples = "  coracle txn change.txt\n"

@@ -639,7 +639,7 @@ static int run_provision(struct call_run *run)
 static const struct option_row provision_flags[] = {
     OPT_SWITCH("prune", &prunes, "Delete the users and quotas that an earlier run has created, but FILE lacks."),
     OPT_SWITCH("keep-others", &keeps_others,
-               "Keep those users and quotas, as when several files describe one cluster."),
+               "Keep the users and quotas that --prune would delete, as when several files describe one cluster."),
     OPT_SWITCH("dry-run", &is_dry_run, "Only print what would change."),
     OPT_TEXT("wait", &provision_wait, "TIME", "Keep retrying for this long while the cluster isn't ready."),
 };
@@ -658,9 +658,9 @@ const struct call provision_calls[] = {
          "With \"auth\": \"on\", the command waits until authentication is on before it changes anything. With\n"
          "\"auth\": \"off\", it disables authentication as its last step, once all members run without\n"
          "--root-password-file. Without \"auth\", it neither waits for authentication nor disables it.\n\n"
-         "If FILE lacks a user or quota that this command has created, it changes nothing and fails, unless\n"
-         "--prune or --keep-others says what you mean. The command owns the roles\n" INVENTORY_ROLE " and " USER_ROLE
-         "*.\n"
+         "If an earlier run has created a user or quota that FILE doesn't list, the command changes nothing\n"
+         "and fails. Pass --prune to delete such users and quotas, or --keep-others to keep them. The command\n"
+         "owns the roles " INVENTORY_ROLE " and " USER_ROLE "*.\n"
          "Users and quotas that came from a restored backup are kept, unless a FILE has listed them since.\n",
      .examples = "  coracle provision access.json --user=root --password-file=root.password\n",
      .flags = CALL_FLAGS(provision_flags),

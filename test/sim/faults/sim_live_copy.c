@@ -52,6 +52,7 @@ static void on_copy_step(struct sim_event *event)
         return;
     }
     sim_live_copy_stop(live_copy);
+    sim_disk_sync_all(&live_copy->cluster->clones[live_copy->node].disk); /* checks read only what is durable */
     live_copy->ended(live_copy, true);
 }
 

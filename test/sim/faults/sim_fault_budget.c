@@ -885,8 +885,9 @@ static void set_all_corrupt(struct sim_fault_budget *budget)
         /* A node that has missed the bootstrap counts as wiped, and may not have caught up yet. So does one whose disk
            was rolled back or copied. It may halt with intact files, and then must name an obstacle instead. */
         struct raft_state state;
-        budget->nodes[i].was_recovering = sim_files_read_state(disk_of(budget, i), &state) && state.recovering;
-        bool is_wiped = budget->nodes[i].was_recovering && state.no_vote_before_term > 0;
+        bool is_recovering = sim_files_read_state(disk_of(budget, i), &state) && state.recovering;
+        budget->nodes[i].was_recovering = is_recovering || sim_files_are_unused_live_copy(disk_of(budget, i));
+        bool is_wiped = is_recovering && state.no_vote_before_term > 0;
         budget->nodes[i].was_empty = waits_to_join || is_wiped || is_in_no_cluster(disk_of(budget, i));
     }
 }

@@ -40,6 +40,13 @@ bool sim_files_read_state(const struct sim_disk *disk, struct raft_state *out)
     return raft_state_decode(bytes_of(file, sizeof file), out, &generation, corruption) == ERR_OK;
 }
 
+bool sim_files_are_unused_live_copy(const struct sim_disk *disk)
+{
+    struct raft_state state;
+    return sim_files_read_state(disk, &state) && state.cluster_id != 0 && !state.stopped && state.file_identity != 0 &&
+           state.file_identity != sim_disk_identity(disk, SIM_STATE_FILE);
+}
+
 uint64_t sim_files_slot_generation(const struct sim_disk *disk, const char *path, unsigned slot)
 {
     static const uint32_t kinds[][2] = {{RAFT_STATE_MAGIC, RAFT_STATE_VERSION},

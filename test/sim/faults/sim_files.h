@@ -23,6 +23,8 @@ enum sim_file_kind { SIM_FILE_OTHER, SIM_FILE_LOG, SIM_FILE_SLOTS, SIM_FILE_SNAP
 enum sim_file_kind sim_files_kind(const char *path);
 /* Returns false if the raft state is missing or corrupt. */
 bool sim_files_read_state(const struct sim_disk *disk, struct raft_state *out);
+/* Returns true if the files were copied from a member that hadn't stopped cleanly, and no node has started on them. */
+bool sim_files_are_unused_live_copy(const struct sim_disk *disk);
 /* Returns the generation of a slot, or 0 if the slot is corrupt. */
 uint64_t sim_files_slot_generation(const struct sim_disk *disk, const char *path, unsigned slot);
 /* Returns true if the next start needs this segment or snapshot, but it doesn't exist. A start needs each file that the

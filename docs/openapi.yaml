@@ -396,7 +396,7 @@ paths:
       operationId: renewLease
       summary: Renews a lease for its full TTL
       description: |
-        Send this request about every third of the TTL, to any member. It changes no key, so watchers see nothing. The user needs permission to write all keys of the lease. A renewal writes to the Raft log only if the leader has checkpointed the lease's remaining time, which happens when a lease isn't renewed for a while.
+        Send this request about every third of the TTL, to any member. It changes no key, so watchers see nothing. The user needs permission to write all keys of the lease. A renewal normally writes nothing to the Raft log. But if a lease isn't renewed for a while, the leader records its remaining time in the log, and the next renewal writes an entry that resets this checkpoint.
 
         The response 404 means that the lease and its keys are gone. Grant a new lease, and put the keys again. After a 5XX or a lost response, repeat the request at another member.
       responses:
@@ -416,9 +416,9 @@ paths:
       description: |
         `coracle lock`, `coracle elect` and etcd's clients use the same locks. The user needs permission to read and write the keys below `NAME/`. The lock is held until you release it, or until the lease expires. Keep renewing the lease while you wait, too.
 
-        All requests with the same lease share one position in the lock's queue, so a retry is safe. After a 5XX or a lost response, repeat the request at any member: if the lease has the lock, you get the same response again. If you don't want the lock any more, revoke the lease instead, because the lost request may still take effect.
+        All requests with the same lease share one position in the lock's queue, so a retry is safe. After a 5XX or a lost response, repeat the request at any member: if the lease has the lock, you get the same response again. If you don't want the lock any more after such a failure, revoke the lease, because the failed request may still acquire the lock.
 
-        If `wait` has passed, the response is 409, and the request leaves the queue. A request also leaves the queue if its client disconnects, unless a newer request has the same lease. The response is 404 if the lease is gone.
+        If the lock isn't acquired within the time in the parameter `wait`, the response is 409, and the request leaves the queue. A request also leaves the queue if its client disconnects, unless a newer request has the same lease. The response is 404 if the lease is gone.
       parameters:
         - $ref: '#/components/parameters/contender'
         - {name: wait, in: query, description: 'How long to wait for other holders: seconds, or a duration such as `500ms`. `0` tries once. By default there is no limit', schema: {type: string, pattern: '^([0-9]{1,9}|[0-9]{1,6}(ms|s|m))$'}}
@@ -450,7 +450,7 @@ paths:
     delete:
       operationId: releaseLock
       summary: Releases a lock, or leaves its queue
-      description: The request deletes only this lease's key in the lock's queue, so it never takes the lock from another holder. The lease isn't revoked. After a 5XX or a lost response, revoke the lease instead of using it for this lock again. The lost request may still take effect, and would release the lock again.
+      description: The request deletes only this lease's key in the lock's queue, so it never takes the lock from another holder. The lease isn't revoked. After a 5XX or a lost response, the request may still take effect later. If you had acquired the lock again with the same lease by then, you would lose it. So after such a failure, revoke the lease, and use a new one.
       parameters:
         - $ref: '#/components/parameters/contender'
       responses:
@@ -845,7 +845,7 @@ paths:
       summary: Adds a member. Start its node afterwards
       description: |
         You don't need this request for a node that is started with `--join` and the cluster secret, because such a node adds itself. Use the request for any other node, or to replace an existing member.
-        Without `token_key`, the first node that the cluster finds at `peer_urls` becomes the member.
+        If you pass `token_key`, only a node that has the matching join token can become the new member. Otherwise, the first node that the cluster finds at `peer_urls` becomes the member.
         The new member votes once it has caught up. If you have named a member in `replaces`, that member is removed when the new one gets its vote.
       requestBody:
         required: true
@@ -935,7 +935,7 @@ paths:
     get:
       operationId: recentWriters
       summary: Shows which client made each recent change that was sent to this member. Only for root
-      description: A member with an audit log remembers the clients of up to 65,536 revisions since its start. Each member knows only the changes that clients sent to that member, so query all members for a complete list.
+      description: A member that runs with an audit log remembers which client made each change, for up to 65,536 recent revisions. It forgets them when it restarts. Each member knows only the changes that clients sent to that member, so query all members for a complete list.
       parameters:
         - {name: from_revision, in: query, description: The first revision to show, schema: {type: integer, format: int64, minimum: 1}}
         - {name: to_revision, in: query, description: The last revision to show, schema: {type: integer, format: int64, minimum: 1}}
@@ -1016,8 +1016,11 @@ paths:
   /readyz:
     get:
       operationId: ready
-      summary: Reports whether this member should get requests, and whether its vote counts. When you restart or replace members one at a time, wait until each responds with 200 before you continue
-      description: 'This request runs several checks. To see their names, add the parameter `verbose`. To run only one check, request `/readyz/NAME`.'
+      summary: Reports whether this member is ready for client requests
+      description: |
+        A member is ready if it serves linearizable reads, and is a voter that has caught up. If it replaces another member, that member must also have left. A learner is ready only if it runs with `--serve-clients`. When you restart or replace members one at a time, wait until each responds with 200 before you continue.
+
+        This request runs several checks. To see their names, add the parameter `verbose`. To run only one check, request `/readyz/NAME`.
       parameters:
         - $ref: '#/components/parameters/verbose'
         - $ref: '#/components/parameters/exclude'
@@ -1064,7 +1067,7 @@ paths:
       description: |
         The document needs no credentials, and is served even if the console is off. It is compressed only if `Accept-Encoding` asks for gzip.
 
-        Clients from openapi-python-client and openapi-typescript are tested. With openapi-fetch, put keys with `POST /v1/data`, or pass a `bodySerializer` that returns the value unchanged. Otherwise it encodes the body of a PUT as JSON, and the quotes become part of the value.
+        You can generate a client from the document. Coracle is tested with clients that openapi-python-client and openapi-typescript generate. The library openapi-fetch, which goes with openapi-typescript, encodes the body of a PUT as JSON, so the quotes become part of the stored value. To avoid that, put keys with `POST /v1/data`, or pass a `bodySerializer` that returns the value unchanged.
       responses:
         '200': {description: 'The description, as `application/yaml`'} # openapi-python-client would warn about that type in `content`
         '400': {$ref: '#/components/responses/Error'}

@@ -31,7 +31,7 @@ static const struct call_group {
      "requires the root role.\n"},
     {"quota", "limit the keys below a prefix: set, list, remove",
      "A quota keeps one application from filling the store. Once a prefix has reached its quota, new keys\n"
-     "below it are rejected. All other writes continue.\n"},
+     "below it are rejected. Deletes, small updates and writes to other prefixes continue.\n"},
     {"alarm", "list or disarm alarms, which block writes",
      "An alarm means that writes are rejected, or that one member can't store them.\n"},
     {"member", "list, add, remove, replace or promote members",

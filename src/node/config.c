@@ -50,8 +50,9 @@
 const struct setting settings_table[] = {
     {.flag = "id", .field = "node_id", .environment = "NODE_ID",
      TEXT(node_id),
-     .help = "Name of this node, as listed in the cluster configuration. Defaults to the host name. A single-node "
-             "cluster has no such default, so it needs this setting or --single-node."},
+     .help = "Name of this node, as listed in the cluster configuration. Defaults to the host name, except in a "
+             "single-node cluster. Such a cluster needs either this setting or --single-node, which names the node "
+             "\"one\"."},
 
     {.flag = "single-node", .field = "single_node",
      SWITCH(single_node), .default_text = "false",
@@ -74,8 +75,9 @@ const struct setting settings_table[] = {
     {.flag = "trusted-network", .field = "trusted_network",
      SWITCH(trusted_network), .default_text = "false",
      .help = "Declare that every host which can reach this node may read and change all data. Without this setting, "
-             "a node that listens beyond loopback needs TLS and credentials for its clients. It also admits no new "
-             "member by its address alone. The setting doesn't switch off any protection that you have configured."},
+             "a node that listens beyond loopback needs TLS and credentials for its clients. A new member must then "
+             "prove its identity too, for example with a join token; its address alone isn't enough. The setting "
+             "doesn't switch off any protection that you have configured."},
 
     {.flag = "listen-metrics-urls", .field = "listen_metrics_urls",
      TEXT(listen_metrics_urls), .placeholder = "URL,…",
@@ -106,14 +108,16 @@ const struct setting settings_table[] = {
 
     {.flag = "cluster-config-path", .field = "cluster_config_path", .environment = "CLUSTER_CONFIG_PATH",
      PATH(cluster_config_path),
-     .help = "File (in mode k8s, directory) that lists the cluster's initial members. With neither this setting "
-             "nor --join, this node is a single-node cluster, which --init creates."},
+     .help = "File that lists the cluster's initial members. With --join-mode=k8s, this is a directory instead. A "
+             "node with neither this setting nor --join is a single-node cluster, whose store you create with "
+             "--init."},
 
     {.flag = "join", .field = "join",
      TEXT(join), .placeholder = "HOST:PORT,…",
      .help = "Join an existing cluster through these comma-separated peer addresses (HOST:PORT of a member's "
              "rpc_port). Requires a join token or the cluster secret. If a member with the same name is down, this "
-             "node replaces it. Keep this setting after joining: without it, the node listens only on loopback."},
+             "node replaces it. Keep this setting after the node has joined. If the node restarts with neither this "
+             "setting nor --listen-host, it listens only on loopback."},
 
     {.flag = "join-token", .field = "join_token",
      TEXT(join_token), .placeholder = "TOKEN", .is_secret = true,
@@ -166,9 +170,9 @@ const struct setting settings_table[] = {
     {.flag = "api-timeout", .field = "api_timeout_in_millis",
      MILLIS(server.api_timeout), .has_derived_default = true, .min = 10, .max = HOUR_MS,
      .help = "How long the node works on a request before the request fails with 504, or with 503 if there was no "
-             "leader. By default, the client's own timeout applies. For a client that sends no timeout, the "
-             "default is 5 s plus two election timeouts, as in etcd. A member that can't serve rejects requests "
-             "sooner."},
+             "leader. By default, the client's own timeout applies. For a client that sends no timeout, the default "
+             "is 5 s plus two election timeouts, as in etcd. A member that can't serve, for example because it is "
+             "cut off from the leader, normally rejects requests before this time has passed."},
 
     {.flag = "api-fwd-timeout", .field = "api_fwd_timeout_in_millis",
      MILLIS(server.member.forward_timeout), .has_derived_default = true, .min = 10, .max = HOUR_MS,
@@ -246,8 +250,10 @@ const struct setting settings_table[] = {
 
     {.flag = "history-bytes", .field = "history_bytes",
      BYTES(server.member.memory_budget), .min = MIB, .max = 1024 * GIB,
-     .help = "Maximum uncompressed size of the history, which counts toward the quota. The smallest value among the "
-             "members applies to the whole cluster. History is also compacted when memory or disk space is short."},
+     .help = "Maximum uncompressed size of the history, which is the older versions of all keys. Above this size, "
+             "the cluster compacts the oldest part of the history. If memory or disk space is short, it compacts "
+             "before this size is reached. If the members have different values, the smallest applies to the whole "
+             "cluster. The history counts toward quota_bytes."},
 
     {.flag = "compression", .field = "compression",
      CHOICE(compression), .choices = "lz4|off", .default_text = "lz4",
@@ -260,17 +266,18 @@ const struct setting settings_table[] = {
 
     {.flag = "auto-compaction-retention", .field = "auto_compaction_retention",
      TEXT(compaction_retention), .placeholder = "TIME|N", .default_text = "0",
-     .help = "How much history to retain: hours, a duration such as 30m, or a number of revisions. With the "
-             "default of 0, the node keeps the history until it is large, and then compacts all but the last ten "
-             "minutes."},
+     .help = "How much history to retain: a number of hours, or a duration such as 30m. With "
+             "--auto-compaction-mode=revision, it is a number of revisions. With the default of 0, the cluster waits "
+             "until the history is large. It then compacts up to half of the history, but keeps at least the last "
+             "ten minutes. See docs/guides/storage.md."},
 
     {.flag = "connection-memory-bytes", .field = "connection_memory_bytes",
      BYTES(server.connection_memory_max), .min = 4 * MIB, .max = 1024 * GIB,
-     .help = "An extra limit on the memory for clients' connections, watches and buffers. By default, clients may "
-             "use three quarters of the node's memory limit, minus the size of the stored data: 568 MiB with a "
-             "limit of 1 GiB and 200 MiB of data. That default limit applies to measured memory use. This setting "
-             "adds a fixed limit, which applies to an estimate of the clients' memory. Above either limit, new "
-             "watches wait, and the node closes connections."},
+     .help = "A fixed limit on the memory for clients' connections, watches and buffers. Even without this setting, "
+             "clients may use only three quarters of the node's memory limit, minus the size of the stored data: "
+             "568 MiB with a limit of 1 GiB and 200 MiB of data. The node checks that automatic limit against "
+             "measured memory use, and this setting against an estimate of the clients' memory. Above either limit, "
+             "new watches wait, and the node closes connections."},
 
     {.flag = "idle-timeout", .field = "idle_timeout_in_millis",
      MILLIS(server.idle_timeout), .min = 100, .max = 24 * HOUR_MS,
@@ -415,10 +422,10 @@ const struct setting settings_table[] = {
 
     {.flag = "force-new-cluster", .field = "force_new_cluster",
      SWITCH(server.member.force_new_cluster), .default_text = "false",
-     .help = "Start as a fork: a cluster of one with this node's data, as with etcd. Stop the other members, "
-             "since they may otherwise keep serving. Writes that this node hasn't received are lost. `coracle "
-             "recover --run` also forks, but first checks that this node has the newest data. If you leave this "
-             "flag set, later starts don't fork again."},
+     .help = "Start as a fork: a cluster of one with this node's data, as with etcd. Writes that this node hasn't "
+             "received are lost. Stop the other members first, since they may otherwise keep serving. If you leave "
+             "this flag set, later starts don't fork again. `coracle recover --run` is a safer way to fork, because "
+             "it first checks that this node has the newest data."},
 
     {.flag = "learner", .field = "learner",
      SWITCH(server.member.learns), .default_text = "false",

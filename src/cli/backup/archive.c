@@ -403,8 +403,9 @@ static int archive_forget_command(int argument_count, char **arguments)
             "alerts. No file is deleted. TARGET is a name from `coracle archive list`, or a local directory. Stop\n"
             "the archiver first, or it will register the archive again. With authentication, this needs the root\n"
             "role. Prints the remaining records.\n\n"
-            "If an archive's files are gone but its record exists, the archiver waits for the files to return.\n"
-            "You can leave such an archiver running: it starts a new archive as soon as the record is removed.\n",
+            "Use this command also to start over after an archive's files were lost. As long as the cluster has a\n"
+            "record of the archive, the archiver waits for the files to return. In this case, you needn't stop\n"
+            "the archiver: it starts a new archive as soon as the record is removed.\n",
         .examples = "  coracle archive forget s3://backups/coracle\n"
                     "  coracle archive forget --last-backup\n",
         OPTION_ROWS(rows),
@@ -515,9 +516,10 @@ int archive_command(int argument_count, char **arguments)
     const struct option_row rows[] = {
         OPT_TEXT(
             "keep", &keep, "TIME,…",
-            "Retention, as a list of periods. Within the first period, any point in time can be restored. Each further "
-            "period keeps one base backup per unit: 4w keeps one per week for four weeks. The units are s, m, h, d and "
-            "w. Files age only while an archiver runs. The newest base backup is always kept."),
+            "Retention, as a list of periods. Within the first period, any point in time can be restored. Each "
+            "further period keeps one base backup per unit: 4w keeps one per week for four weeks. The units are s, "
+            "m, h, d and w. Time during which no archiver runs doesn't count toward these periods. The newest base "
+            "backup is always kept."),
         OPT_TEXT("copy-every", &copy_every, "TIME",
                  "Take a base backup this often. A restore replays all changes since the last one."),
         OPT_TEXT("interval", &interval, "TIME",
@@ -525,14 +527,14 @@ int archive_command(int argument_count, char **arguments)
                  "longer interval means proportionally fewer requests to the archive's storage."),
         OPT_NUMBER(
             "new-timeline", &archiver->new_timeline, "N",
-            "Let a restored cluster continue the archive of the cluster that it replaces, as timeline N. The archiver "
-            "prints N when it rejects the cluster.",
+            "After a restore, let the new cluster continue the old cluster's archive, as timeline N. A timeline is "
+            "the part of an archive that one cluster wrote. Without this flag, the archiver rejects the new cluster, "
+            "and prints the N to use.",
             .low = 2, .high = ARCHIVE_NUMBER_MAX),
         OPT_NUMBER(
             "expire-timeline", &archiver->retention.released_timeline, "N",
-            "Let --keep also expire the backups of timelines 1 to N. A timeline is the part of the archive that one "
-            "cluster wrote; a restored cluster starts a new one. Without this flag, only the newest timeline's backups "
-            "expire.",
+            "By default, --keep expires only the backups of the newest timeline. With this flag, it also expires "
+            "those of timelines 1 to N.",
             .low = 1, .high = ARCHIVE_NUMBER_MAX),
         ARCHIVE_KEY_ROW(&options.key_file),
         OPT_SWITCH("no-encryption", &is_unencrypted,

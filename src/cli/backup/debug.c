@@ -682,9 +682,10 @@ int debug_command(int argument_count, char **arguments)
             "  state     the Raft state, or the WAL or snapshot metadata\n"
             "\n"
             "If FILE is the data directory of a stopped node or a stopped etcd, `log` prints the term and index\n"
-            "of its last entry. Once all members are stopped, the member with the highest term has every\n"
-            "acknowledged write; if terms are equal, the highest index decides. Compare only members with the\n"
-            "same cluster_id and fork_id. The fork_id is printed only if the cluster was ever forked.\n"
+            "of its last entry. To find the member that has every acknowledged write, stop all members, and run\n"
+            "`log` on each. Choose the member with the highest term, and among equal terms, the one with the\n"
+            "highest index. Compare only members with the same cluster_id and fork_id. The fork_id is printed\n"
+            "only if the cluster was ever forked (see `coracle recover`).\n"
             "\n"
             "Exit code 0: the file is intact; 1: it is corrupt or unreadable.\n",
         .examples = "  coracle debug state one.coracle/member/state\n"

@@ -446,9 +446,10 @@ int bench_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle bench [flags]",
         .description =
-            "Measures a cluster's throughput, latency, and CPU time per request on each node. The keys have\n"
-            "16 hexadecimal digits, and are the same in each run. At the end, deletes the keys that it has\n"
-            "written, and revokes its leases. The exit code is also 1 if a key had a wrong value.\n",
+            "Measures a cluster's throughput, latency, and CPU time per request on each node. The benchmark's\n"
+            "keys have 16 hexadecimal digits, and are the same in each run. At the end, the command deletes the\n"
+            "keys that it has written, and revokes its leases. If --verify or --op=verify finds a key with a\n"
+            "wrong value, the exit code is 1.\n",
         .examples = "  coracle bench\n"
                     "  coracle bench --fill --op=get --connections=16 --duration=30\n"
                     "  coracle bench --grpc --connections=16 --outstanding=64\n"

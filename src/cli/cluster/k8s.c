@@ -250,9 +250,9 @@ static int k8s_scale_command(int argument_count, char **arguments)
             "majority of those that stay is up. List all pods in --endpoints.\n\n"
             "When the StatefulSet shrinks (--previous is larger than SIZE), the command succeeds only once a\n"
             "cluster with a leader has confirmed that the surplus members are gone.\n\n"
-            "When the StatefulSet doesn't shrink, or its size is unknown, the command is less strict, so that it\n"
-            "doesn't block the repair of a broken cluster. It then also succeeds if there is no quorum and\n"
-            "nothing to remove, if no member responds, or if the file of a password or certificate is missing.\n",
+            "When the StatefulSet doesn't shrink, or its size is unknown, the command must not block the repair\n"
+            "of a broken cluster. So it succeeds even in these three cases: the cluster has no quorum, and there\n"
+            "is no member to remove; no member responds; or a password file or certificate file is missing.\n",
         .examples = "  coracle k8s scale 3 --previous=5 --endpoints=coracle-0.coracle-peers:2379\n",
         OPTION_ROWS(rows),
         .positional_min = 1,

@@ -461,12 +461,14 @@ int k8s_prepare_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle k8s prepare [flags]",
         .description =
-            "The Helm chart runs this command in a Job. It generates the values that the Secrets in --secrets\n"
-            "don't have yet. It fails if a password that is in use was deleted from its Secret.\n\n"
-            "The command then watches the StatefulSet that CORACLE_STATEFULSET names, until no pod has an\n"
-            "outdated template. While no pod is ready, the command deletes outdated pods that can't start, so\n"
-            "that Kubernetes recreates them. It never deletes a pod that is running with its data, or a pod whose\n"
-            "data would be lost.\n\n"
+            "The Helm chart runs this command in a Job. First, the command generates a value, such as a password,\n"
+            "for each Secret in --secrets that doesn't have one yet. If a password is already in use, but was\n"
+            "deleted from its Secret, the command fails instead of generating another.\n\n"
+            "The command then watches the StatefulSet that CORACLE_STATEFULSET names, until all pods have the\n"
+            "current pod template. If no pod is ready, Kubernetes' rolling update can't proceed. In that case,\n"
+            "the command deletes the pods that have an outdated template and can't start, so that Kubernetes\n"
+            "recreates them. It never deletes a pod whose node is serving or loading data, or a pod whose data\n"
+            "would be deleted with it.\n\n"
             "If " HAD_DATA_VARIABLE " names a ConfigMap, the command also waits until a pod is ready,\n"
             "and records there that the release has had data.\n",
         .examples = "  coracle k8s prepare\n",

@@ -466,10 +466,10 @@ const struct call member_calls[] = {
      .summary = "add a member before its node is started",
      .description =
          "Adds a member before its node is started. HOST:PORT is its peer address (rpc_port). Then start the\n"
-         "node with the flags that this command prints. They include a join token, which is valid for one node\n"
-         "and one hour; keep it secret. A node that has the cluster secret (--cluster-secret-file) needs no\n"
-         "join token: it adds itself if you set its --join flag to the peer address of any member.\n"
-         "Don't give the new node --cluster-config-path.\n\n"
+         "node with the flags that this command prints, and without --cluster-config-path. The printed flags\n"
+         "include a join token, which is valid for one node and one hour; keep it secret.\n\n"
+         "A node that has the cluster secret (--cluster-secret-file) needs neither this command nor a join\n"
+         "token. It adds itself if you set its --join flag to the peer address of any member.\n\n"
          "If the responding node runs as `coracle etcd`, the command prints settings for `coracle etcd`.\n",
      .examples = "  coracle member add 10.0.0.4:6666\n"
                  "  coracle serve --id=node-4 --join=10.0.0.1:6666 --join-token=…    # on 10.0.0.4\n",
@@ -481,8 +481,10 @@ const struct call member_calls[] = {
      .description =
          "Permanently removes a member, given by name or ID. If the member's node is running, it gives up\n"
          "leadership and stops serving. The node can rejoin as a new member, with an empty directory and a\n"
-         "join token or the cluster secret. Auth tokens are revoked, so clients may have to log in again. The\n"
-         "command lists the credentials that remain on the member's machine, and how to revoke them.\n",
+         "join token or the cluster secret.\n\n"
+         "The removed member's files contain the secret that signs the clients' auth tokens. So the cluster\n"
+         "revokes that secret, and clients may have to log in again. The command lists the credentials that\n"
+         "remain on the member's machine, and says how to revoke them.\n",
      .examples = "  coracle member remove node-3\n",
      .flags = CALL_FLAGS(remove_flags),
      .rest_timeout_ms = TIMEOUT_MS,

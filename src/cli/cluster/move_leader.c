@@ -55,9 +55,10 @@ const struct call move_leader_calls[] = {
      .summary = "transfer leadership to another node",
      .description =
          "Transfers leadership to NODE, given by name or ID. This takes milliseconds, and loses no writes. The\n"
-         "endpoints must include the leader. A leader also transfers leadership when it gets SIGTERM.\n"
-         "If the old leader has a higher --priority than NODE, the old leader takes over again after ten\n"
-         "minutes, or after a restart.\n",
+         "endpoints must include the leader. You don't need this command before you stop a node, because a\n"
+         "leader transfers leadership by itself when it gets SIGTERM.\n\n"
+         "If the old leader has a higher --priority than NODE, it gets leadership back after ten minutes.\n"
+         "Restarting the old leader ends that wait early.\n",
      .examples = "  coracle move-leader node-2\n",
      .run = run_move_leader},
     {0},

@@ -283,8 +283,10 @@ const struct call quota_calls[] = {
          "quota counts the current keys and values, uncompressed. At either limit, new keys below PREFIX are\n"
          "rejected. Deletes always succeed, and so do updates that grow a value by at most 1 KiB. A larger\n"
          "update is rejected if the prefix would exceed --bytes by more than a tenth.\n\n"
-         "If the last component of PREFIX is *, each prefix at that level gets a quota of its own, unless it\n"
-         "already has one. Quote the * for the shell. With authentication, this command needs the role root.\n",
+         "If the last component of PREFIX is *, the limits apply separately to each prefix that matches. For\n"
+         "example, '/registry/*/' limits /registry/pods/ and /registry/secrets/ independently. A matching\n"
+         "prefix that has a quota of its own keeps that quota. Quote the * for the shell.\n\n"
+         "With authentication, this command needs the role root.\n",
      .examples = "  coracle quota set /registry/events/ --bytes=2GiB --keys=1000000\n"
                  "  coracle quota set '/registry/*/' --bytes=1GiB\n",
      .flags = CALL_FLAGS(quota_set_flags),

@@ -318,8 +318,10 @@ const struct call import_calls[] = {
          "value, and its path is appended to PREFIX; .git is left out. The JSON comes from `coracle export`,\n"
          "`etcdctl get -w json` or `consul kv export`, and its keys must begin with PREFIX.\n\n"
          "On a terminal, the command prints a diff of the values. Elsewhere it prints only the keys, so that\n"
-         "no secret gets into a log. Keys with a lease belong to a running program, and are never copied,\n"
-         "overwritten or deleted. Kubernetes' keys are rejected.\n",
+         "no secret gets into a log.\n\n"
+         "Keys with a lease belong to a running program, and are never copied, overwritten or deleted. The\n"
+         "command rejects an import that would change Kubernetes objects, because only the API server may\n"
+         "write them.\n",
      .examples = "  coracle import ./config app/ --delete\n"
                  "  coracle import ./config app/ --delete --dry-run\n"
                  "  coracle export staging/ | coracle import - prod/ --from=staging/\n"

@@ -607,8 +607,9 @@ const struct call lock_calls[] = {
          "COMMAND is stopped if the lock is lost. The lock depends on a lease, which `coracle lock` keeps\n"
          "renewing. If the renewals fail, or `coracle lock` is killed, a helper process sends SIGTERM to\n"
          "COMMAND and its descendants, and then SIGKILL before another client can acquire the lock.\n\n"
-         "The lock is also lost if its key is deleted, or if a restore gives it to another client. COMMAND\n"
-         "then gets SIGTERM as soon as `coracle lock` can reach the cluster.\n\n"
+         "The lock is also lost if its key is deleted, or if the cluster is restored from a backup in which\n"
+         "another client holds the lock. COMMAND then gets SIGTERM as soon as `coracle lock` can reach the\n"
+         "cluster.\n\n"
          "If COMMAND exits and leaves processes running, `coracle lock` doesn't wait for them.\n",
      .examples = "  coracle lock nightly-backup ./backup.sh --full\n"
                  "  coracle lock deploy --ttl=30 --wait=60 -- make deploy\n",

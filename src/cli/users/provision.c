@@ -658,10 +658,12 @@ const struct call provision_calls[] = {
          "With \"auth\": \"on\", the command waits until authentication is on before it changes anything. With\n"
          "\"auth\": \"off\", it disables authentication as its last step, once all members run without\n"
          "--root-password-file. Without \"auth\", it neither waits for authentication nor disables it.\n\n"
-         "If an earlier run has created a user or quota that FILE doesn't list, the command changes nothing\n"
-         "and fails. Pass --prune to delete such users and quotas, or --keep-others to keep them. The command\n"
-         "owns the roles " INVENTORY_ROLE " and " USER_ROLE "*.\n"
-         "Users and quotas that came from a restored backup are kept, unless a FILE has listed them since.\n",
+         "The command records the users and quotas that it has created. If FILE no longer lists one of them,\n"
+         "the command changes nothing and fails. Pass --prune to delete such users and quotas, or\n"
+         "--keep-others to keep them. In a cluster that was restored from a backup, the backup's users and\n"
+         "quotas are kept even with --prune, unless a run since the restore has listed them in its FILE.\n\n"
+         "The command stores its record in the role " INVENTORY_ROLE ", and each user's permissions in a role\n"
+         "named " USER_ROLE "USER.\n",
      .examples = "  coracle provision access.json --user=root --password-file=root.password\n",
      .flags = CALL_FLAGS(provision_flags),
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,

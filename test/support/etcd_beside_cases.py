@@ -325,6 +325,7 @@ class Beside(e2e.TestCase):
         revision = self.write(put("late", "2", self.call("lease/grant", TTL=1000)["ID"]))
         e2e.wait_until(lambda: f" to {revision}\n" in self.shell(self.blocks.restore.splitlines()[0]).stdout, "the change is in the archive")
         reads = {"Authenticate", "LeaseTimeToLive", "Range", "Snapshot", "Status", "Watch"}
+        reads |= {"AuthStatus", "Downgrade"}  # the users' revision; before that, etcd 3.5 tells its cluster's version by validating a downgrade
         self.assertEqual(self.called_since(before) - reads, {"LeaseGrant", "Txn"})  # those of this test
         self.succeed(self.blocks.restore)
         restored = self.new_etcd(self.trial / "restored.etcd")

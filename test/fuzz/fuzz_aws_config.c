@@ -1,5 +1,6 @@
 /*
- * fuzz_aws_config.c - reads any bytes as AWS's config and credentials files, as a URL, and as credentials in JSON.
+ * fuzz_aws_config.c - reads any bytes as AWS's config and credentials files, as a URL, as a command line, and as
+ * credentials in JSON.
  */
 #include "backup/storage/aws_provider.h"
 #include "backup/storage/s3_client.h"
@@ -18,8 +19,25 @@ static void check_url(const char *text)
           strcmp(url.path, again.path) == 0);
 }
 
+/* The words fit into the command: quotes and escapes only shorten them, and a blank follows each but the last. */
+static void check_command(const uint8_t *data, size_t size)
+{
+    struct arena arena = {0};
+    char *command = arena_alloc(&arena, size + 1);
+    if (size > 0) memcpy(command, data, size);
+    command[size] = '\0';
+
+    char **words = credential_process_split(command, &arena);
+    size_t word_bytes = 0;
+    for (size_t i = 0; words != NULL && words[i] != NULL; i++) word_bytes += strlen(words[i]) + 1;
+    CHECK(words == NULL || (words[0] != NULL && word_bytes <= strlen(command) + 1));
+    arena_free(&arena);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    check_command(data, size);
+
     char text[ERROR_TEXT_BYTES];
     for (enum aws_file file = AWS_FILE_CONFIG; file <= AWS_FILE_CREDENTIALS; file++) {
         struct aws_config config = {.profile = "default"};

@@ -132,6 +132,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct arena arena = {0};
     ProtobufCMessage *theirs;
     enum etcd_error error = read_by_hand(message, &arena, &ours);
+    struct range_level level;
+    if (ours.kind == TXN_RANGE && error == ETCD_ERROR_NONE && etcd_read_range_level(message, &level))
+        CHECK(memmem(message.data, message.size, level.separator.data, level.separator.size) != NULL);
     if (protobuf_unpack(type, message, SIZE_MAX, &arena, &theirs, NULL) == PROTOBUF_OK) {
         CHECK(error != ETCD_ERROR_MALFORMED);
         if (ours.kind == TXN_RANGE) check_range(&ours.range, (const Etcdserverpb__RangeRequest *)theirs);

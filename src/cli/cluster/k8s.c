@@ -250,9 +250,10 @@ static int k8s_scale_command(int argument_count, char **arguments)
             "majority of those that stay is up. List all pods in --endpoints.\n\n"
             "When the StatefulSet shrinks (--previous is larger than SIZE), the command succeeds only once a\n"
             "cluster with a leader has confirmed that the surplus members are gone.\n\n"
-            "When the StatefulSet doesn't shrink, or its size is unknown, the command must not block the repair\n"
-            "of a broken cluster. So it succeeds even in these three cases: the cluster has no quorum, and there\n"
-            "is no member to remove; no member responds; or a password file or certificate file is missing.\n",
+            "The chart also runs the command in upgrades that don't shrink the StatefulSet, and a failure aborts\n"
+            "the upgrade. Such an upgrade may be needed to repair a broken cluster. So unless --previous is\n"
+            "larger than SIZE, the command succeeds even if no member responds, or if a password file or\n"
+            "certificate file is missing. A lost quorum then makes it fail only if a member must be removed.\n",
         .examples = "  coracle k8s scale 3 --previous=5 --endpoints=coracle-0.coracle-peers:2379\n",
         OPTION_ROWS(rows),
         .positional_min = 1,

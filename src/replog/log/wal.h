@@ -54,6 +54,7 @@
  *
  * - The raft state shows that the files are a live copy (raft_state.h, file identity).
  * - The batches are missing or torn. Copying doesn't explain corruption.
+ * - No later batch continues the log. If one does, the missing entries were replaced, or are in the snapshot.
  * - At most one later segment was copied. When the directory was listed, one segment was in use and there was at most
  *   one spare. All earlier segments were complete.
  * - No segment file is missing between the snapshot and the copy's newest segment.

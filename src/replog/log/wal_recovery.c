@@ -259,6 +259,39 @@ static bool segment_was_erased(const struct wal_recovery *recovery, const struct
     return found->file.number == recovery->last_listed || (is_last && !recovery->wal->metadata.may_list_spare);
 }
 
+static void scan_buffer_without_replay(struct wal_recovery *recovery, struct found_file *found, uint64_t offset,
+                                       const uint8_t *data, size_t size)
+{
+    (void)found;
+    (void)offset;
+    struct wal_scan_batch batch;
+    wal_scan_feed(recovery->scan, data, size);
+    while (wal_scan_next_batch(recovery->scan, &batch)) {
+        for (uint32_t i = 0; i < batch.entry_count; i++) entry_unref(batch.entries[i]);
+    }
+}
+
+/* Prepares the scan of a live copy. Blocks that the disk has zeroed look like a gap, even if the snapshot covers them,
+   and the log is intact after them. So an ordinary scan first finds out how far the log is intact. */
+static enum error expect_gap_after_intact_log(struct wal_recovery *recovery)
+{
+    for (uint32_t i = recovery->first_needed; i < recovery->used_count; i++) {
+        struct found_file *found = &recovery->files[i];
+        enum error error = read_segment_file(recovery, found, NULL);
+        if (error != ERR_OK) return error;
+        wal_scan_segment(recovery->scan, found->file, found->size_bytes);
+        error = read_segment_file(recovery, found, scan_buffer_without_replay);
+        if (error != ERR_OK) return error;
+    }
+    struct wal_gap earliest = wal_scan_earliest_gap(recovery->scan);
+
+    struct log_position base = recovery->base;
+    wal_scan_free(recovery->scan);
+    recovery->scan = wal_scan_new(recovery->wal->log_id, base.index, base.term, base.chain);
+    wal_scan_expect_gap(recovery->scan, last_file_number(recovery), earliest);
+    return ERR_OK;
+}
+
 static enum error scan_files(struct wal_recovery *recovery)
 {
     recovery->first_needed = first_needed(recovery);
@@ -271,7 +304,10 @@ static enum error scan_files(struct wal_recovery *recovery)
         uint64_t needed = recovery->files[recovery->first_needed].file.number;
         if (needed < metadata->first_segment) metadata->first_segment = needed;
     }
-    if (recovery->wal->expects_gap) wal_scan_expect_gap(recovery->scan, last_file_number(recovery));
+    if (recovery->wal->expects_gap) {
+        enum error error = expect_gap_after_intact_log(recovery);
+        if (error != ERR_OK) return error;
+    }
     for (uint32_t i = 0; i < recovery->used_count; i++) {
         struct found_file *found = &recovery->files[i];
         /* obsolete; remove_obsolete_segments deletes it later */

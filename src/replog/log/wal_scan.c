@@ -63,6 +63,7 @@ struct wal_scan {
     bool expects_gap; /* see wal_scan_expect_gap */
     uint64_t newest_file_number;
     struct wal_gap gap;
+    struct wal_gap earliest_gap; /* see wal_scan_earliest_gap */
 
     struct uncertainty uncertainty;
     struct extent claim; /* the highest (term, index) in any block or header after the last verified batch */
@@ -152,10 +153,16 @@ void wal_scan_free(struct wal_scan *scan)
     mem_free(scan);
 }
 
-void wal_scan_expect_gap(struct wal_scan *scan, uint64_t newest_file_number)
+void wal_scan_expect_gap(struct wal_scan *scan, uint64_t newest_file_number, struct wal_gap earliest)
 {
     scan->newest_file_number = newest_file_number;
+    scan->earliest_gap = earliest;
     scan->expects_gap = true;
+}
+
+struct wal_gap wal_scan_earliest_gap(const struct wal_scan *scan)
+{
+    return scan->earliest_gap;
 }
 
 /* ---- Diagnostics ---- */
@@ -215,6 +222,18 @@ static bool is_uncertain(const struct wal_scan *scan)
     return uncertainty->any && !repaired;
 }
 
+/* Returns where the WAL would be truncated if the next batch were missing. */
+static struct wal_gap gap_at_next_batch(const struct wal_scan *scan)
+{
+    uint64_t offset = scan->accepted_batches > 0 ? (uint64_t)scan->group.location * WAL_BLOCK_BYTES : 0;
+    return (struct wal_gap){.segment_number = scan->file.number, .offset = offset};
+}
+
+static bool gap_precedes(struct wal_gap a, struct wal_gap b)
+{
+    return a.segment_number != b.segment_number ? a.segment_number < b.segment_number : a.offset < b.offset;
+}
+
 /* Handles a missing batch. If the files were copied from a running member, a gap is expected: ends the WAL before the
    missing batch, and returns true. Returns false if no gap is expected or the WAL is already uncertain. After false,
    the caller must mark the WAL uncertain. */
@@ -224,8 +243,8 @@ static bool end_at_gap(struct wal_scan *scan)
     /* Copying explains only a gap in the newest file, or in the tail of the one before it. */
     if (scan->file.number + (scan->accepted_batches > 0) < scan->newest_file_number) return false;
 
-    scan->gap.segment_number = scan->file.number;
-    if (scan->accepted_batches > 0) scan->gap.offset = (uint64_t)scan->group.location * WAL_BLOCK_BYTES;
+    if (gap_precedes(gap_at_next_batch(scan), scan->earliest_gap)) return false;
+    scan->gap = gap_at_next_batch(scan);
     scan->touched = scan->accepted_batches > 0;
     scan->torn = true;
     return true;
@@ -492,6 +511,7 @@ static bool complete_batch(struct wal_scan *scan)
         scan->claim = (struct extent){0};
         scan->open_ended = false;
     }
+    if (!scan->expects_gap && !is_uncertain(scan)) scan->earliest_gap = gap_at_next_batch(scan);
     return true;
 }
 

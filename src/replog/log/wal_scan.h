@@ -128,9 +128,16 @@ struct wal_scan;
 struct wal_scan *wal_scan_new(uint64_t log_id, raft_index base_index, raft_term base_term, uint32_t base_chain);
 void wal_scan_free(struct wal_scan *scan);
 
-/* Declares that the files were copied from a running sole voter (wal.h, LIVE COPIES). The WAL then ends at its first
-   gap, and the outcome is WAL_TORN instead of WAL_UNCERTAIN. A gap before the last two files counts as corruption. */
-void wal_scan_expect_gap(struct wal_scan *scan, uint64_t newest_file_number);
+/*
+ * Declares that the files were copied from a running member (wal.h, LIVE COPIES). The WAL then ends at its first gap,
+ * and the outcome is WAL_TORN instead of WAL_UNCERTAIN. A gap before the last two files counts as corruption. So does
+ * a gap before `earliest`, which must come from wal_scan_earliest_gap after an ordinary scan of the same files.
+ */
+void wal_scan_expect_gap(struct wal_scan *scan, uint64_t newest_file_number, struct wal_gap earliest);
+
+/* Returns the position after the last batch so far that continued the log with no entry missing, or zeros. Whatever is
+   missing before that position was replaced, or is in the snapshot. Truncating there would discard intact entries. */
+struct wal_gap wal_scan_earliest_gap(const struct wal_scan *scan);
 
 /* Starts the next segment, whose number must exceed the previous one's. Any of its `size_bytes` that aren't fed count
    as corrupt. */

@@ -132,6 +132,37 @@ TEST(test_a_batch_is_missing)
     }
 }
 
+/* The disk has zeroed a batch that the snapshot covers. That looks like a gap, but the log continues after it, with or
+   without a real gap at its end. The zeroed batch is the snapshot's last one, or an earlier one. */
+TEST(test_a_hole_below_the_snapshot_is_not_a_gap)
+{
+    for (unsigned variant = 0; variant < 4; variant++) {
+        bool has_gap = variant & 1;
+        unsigned zeroed = variant & 2 ? 4 : 2;
+        begin(1, 8);
+        wal_fixture_snapshot(&fixture, 4);
+        char segment[64];
+        snprintf(segment, sizeof segment, "%s", wal_fixture_segment(1));
+        sim_disk_copy_part(&copy, &fixture.disk_fixture.disk, segment, 0, FIRST_BATCH + 9 * BATCH);
+        for (unsigned i = 0; has_gap && i < 4; i++) wal_fixture_append(&fixture, 1, 100);
+        sim_disk_copy_part(&copy, &fixture.disk_fixture.disk, segment, FIRST_BATCH + 9 * BATCH, UINT64_MAX);
+        copy_the_rest();
+
+        static const uint8_t zeros[BATCH];
+        struct disk_file *file;
+        assert_int_equal(disk_open(&copy.disk, segment, DISK_WRITE, &file), ERR_OK);
+        assert_int_equal(disk_write(&copy.disk, file, FIRST_BATCH + (zeroed - 1) * BATCH, zeros, BATCH), ERR_OK);
+        disk_close(&copy.disk, file);
+
+        assert_int_equal(start_copy(true), ERR_OK);
+        assert_int_equal(fixture.result.last_index, 8);
+        assert_int_equal(fixture.result.gap.offset, has_gap ? FIRST_BATCH + 8 * BATCH : 0);
+        assert_int_equal(files_aside(), has_gap);
+        check_copy();
+        end();
+    }
+}
+
 /* Fills the segment in use, so that the spare becomes the next one. */
 static void fill_segment(void)
 {

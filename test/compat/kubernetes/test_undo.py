@@ -452,7 +452,7 @@ class UndoCase(e2e.TestCase):
         # The earlier accidents have deleted the same StatefulSet, and must not mislead the advice.
         self.assertIn(f"Go back to --rev={late - 1} ", self.undo(code=1))
         self.shell(f"before=--rev={late - 1}")
-        self.shell(self.undo().rpartition("Resume the controllers with: ")[2])
+        self.shell(self.undo().rpartition("Resume the controllers with: ")[2].splitlines()[0])
         self.check_the_result()
         self.assert_cluster_is_as_before(same_pods=["blog"])
 

@@ -182,7 +182,7 @@ class PowerCutTest(e2e.TestCase):
 
     def host_node(self):
         """Starts a node that no cut affects. Returns its address."""
-        (node,) = self.cluster(1, {"listen-host": "0.0.0.0"}).start().nodes
+        (node,) = self.cluster(1, {"listen-host": "0.0.0.0", "trusted-network": "true"}).start().nodes
         e2e.wait_until_writable(node)
         return guest.HOST_ADDRESS, node.api_port
 

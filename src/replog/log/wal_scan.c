@@ -511,7 +511,7 @@ static bool complete_batch(struct wal_scan *scan)
         scan->claim = (struct extent){0};
         scan->open_ended = false;
     }
-    if (!scan->expects_gap && !is_uncertain(scan)) scan->earliest_gap = gap_at_next_batch(scan);
+    if (!scan->expects_gap) scan->earliest_gap = gap_at_next_batch(scan);
     return true;
 }
 

@@ -135,8 +135,8 @@ void wal_scan_free(struct wal_scan *scan);
  */
 void wal_scan_expect_gap(struct wal_scan *scan, uint64_t newest_file_number, struct wal_gap earliest);
 
-/* Returns the position after the last batch so far that continued the log with no entry missing, or zeros. Whatever is
-   missing before that position was replaced, or is in the snapshot. Truncating there would discard intact entries. */
+/* Returns the position after the last batch so far that continued the verified log, or zeros. Whatever is missing
+   before that position was replaced, or is in the snapshot. Truncating earlier would discard intact entries. */
 struct wal_gap wal_scan_earliest_gap(const struct wal_scan *scan);
 
 /* Starts the next segment, whose number must exceed the previous one's. Any of its `size_bytes` that aren't fed count

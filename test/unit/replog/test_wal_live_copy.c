@@ -132,6 +132,38 @@ TEST(test_a_batch_is_missing)
     }
 }
 
+/* Zeroes a small batch of the first segment. `number` counts from 1. */
+static void zero_batch_in_copy(unsigned number)
+{
+    static const uint8_t zeros[BATCH];
+    struct disk_file *file;
+    assert_int_equal(disk_open(&copy.disk, wal_fixture_segment(1), DISK_WRITE, &file), ERR_OK);
+    assert_int_equal(disk_write(&copy.disk, file, FIRST_BATCH + (number - 1) * BATCH, zeros, BATCH), ERR_OK);
+    disk_close(&copy.disk, file);
+}
+
+/* A member has found a hole, and is copied while it refetches the lost entries. The copy must keep the refetched ones,
+   and still know that it lacks the others. */
+TEST(test_a_hole_that_is_being_repaired_is_not_a_gap)
+{
+    begin(1, 8);
+    copy_the_rest();
+    zero_batch_in_copy(2);
+    assert_int_equal(start_copy(false), ERR_OK);
+    assert_int_equal(fixture.result.outcome, WAL_UNCERTAIN);
+    fixture.log = fixture.next = fixture.found;
+    for (unsigned i = 0; i < 3; i++) wal_fixture_append(&fixture, 1, 100);
+
+    sim_disk_copy(&copy, &fixture.disk_fixture.disk, false);
+    assert_int_equal(disk_remove(&copy.disk, wal_fixture_segment(3)), ERR_OK); /* the spare came after the listing */
+    assert_int_equal(start_copy(true), ERR_OK);
+    assert_int_equal(fixture.result.outcome, WAL_UNCERTAIN);
+    assert_int_equal(fixture.result.last_index, 4);
+    assert_int_equal(fixture.result.known_last_index, 8);
+    assert_int_equal(files_aside(), 0);
+    end();
+}
+
 /* The disk has zeroed a batch that the snapshot covers. That looks like a gap, but the log continues after it, with or
    without a real gap at its end. The zeroed batch is the snapshot's last one, or an earlier one. */
 TEST(test_a_hole_below_the_snapshot_is_not_a_gap)
@@ -148,11 +180,7 @@ TEST(test_a_hole_below_the_snapshot_is_not_a_gap)
         sim_disk_copy_part(&copy, &fixture.disk_fixture.disk, segment, FIRST_BATCH + 9 * BATCH, UINT64_MAX);
         copy_the_rest();
 
-        static const uint8_t zeros[BATCH];
-        struct disk_file *file;
-        assert_int_equal(disk_open(&copy.disk, segment, DISK_WRITE, &file), ERR_OK);
-        assert_int_equal(disk_write(&copy.disk, file, FIRST_BATCH + (zeroed - 1) * BATCH, zeros, BATCH), ERR_OK);
-        disk_close(&copy.disk, file);
+        zero_batch_in_copy(zeroed);
 
         assert_int_equal(start_copy(true), ERR_OK);
         assert_int_equal(fixture.result.last_index, 8);

@@ -53,6 +53,9 @@ class StaticTest(e2e.TestCase):
                 shutil.copy(path, root / "opt/curl")
             (root / "usr/local/bin/curl").write_text('#!/bin/sh\nexec /opt/curl/ld-* --library-path /opt/curl /opt/curl/curl "$@"\n')
             (root / "usr/local/bin/curl").chmod(0o755)
+        if not any(os.path.lexists(root / directory / "printenv") for directory in ("bin", "usr/bin")):  # Debian's BusyBox lacks it
+            (root / "usr/local/bin/printenv").write_text('#!/bin/sh\nenv | sed -n "s/^$1=//p"\n')
+            (root / "usr/local/bin/printenv").chmod(0o755)
         if not os.path.lexists(root / "etc/os-release"):
             (root / "etc/os-release").write_text("NAME=test\n")  # the tour stores this file
         (root / "etc/hosts").write_text("127.0.0.1 localhost\n")
@@ -91,6 +94,7 @@ class StaticTest(e2e.TestCase):
         flags = [f"--api-port={api}", f"--rpc-port={rpc}", f"--cert-file={certificates}/node-1.crt", f"--key-file={certificates}/node-1.key"]
         node = e2e.Node("node-1", self.directory(), ("127.0.0.1", api), ("127.0.0.1", rpc), flags, binary=self.program)
         node.tls, self.rpc_port = self.context(certificates / "ca.crt"), rpc
+        node.init()
         node.start()
         self.addCleanup(node.end)
         e2e.wait_until_writable(node)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Somebody deletes files of a running node, whose memory then has the only copy of the data. Or only the spare of its log, which has none."""
 
+import contextlib
 import os
 import re
 import shlex
@@ -118,10 +119,12 @@ class DeletedFilesTest(e2e.TestCase):
         leader = cluster.wait_for_leader(others)
         next(other for other in others if other is not leader).kill()
 
+        # The leader says why only until it steps down, a second later. A new process for each attempt could miss that second.
         def is_rejected():
-            done = e2e.coracle("put", "later", "x", f"--endpoints={leader.endpoint()}", "--timeout=500")
-            self.assertNotEqual(done.returncode, 0)
-            return "files were deleted" in done.stderr
+            with contextlib.suppress(e2e.Unavailable), leader.client(timeout_s=0.2) as client:
+                response = client.request("PUT", "/v1/data/later", b"x")
+                self.assertGreaterEqual(response.status, 500)
+                return response.json()["error"]["code"] == "files_deleted"
 
         e2e.wait_until(is_rejected, "the leader says why")
         node.kill()

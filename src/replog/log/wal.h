@@ -50,7 +50,7 @@
  *
  * A crash never leaves gaps, because a batch is written only after its predecessor is durable. So a gap normally makes
  * the WAL uncertain, and the member fetches the missing entries from its peers before it votes (raft.h, 'Recovering').
- * A sole voter has no peer to fetch from. Its WAL is truncated at the first gap instead, provided that:
+ * But a copy may have no peer to fetch from. Its WAL is truncated at the first gap instead, provided that:
  *
  * - The raft state shows that the files are a live copy (raft_state.h, file identity).
  * - The batches are missing or torn. Copying doesn't explain corruption.

@@ -39,7 +39,7 @@ static void plan_key(struct import_plan *plan, const struct dump_entry *entry, c
         wanted.key = proto_binary(entry->key);
         wanted.value = proto_binary(entry->value);
     }
-    undo_plan_notice_kubernetes(&plan->changes, entry != NULL ? entry->key : proto_bytes(present->key));
+    undo_plan_notice_kubernetes(&plan->changes, entry != NULL ? &wanted : NULL, present);
 
     if (present != NULL && present->mod_revision > plan->newest_revision) {
         plan->newest_revision = present->mod_revision;

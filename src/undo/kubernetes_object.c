@@ -254,6 +254,19 @@ const struct kubernetes_object *kubernetes_read_object(struct bytes kind, struct
     return object;
 }
 
+bool kubernetes_may_be_namespace(struct bytes value)
+{
+    /* With --storage-media-type=application/yaml, the fields are sorted, so each namespace begins like this. */
+    if (bytes_has_prefix(value, bytes_of_string("apiVersion: v1\nkind: Namespace\n"))) return true;
+    if (kubernetes_value_has_magic(value)) return true;
+
+    struct arena arena = {0};
+    const struct kubernetes_object *object = kubernetes_read_object(bytes_of(NULL, 0), value, &arena);
+    bool may_be = object->is_readable || object->format == KUBERNETES_CBOR;
+    arena_free(&arena);
+    return may_be;
+}
+
 bool kubernetes_volume_is_exposed(const struct kubernetes_volume *volume)
 {
     return volume->policy.size > 0 && !bytes_equal(volume->policy, bytes_of_string(RETAIN));

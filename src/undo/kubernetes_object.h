@@ -61,6 +61,9 @@ struct kubernetes_object {
 /* Accepts any bytes. `kind` is that of the key's path. The result, and all that it points to, is in `arena`. */
 const struct kubernetes_object *kubernetes_read_object(struct bytes kind, struct bytes value, struct arena *arena);
 
+/* Accepts any bytes. Returns true if an API server may have stored the value as a namespace, in any of its formats. */
+bool kubernetes_may_be_namespace(struct bytes value);
+
 /* Returns true if Kubernetes would erase the volume once its claim is gone, as with the policies Delete and Recycle. */
 bool kubernetes_volume_is_exposed(const struct kubernetes_volume *volume);
 

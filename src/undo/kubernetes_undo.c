@@ -97,6 +97,23 @@ static store_revision last_revision_alive(struct undo_plan *plan, struct session
 
 /* ---- recognizing Kubernetes ---- */
 
+/* Sets *out to true if the namespace kube-system exists below `prefix`. If the archive was loaded without that value, the
+   key alone counts. */
+static bool find_api_server(struct undo_plan *plan, struct session *session, struct bytes prefix,
+                            store_revision revision, bool *out)
+{
+    struct bytes key = join_key(plan, prefix, KUBERNETES_SYSTEM_NAMESPACE, "");
+    struct key_pages pages = key_pages_of_key(session, key, revision);
+    if (revision != 0) pages.archived = plan->archived;
+    if (pages.archived != NULL && !archive_state_has_values(pages.archived, key)) return find_any_key(plan, pages, out);
+
+    const Mvccpb__KeyValue *found = key_pages_peek(&pages);
+    *out = found != NULL && kubernetes_may_be_namespace(proto_bytes(found->value));
+    bool good = !pages.failed || session_error(session) == ERR_DENIED;
+    key_pages_free(&pages);
+    return good;
+}
+
 bool undo_kubernetes_find(struct undo_plan *plan, struct session *session, store_revision revision)
 {
     struct bytes prefix = plan->prefix;
@@ -107,9 +124,8 @@ bool undo_kubernetes_find(struct undo_plan *plan, struct session *session, store
         if (prefix.data[i] != '/') continue;
         segment_count++;
 
-        struct bytes system = join_key(plan, bytes_of(prefix.data, i + 1), KUBERNETES_SYSTEM_NAMESPACE, "");
         bool exists = false;
-        if (!find_any_key(plan, key_pages_of_key(session, system, revision), &exists)) return false;
+        if (!find_api_server(plan, session, bytes_of(prefix.data, i + 1), revision, &exists)) return false;
         if (exists) {
             plan->api_prefix = bytes_of(prefix.data, i + 1);
             break;

@@ -35,7 +35,8 @@
    plan->api_prefix, except the first. */
 
 /* Sets plan->api_prefix to the shortest API server's prefix that plan->prefix lies within, at a revision of the source,
-   or now if `revision` is 0. If the API server's prefix is the longer one, undo_plan_build notices it instead. */
+   or now if `revision` is 0. If the API server's prefix is the longer one, undo_plan_build notices it instead.
+   If the archive lacks the values below the resulting prefix, that is only a candidate: load them, and ask again. */
 bool undo_kubernetes_find(struct undo_plan *plan, struct session *session, store_revision revision);
 /* Returns the prefix of all keys whose old values the undo reads: plan->prefix, or plan->api_prefix if that is shorter. */
 struct bytes undo_kubernetes_read_prefix(const struct undo_plan *plan);

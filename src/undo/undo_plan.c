@@ -6,7 +6,7 @@
 
 #include "backup/key_pages.h"
 #include "base/mem.h"
-#include "undo/kubernetes_keys.h"
+#include "undo/kubernetes_object.h"
 
 /* Of the 128 comparisons that Coracle and etcd allow by default, one is kept for the guard key. */
 #define TXN_STEPS_MAX 127u
@@ -65,13 +65,21 @@ struct undo_step *undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *
     return step;
 }
 
+static bool may_be_namespace(const Mvccpb__KeyValue *version)
+{
+    return version != NULL && kubernetes_may_be_namespace(proto_bytes(version->value));
+}
+
 /* If the key is that of Kubernetes' namespace kube-system, records the API server's prefix. Of nested prefixes the
    shortest counts, since configmaps/namespaces/kube-system is only a ConfigMap in a namespace called "namespaces". */
-void undo_plan_notice_kubernetes(struct undo_plan *plan, struct bytes key)
+void undo_plan_notice_kubernetes(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
 {
+    struct bytes key = proto_bytes(then != NULL ? then->key : now->key);
     struct bytes ending = bytes_of_string("/" KUBERNETES_SYSTEM_NAMESPACE);
     if (key.size < ending.size || key.data[0] != '/') return;
     if (!bytes_equal(bytes_of(key.data + key.size - ending.size, ending.size), ending)) return;
+    /* An application may keep a setting for each namespace, under keys of the same form. */
+    if (!may_be_namespace(then) && !may_be_namespace(now)) return;
 
     struct bytes prefix = undo_plan_copy(plan, bytes_of(key.data, key.size - ending.size + 1));
     if (plan->api_prefix.size == 0 || bytes_has_prefix(plan->api_prefix, prefix)) {
@@ -168,7 +176,7 @@ bool undo_plan_build(struct undo_plan *plan, struct session *session)
     while (key_pages_next_pair(&then, &now, &old, &present)) {
         key_pages_report(&then, &now, plan->observer, "planning");
         undo_plan_compare_histories(plan, old, present);
-        undo_plan_notice_kubernetes(plan, proto_bytes(old != NULL ? old->key : present->key));
+        undo_plan_notice_kubernetes(plan, old, present);
         if (plan->api_prefix.size == 0) undo_plan_ordinary_key(plan, old, present);
     }
     observer_progress_end(plan->observer);

@@ -143,8 +143,9 @@ struct undo_step *undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *
 void undo_plan_ordinary_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now);
 /* Adds a step that only lists the key. */
 struct undo_step *undo_plan_list(struct undo_plan *plan, struct bytes key, enum undo_action action);
-/* Sets api_prefix, or second_api_prefix, if the key shows that an API server uses it. Keys must come in order. */
-void undo_plan_notice_kubernetes(struct undo_plan *plan, struct bytes key);
+/* Sets api_prefix, or second_api_prefix, if either version of a key shows that an API server uses that prefix. One of the
+   two may be NULL. Keys must come in order. */
+void undo_plan_notice_kubernetes(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now);
 /* Sets has_other_history if the two versions can't belong to one history. */
 void undo_plan_compare_histories(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now);
 /* This comes last. Returns false if a request fails. */

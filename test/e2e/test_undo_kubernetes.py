@@ -537,6 +537,33 @@ class RecognitionTest(KubernetesCase):
         self.assertIn("To revert this undo", self.succeeds("undo", "/registry/", f"--rev={self.then}", "--yes", f"--endpoints={self.node.endpoint()}"))
         self.assertEqual(self.written(), {"events/a/b": b"old"})
 
+    def test_an_application_may_have_a_setting_for_each_namespace(self):
+        self.prefix = "/quota/"
+        snapshot = self.directory() / "snapshot"
+        settings = {"namespaces/kube-system": b'{"cpu": 1}', "pods/shop/a": b"old"}
+        self.then = self.put(settings)
+        self.succeeds("backup", snapshot, "--format=etcd", f"--endpoints={self.node.endpoint()}")
+        for source in f"--rev={self.then}", f"--archive={snapshot}":
+            for prefix in "/quota/", "/quota/pods/":
+                with self.subTest(source=source, prefix=prefix):
+                    self.harmed = self.put({"pods/shop/a": None})
+                    self.assertIn("To revert this undo", self.succeeds("undo", prefix, source, "--yes", f"--endpoints={self.node.endpoint()}"))
+                    self.assertEqual(self.written(), {"pods/shop/a": b"old"})
+
+    def test_every_format_of_kube_system_is_recognized(self):
+        yaml = b"apiVersion: v1\nkind: Namespace\nmetadata:\n  name: kube-system\n"
+        for system in custom("system"), compressed(stored("system")), encrypted("key", "system"), b"\xd9\xd9\xf7\xa0", yaml:
+            self.put({"namespaces/kube-system": system})
+            self.accident({"pods/a/b": stored("pod")}, {})
+            for prefix in "/registry/pods/", "/reg":
+                self.assertEqual(self.actions(prefix), {"pods/a/b": "left_out"}, system)
+
+    def test_kubernetes_is_recognized_after_kube_system_was_overwritten(self):
+        self.accident({"pods/a/b": stored("pod")}, {})
+        self.put({"namespaces/kube-system": b"a mistake"})
+        self.assertEqual(self.actions("/registry/pods/", code=1), {"namespaces/kube-system": "unreadable", "pods/a/b": "left_out"})
+        self.assertEqual(self.actions("/reg"), {"namespaces/kube-system": "overwrite", "pods/a/b": "left_out"})
+
     def test_an_object_may_have_a_key_like_that_of_kube_system(self):
         self.put({f"{kind}/namespaces/kube-system": stored(kind) for kind in ("configmaps", "deployments", "secrets")})
         self.accident({"configmaps/a/b": stored("b"), "pods/a/b": stored("pod")}, {})

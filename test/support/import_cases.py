@@ -230,12 +230,18 @@ class ImportCases(ImportTestCase):
         self.run_import(root, "app/", "--in-batches", "--yes")
         self.assertEqual(self.revision(), before + 1)
 
+    def test_an_application_may_have_a_setting_for_each_namespace(self):
+        self.run_import(self.tree({"namespaces/kube-system": '{"cpu": 1}', "namespaces/shop": "2"}), "/quota/", "--yes")
+        self.run_import(self.tree({"kube-system": "3"}), "/quota/namespaces/", "--delete", "--yes")
+        self.assertEqual(self.keys("/quota/"), {b"/quota/namespaces/kube-system": b"3"})
+
     def test_kubernetes_keys_are_rejected(self):
-        cluster_dump = export_of({"/k/namespaces/kube-system": "{}", "/k/pods/a/b": "{}"}, "/")
+        namespace = '{"kind":"Namespace","metadata":{"name":"kube-system","uid":"1"}}'
+        cluster_dump = export_of({"/k/namespaces/kube-system": namespace, "/k/pods/a/b": "{}"}, "/")
         self.assert_rejected(1, "belongs to Kubernetes", "-", "/", stdin=cluster_dump)
         self.assert_rejected(1, "belongs to Kubernetes", "-", "/k/", stdin=export_of({"/k/pods/a/b": b"k8s\0pod"}, "/k/"))
 
-        self.put("/registry/namespaces/kube-system", "{}")
+        self.put("/registry/namespaces/kube-system", namespace)
         self.assert_rejected(1, "belongs to Kubernetes", self.tree({"shop/a": "{}"}), "/registry/configmaps/")
         self.assert_rejected(1, "belongs to Kubernetes", self.tree({"app/a": "1"}), "/", "--delete")
         self.run_import(self.tree({"app/a": "1"}), "/", "--yes")

@@ -214,8 +214,9 @@ static int import_check_keys(const struct import_command *import)
     if (plan->kubernetes_key.size > 0) {
         return import_reject_key(import, ERR_BAD_REQUEST, "", plan->kubernetes_key,
                                  " belongs to Kubernetes, whose objects only its API server may write. Use kubectl, or "
-                                 "`coracle undo` to bring back deleted objects. Kubernetes is recognized by a key that "
-                                 "ends with /" KUBERNETES_SYSTEM_NAMESPACE "; if that is your own, use `coracle txn`");
+                                 "`coracle undo` to bring back deleted objects. Kubernetes is recognized by its "
+                                 "object in a key that ends with /" KUBERNETES_SYSTEM_NAMESPACE
+                                 "; if that is your own copy, use `coracle txn`");
     }
     for (size_t i = 0; i < plan->changes.count; i++) {
         if (plan->changes.steps[i].action != UNDO_LEASE_HELD) continue;

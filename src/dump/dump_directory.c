@@ -147,6 +147,16 @@ static bool read_entry(struct tree_reader *reader, const struct tree_level *pare
     return good;
 }
 
+/* `export --watch` renames an old version before it removes the files. The descriptor outlasts that, and a removed
+   directory reads as empty. */
+static bool check_root_is_in_place(struct tree_reader *reader)
+{
+    struct stat opened, named;
+    bool is_same = fstat(reader->root_fd, &opened) == 0 && stat(reader->root, &named) == 0 &&
+                   opened.st_dev == named.st_dev && opened.st_ino == named.st_ino;
+    return is_same || buffer_fail(reader->problem, "it was moved or removed while it was being read; try again");
+}
+
 bool dump_read_directory(const char *path, struct bytes prefix, struct dump *dump, struct buffer *problem)
 {
     struct tree_reader reader = {.dump = dump, .problem = problem, .prefix_bytes = prefix.size};
@@ -156,7 +166,7 @@ bool dump_read_directory(const char *path, struct bytes prefix, struct dump *dum
     if (strcmp(reader.root, "/") != 0) memcpy(strchr(reader.root, '\0'), "/", 2);
 
     buffer_set(&reader.key, prefix);
-    bool good = read_entry(&reader, NULL);
+    bool good = read_entry(&reader, NULL) && check_root_is_in_place(&reader);
     close(reader.root_fd);
     buffer_free(&reader.key);
     buffer_free(&reader.value);

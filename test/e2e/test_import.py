@@ -1,11 +1,15 @@
 #!/usr/bin/env python3
 """Tests `coracle import`. test/compat/etcd/test_import.py runs the shared cases with an etcd."""
 
+# needs: strace
+
 import json
 import os
 import select
 import shlex
+import signal
 import socket
+import subprocess
 
 from support import cluster as e2e
 from support import import_cases
@@ -113,6 +117,19 @@ class Sources(OneNode):
     def test_what_an_export_has_left_is_not_taken_for_keys(self):
         self.assert_rejected(2, "interrupted", self.tree({"a": "1", ".coracle-incomplete-1/b": "2"}), "app/")
         self.assert_rejected(2, "its link current", self.tree({"version-1/a": "1", ".coracle-export/prefix": "app/"}), "app/")
+
+    def test_a_directory_that_is_moved_away_meanwhile_is_not_taken_for_complete(self):
+        """That is how `export --watch` begins to remove a version. strace pauses the import at its first listing."""
+        root, trace, before = self.tree({"d/a": "1"}), self.directory() / "trace", self.revision()
+        strace = ["strace", "--follow-forks", f"-o{trace}", "--trace=getdents64", "--inject=getdents64:signal=STOP:when=1"]
+        environment = e2e.clean_environment() | {"ASAN_OPTIONS": "detect_leaks=0"}  # the leak check doesn't work under strace
+        command = [*strace, e2e.BINARY, "import", self.endpoint_flag(), root, "app/", "--yes"]
+        with subprocess.Popen(command, env=environment, stderr=subprocess.PIPE, text=True) as process:
+            e2e.wait_until(lambda: trace.exists() and "stopped by SIGSTOP" in trace.read_text(), "the import is paused")
+            root.rename(self.directory() / "moved")
+            os.kill(int(trace.read_text().split()[0]), signal.SIGCONT)
+            self.assertIn("moved or removed while it was being read", process.stderr.read())
+        self.assertEqual((process.returncode, self.revision()), (2, before))
 
     def test_files_that_cant_be_values(self):
         root = self.tree({"a": "1"})

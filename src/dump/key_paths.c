@@ -1,6 +1,8 @@
 #include "dump/key_paths.h"
 
 #include "base/check.h"
+#include "dump/current_link.h"
+#include "dump/new_directory.h"
 
 static const char *key_path_name_problem(struct bytes name)
 {
@@ -9,6 +11,9 @@ static const char *key_path_name_problem(struct bytes name)
     if (bytes_equal(name, bytes_of_string("."))) return "has the name \".\"";
     if (bytes_equal(name, bytes_of_string(".."))) return "has the name \"..\"";
     if (bytes_equal(name, bytes_of_string(".git"))) return "has the name \".git\", which an import skips";
+    if (bytes_equal(name, bytes_of_string(CURRENT_LINK_STATE_NAME)) ||
+        bytes_has_prefix(name, bytes_of_string(NEW_DIRECTORY_INCOMPLETE)))
+        return "has a name that an export uses for its own files";
     return NULL;
 }
 

@@ -15,6 +15,8 @@ TEST(a_path_stays_below_its_directory_and_has_one_spelling)
     for (size_t i = 0; i < ARRAY_COUNT(good); i++) assert_null(problem_of(good[i]));
     for (size_t i = 0; i < ARRAY_COUNT(bad); i++) assert_non_null(problem_of(bad[i]));
     assert_non_null(key_path_problem(bytes_of("a\0b", 3)));
+    assert_non_null(problem_of(".coracle-export/prefix"));
+    assert_non_null(problem_of("a/.coracle-incomplete-1"));
 }
 
 TEST(names_and_paths_may_be_as_long_as_their_limits)

@@ -1,7 +1,9 @@
 #include "cli/remote.h"
 
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "base/shell_word.h"
@@ -192,6 +194,25 @@ bool remote_tls_new(const struct remote_options *options, const char *protocol, 
     *out = os_tls_new(&settings, &logger_none, text);
     if (*out == NULL) report_setup_failure(&options->tls, text);
     return *out != NULL;
+}
+
+static void withhold_descriptor(const char *path)
+{
+    int fd = -1;
+    if (path == NULL) return;
+    if (strcmp(path, "-") == 0 || strcmp(path, "/dev/stdin") == 0) fd = STDIN_FILENO;
+    if (fd < 0 && sscanf(path, "/dev/fd/%9d", &fd) != 1 && sscanf(path, "/proc/self/fd/%9d", &fd) != 1) return;
+
+    int null = open("/dev/null", O_RDWR | O_CLOEXEC);
+    if (null < 0 || dup2(null, fd) < 0) close(fd);
+    if (null >= 0) close(null);
+}
+
+void remote_withhold_credentials(const struct remote_options *options)
+{
+    for (int i = 0; i < CREDENTIALS_SOURCE_COUNT; i++) withhold_descriptor(options->credentials.from[i].password_file);
+    withhold_descriptor(options->tls.certificate);
+    withhold_descriptor(options->tls.key);
 }
 
 /* ---- suggested commands ---- */

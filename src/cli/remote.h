@@ -112,6 +112,10 @@ bool remote_is_secured(const struct remote_options *options);
    isn't used; otherwise the caller frees it. On failure, prints the error and returns false. */
 bool remote_tls_new(const struct remote_options *options, const char *protocol, struct os_tls **out);
 
+/* Replaces each inherited descriptor from which a credential was read, as with --password-file=/dev/fd/3, by /dev/null. A
+   child could otherwise read the file again. Call it after connecting. The session keeps what it has read. */
+void remote_withhold_credentials(const struct remote_options *options);
+
 /* Records in `options` whether the current endpoints use TLS. Call it before replacing `endpoints` with addresses that
    nodes report: those have no scheme, and must use the same transport. */
 void remote_keep_scheme(struct remote_options *options);

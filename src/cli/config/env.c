@@ -5,7 +5,6 @@
  * left it, but without Coracle's credentials. Errors name keys and variables, never values.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -175,27 +174,10 @@ static char **merge_with_inherited(struct variables *variables, struct arena *ar
 
 /* ---- starting the program ---- */
 
-/* If a credential was read from an inherited descriptor, as with --password-file=/dev/fd/3, replaces that with
-   /dev/null. The program could otherwise read the file again. */
-static void withhold_descriptor(const char *path)
-{
-    int fd = -1;
-    if (path == NULL) return;
-    if (strcmp(path, "-") == 0 || strcmp(path, "/dev/stdin") == 0) fd = STDIN_FILENO;
-    if (fd < 0 && sscanf(path, "/dev/fd/%9d", &fd) != 1 && sscanf(path, "/proc/self/fd/%9d", &fd) != 1) return;
-
-    int null = open("/dev/null", O_RDWR | O_CLOEXEC);
-    if (null < 0 || dup2(null, fd) < 0) close(fd);
-    if (null >= 0) close(null);
-}
-
 /* Returns only if the program can't be started, with the exit code. */
 static int replace_process(struct call_run *run, char **environment)
 {
-    for (int i = 0; i < CREDENTIALS_SOURCE_COUNT; i++)
-        withhold_descriptor(run->remote.credentials.from[i].password_file);
-    withhold_descriptor(run->remote.tls.certificate);
-    withhold_descriptor(run->remote.tls.key);
+    remote_withhold_credentials(&run->remote);
     os_restore_core_dumps();
 
     /* This searches the caller's PATH, not the one in `environment`, so a key can't choose the program. */

@@ -369,6 +369,7 @@ int export_watch_run(struct call_run *run, const struct export_source *source, c
     watch.create.prev_kv = true;
     range_read(&(struct range_options){.prefix = true}, run->arguments, 1, &run->arena, &watch.create.key,
                &watch.create.range_end, &run->problem);
+    if (run->child != NULL) remote_withhold_credentials(&run->remote);
 
     watch.link = current_link_open(directory, source->prefix, file_mode, source->observer, &watch.result.problem);
     if (watch.link != NULL) {

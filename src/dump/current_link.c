@@ -108,6 +108,14 @@ static void remove_version(const struct current_link *link, const struct version
     buffer_free(&manifest);
 }
 
+/* After a restart with a stricter mode, an old version mustn't show what the current one hides. */
+static void restrict_version(const struct current_link *link, const struct version *version)
+{
+    if (!file_tree_restrict_directory(link->directory_fd, version->directory, link->file_mode) && errno != ENOENT)
+        observer_warn(link->observer, "can't change the mode of %s/%s: %s", link->path, version->directory,
+                      strerror(errno));
+}
+
 struct pruning {
     const struct current_link *link;
     int64_t current, previous;
@@ -121,6 +129,7 @@ static bool prune_state_entry(void *user, const char *name)
     bool is_kept = version.number == pruning->current || version.number == pruning->previous ||
                    (pruning->keeps_older && version.number < pruning->current);
     if (version.number != 0 && !is_kept) remove_version(pruning->link, &version);
+    if (version.number != 0 && is_kept && version.number != pruning->current) restrict_version(pruning->link, &version);
     if (os_file_is_temporary_name(name)) unlinkat(pruning->link->state_fd, name, 0);
     return true;
 }
@@ -148,7 +157,7 @@ static bool current_link_claim(const struct current_link *link, struct bytes pre
     struct buffer owner = {0};
     bool has_owner = read_state_file(link, PREFIX_NAME, PREFIX_BYTES_MAX, &owner);
     bool good = has_owner && bytes_equal(buffer_bytes(&owner), prefix);
-    if (!good && has_owner && current_link_has_version(link)) {
+    if (!good && has_owner && entry_exists(link->directory_fd, CURRENT_LINK_NAME)) {
         buffer_append_format(problem, "%s has the export of another prefix, ", link->path);
         buffer_append_quoted(problem, buffer_bytes(&owner));
         buffer_append_string(problem, "; choose a directory that is missing or empty");
@@ -193,8 +202,10 @@ struct current_link *current_link_open(const char *path, struct bytes prefix, mo
         return NULL;
     }
 
-    /* A crash may have left a version that the link never pointed to. */
-    prune_versions((struct pruning){.link = link, .current = current_link_read(link).number, .keeps_older = true});
+    /* A crash may have left a version that the link never pointed to. If somebody has changed or removed the link, any
+       version may be in use, so all stay until the link has moved on from a version of its own. */
+    int64_t current = current_link_read(link).number;
+    if (current != 0) prune_versions((struct pruning){.link = link, .current = current, .keeps_older = true});
     return link;
 }
 
@@ -314,7 +325,8 @@ enum export_outcome current_link_update(struct current_link *link, const struct 
     link->last_number = next.number;
     /* After a power cut, the link must not point to a version that is removed now. */
     if (fsync(link->directory_fd) == 0) {
-        prune_versions((struct pruning){.link = link, .current = next.number, .previous = previous.number});
+        prune_versions((struct pruning){
+            .link = link, .current = next.number, .previous = previous.number, .keeps_older = previous.number == 0});
     } else {
         observer_warn(link->observer, "can't fsync %s, so old versions stay: %s", link->path, strerror(errno));
     }

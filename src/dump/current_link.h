@@ -11,7 +11,7 @@
  * Versions are numbered consecutively, and not by revision, because a restored cluster may repeat a revision. These
  * rules hold after a crash at any point:
  *
- * 1. A version is complete, and on disk, before it is renamed into DIRECTORY. It isn't changed there.
+ * 1. A version is complete, and on disk, before it is renamed into DIRECTORY. Its files aren't changed there.
  * 2. A version is renamed out of DIRECTORY before its files are removed. So a reader that is too slow gets an error
  *    for the old path, and doesn't take the remaining files for all of them.
  * 3. A manifest is created before its version, and removed after it. Nothing is removed that isn't in a manifest.

@@ -50,6 +50,15 @@ bool file_tree_create_directory(int parent_fd, const char *name, mode_t file_mod
            set_directory_mode(parent_fd, name, file_mode);
 }
 
+bool file_tree_restrict_directory(int parent_fd, const char *name, mode_t file_mode)
+{
+    struct stat status;
+    if (fstatat(parent_fd, name, &status, AT_SYMLINK_NOFOLLOW) != 0) return false;
+    mode_t excess = status.st_mode & (S_IRWXG | S_IRWXO) & ~directory_mode_of(file_mode);
+    return !S_ISDIR(status.st_mode) || excess == 0 ||
+           fchmodat(parent_fd, name, status.st_mode & MODE_BITS & ~excess, 0) == 0;
+}
+
 bool file_tree_list(int directory_fd, bool (*visit)(void *user, const char *name), void *user)
 {
     int fd = file_tree_open_directory(directory_fd, ".");

@@ -44,6 +44,8 @@ bool file_tree_has_file(int root_fd, struct bytes path, struct bytes content, mo
 /* Creates a directory for files with `file_mode`, whatever the umask is. Its owner may do everything. Others may enter
    it if they may read the files: 0640 gives 0750. */
 bool file_tree_create_directory(int parent_fd, const char *name, mode_t file_mode);
+/* Removes those permissions of a directory that it wouldn't get for files with `file_mode`. Ignores a link. */
+bool file_tree_restrict_directory(int parent_fd, const char *name, mode_t file_mode);
 /* Opens a directory in `parent_fd`, unless it is a link. */
 int file_tree_open_directory(int parent_fd, const char *name);
 /* Calls `visit` with each name in the directory except "." and "..", until it returns false. Returns true if it never

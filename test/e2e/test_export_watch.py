@@ -65,6 +65,24 @@ class Command(WatchTest):
         e2e.wait_until(lambda: e2e.coracle("put", "app/a", "2", environment=self.environment).returncode == 0, "a write succeeds")
         self.wait_for_runs(process, "1", "2")
 
+    def test_it_cant_read_the_password_from_an_inherited_descriptor(self):
+        (self.work / "password").write_text("secret-word\n")
+        self.run_ok("user", "add", "root", f"--new-user-password-file={self.work}/password")
+        self.run_ok("user", "grant-role", "root", "root")
+        self.assertEqual(e2e.coracle("auth", "enable", environment=self.environment).returncode, 0)
+        for path, fd in ("/dev/fd/7", 7), ("-", 0):
+            opener = ["sh", "-c", f'exec "$@" {fd}<{self.work}/password', "sh"]
+            process = self.watch("--user=root", f"--password-file={path}", prefix=opener, script=f"cat /dev/fd/{fd} > new; mv new seen{fd}")
+            self.wait_for(process, (self.work / f"seen{fd}").exists, "the command has run")
+            self.assertEqual((self.work / f"seen{fd}").read_text(), "")
+
+            self.stop_server()  # so that it has to log in again
+            self.node.start()
+            put = ["put", "app/a", f"after-{fd}", "--user=root:secret-word"]
+            e2e.wait_until(lambda put=put: e2e.coracle(*put, environment=self.environment).returncode == 0, "a write succeeds")
+            self.wait_for(process, lambda fd=fd: self.runs()[-1] == f"after-{fd}", "the command has seen the write")
+            self.end(process)
+
 
 class Directory(WatchTest):
     def setUp(self):
@@ -141,6 +159,27 @@ class Directory(WatchTest):
         self.assertEqual(restart(), "version-2")
         self.assertEqual(restart("--mode=644"), "version-3")
         self.assertEqual(modes_in(self.current), {"drwxr-xr-x", "-rw-r--r--"})
+
+        self.assertEqual(restart("--mode=640"), "version-4")
+        self.assertEqual((self.out / "version-3").stat().st_mode & 0o777, 0o750)
+
+    def test_a_restart_keeps_the_versions_if_somebody_has_changed_the_link(self):
+        process = self.watch()
+        self.wait_for_runs(process, "1")
+        self.advance(process, "2")
+        self.end(process)
+        self.current.unlink()
+        self.current.symlink_to(self.out / "version-1")
+        self.run_failing(1, "has the export of another prefix", "export", "app/d/", self.out, "--watch")
+
+        process = self.watch()
+        self.wait_for_log(process, "current isn't the export's link")
+        self.assertEqual(files_in(self.current), {b"a": b"1", b"d/b": b"1"})
+        self.current.unlink()
+        self.wait_for_runs(process, "1", "2", "2")
+        self.assertEqual(self.entries(), [".coracle-export", "current", "version-1", "version-2", "version-3"])
+        self.advance(process, "3")
+        self.assertEqual(self.entries(), [".coracle-export", "current", "version-3", "version-4"])
 
     def test_a_deleted_directory_ends_the_export(self):
         process = self.watch()

@@ -8,6 +8,7 @@
 #include "base/digest.h"
 #include "base/mem.h"
 #include "kv/kv_snapshot.h"
+#include "kv/prefix_quota.h"
 #include "os/disk.h"
 #include "replog/files/disk_tools.h"
 
@@ -230,12 +231,21 @@ void snapshot_file_report_rejected(const struct snapshot_summary *summary, const
                   summary->rejected_count);
 }
 
-static bool stop_after_users(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+struct origin_reader {
+    bool is_read, has_quotas;
+};
+
+static bool stop_after_quotas(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
     (void)header;
-    bool *is_read = user;
-    *is_read = chunk->type > KV_CHUNK_USERS;
-    return !*is_read;
+    struct origin_reader *reader = user;
+    if (chunk->type == KV_CHUNK_PREFIX_QUOTAS) {
+        struct prefix_quotas quotas = {0};
+        reader->has_quotas = prefix_quotas_decode(&quotas, chunk->payload) != ERR_OK || quotas.count > 0;
+        prefix_quotas_free(&quotas);
+    }
+    reader->is_read = chunk->type >= KV_CHUNK_PREFIX_QUOTAS;
+    return !reader->is_read;
 }
 
 uint64_t snapshot_cluster_id(const struct snapshot_header *header)
@@ -248,11 +258,11 @@ bool snapshot_file_read_origin(const char *path, struct snapshot_origin *out)
 {
     struct snapshot_summary summary = {0};
     char text[ERROR_TEXT_BYTES], *database = etcd_data_find(path);
-    bool is_read = false;
+    struct origin_reader reader = {0};
     if (database != NULL) {
-        is_read = etcd_data_read_origin(database, &summary.header, text) == ERR_OK;
+        reader.is_read = etcd_data_read_origin(database, &summary.header, text) == ERR_OK;
     } else {
-        snapshot_file_read(path, stop_after_users, &is_read, &summary, text);
+        snapshot_file_read(path, stop_after_quotas, &reader, &summary, text);
     }
 
     const struct snapshot_header *header = &summary.header;
@@ -260,9 +270,11 @@ bool snapshot_file_read_origin(const char *path, struct snapshot_origin *out)
                                     .fork_id = header->members.fork_id,
                                     .revision = header->position,
                                     .index = header->index,
-                                    .lacks_users = summary.lacks_users};
+                                    .is_etcd = database != NULL,
+                                    .lacks_users = summary.lacks_users,
+                                    .has_quotas = reader.has_quotas};
     mem_free(database);
-    return is_read;
+    return reader.is_read;
 }
 
 enum error snapshot_file_check_path(const char *path, char text[static ERROR_TEXT_BYTES])

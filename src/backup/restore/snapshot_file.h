@@ -56,7 +56,7 @@ struct snapshot_origin {
     uint16_t fork_id;
     store_revision revision;
     raft_index index;
-    bool lacks_users;
+    bool is_etcd, lacks_users, has_quotas;
 };
 /* Reads only as much of the file as that takes. Returns false if it can't be read, or is no backup. */
 bool snapshot_file_read_origin(const char *path, struct snapshot_origin *out);

@@ -262,6 +262,7 @@ static int save_file(struct backup *backup, new_file_writer *write, void *user)
                                                   .write = write,
                                                   .user = user,
                                                   .losses = &backup->report.missing,
+                                                  .is_from_archive = backup->archive.location != NULL,
                                                   .has_jumped = backup->archive.location != NULL &&
                                                                 strcmp(backup->format, "etcd") == 0 &&
                                                                 !backup->archive.keeps_revisions,

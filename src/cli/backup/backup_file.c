@@ -30,6 +30,13 @@ int backup_file_check(const char *path, bool json, struct snapshot_summary *out)
 
 /* ---- keeping the old file ---- */
 
+/* Each log entry adds at most one revision, except for a jump (store_jump). A cluster that has lost writes, and starts
+   from copied files or from the same backup again, keeps its ID. Its jump then gives older data the higher revision. */
+static bool has_jump_between(const struct snapshot_origin *old, const struct snapshot_origin *new)
+{
+    return old->index > new->index || (uint64_t)(new->revision - old->revision) > new->index - old->index;
+}
+
 /* Returns why the old file must be kept, or NULL if the new one supersedes it. */
 static const char *reason_to_keep(const char *old_path, const char *new_path, const struct backup_file *backup)
 {
@@ -41,8 +48,11 @@ static const char *reason_to_keep(const char *old_path, const char *new_path, co
     if (old.revision > new.revision) return "it has a higher revision";
     if (old.revision == new.revision && old.index > new.index) return "it is newer";
     if (backup->has_jumped) return "the new backup may be of an earlier time";
+    if (!backup->is_from_archive && has_jump_between(&old, &new))
+        return "the cluster has started from older files since, and may have lost writes";
     if (backup->losses != NULL && backup->losses->size > 0) return "the new backup lacks data that was corrupt";
     if (new.lacks_users && !old.lacks_users) return "the new backup has no users and roles";
+    if (new.is_etcd && old.has_quotas) return "etcd's format has no prefix quotas";
     return NULL;
 }
 

@@ -22,7 +22,8 @@ struct backup_file {
     void *user;
     /* May be NULL. If `write` leaves anything in it, the backup lacks data despite its revision, and supersedes nothing. */
     const struct buffer *losses;
-    bool has_jumped; /* its revision comes from the clock, and doesn't show how new its data is */
+    bool is_from_archive; /* its Raft index is only that of the base backup */
+    bool has_jumped;      /* its revision comes from the clock, and doesn't show how new its data is */
     /* If not NULL, the file is verified before it replaces anything, and is described here. Unused for stdout. */
     struct snapshot_summary *summary;
 };

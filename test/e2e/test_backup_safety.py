@@ -78,6 +78,55 @@ class KeptFilesTest(BackupCase):
             self.run_ok(*FORMATS[name], file, node=self.node)
             self.assert_keeps("it has a higher revision", file, *FORMATS[name], f"--data-dir={copy}")
 
+    def test_a_node_that_has_started_from_a_copy_of_its_running_self(self):
+        copy = self.directory() / "copy"
+        shutil.copytree(self.node.data_dir, copy)
+        self.run_ok("put", "lost", "value", node=self.node)
+        files = {name: self.directory() / "Monday.snap" for name in FORMATS}
+        for name, file in files.items():
+            self.run_ok(*FORMATS[name], file, node=self.node)
+        self.node.stop()
+        shutil.rmtree(self.node.data_dir)
+        shutil.move(copy, self.node.data_dir)
+        self.node.start()
+        e2e.wait_until_writable(self.node)
+        for _ in range(20):  # until its Raft index is the higher one, too
+            self.run_ok("put", "key", "value", node=self.node)
+
+        for name, file in files.items():
+            self.assert_keeps("the cluster has started from older files", file, *FORMATS[name], node=self.node)
+            self.run_ok("put", "key", "value", node=self.node)
+            self.assertNotIn("is kept", self.run_ok(*FORMATS[name], file, node=self.node).stderr)
+
+    def test_a_second_restore_of_the_same_backup(self):
+        source, file = self.work_dir / "source", self.directory() / "Monday.snap"
+        self.run_ok("backup", source, node=self.node)
+        (node,) = self.restored(source)
+        e2e.wait_until_writable(node)
+        self.run_ok("backup", file, node=node)
+        node.stop()
+        shutil.rmtree(node.data_dir)
+        self.run_ok("restore", source, *node.command()[2:])
+        node.start()
+        e2e.wait_until_writable(node)
+        self.assert_keeps("the cluster has started from older files", file, "backup", node=node)
+
+    def test_etcds_format_supersedes_no_quotas(self):
+        file = self.work_dir / "Monday.snap"
+        self.run_ok("quota", "set", "a/", "--keys=5", node=self.node)
+        self.run_ok("backup", file, node=self.node)
+        self.assert_keeps("etcd's format has no prefix quotas", file, *FORMATS["etcd"], node=self.node)
+        self.assertNotIn("is kept", self.run_ok(*FORMATS["etcd"], file, node=self.node).stderr)
+
+    def test_later_points_of_an_archive_replace_each_other(self):
+        archiver, file = self.archive(), self.directory() / "Monday.snap"
+        for value in "1", "2":
+            self.run_ok("put", "key", value, node=self.node)
+            read = "get", "key", f"--archive={self.work_dir}/archive"
+            archiver.wait_until(lambda read=read, value=value: value in e2e.coracle(*read).stdout, "the write is archived")
+            self.run_ok("backup", file, f"--archive={self.work_dir}/archive")
+        self.assertEqual(list(file.parent.iterdir()), [file])
+
     def test_a_salvage_with_losses_supersedes_nothing(self):
         file = self.work_dir / "Monday.snap"
         self.run_ok("backup", file, node=self.node)
@@ -117,6 +166,13 @@ class SourcesTest(BackupCase):
 
         self.node.kill()
         self.run_ok("backup", self.work_dir / "saved", *namings[2])
+
+    def test_no_node_starts_in_place_of_a_failed_restore_from_an_archive(self):
+        self.archive().end()
+        settings = "--id=one", f"--data-dir={self.directory()}/new"
+        self.run_failing("nothing was restored", "restore", "archive", "--revision=1000", *settings)
+        self.run_failing("did not complete", "serve", "--init", *settings)
+        self.run_ok("restore", self.work_dir / "archive", *settings)
 
     def test_a_url_is_no_file(self):
         (self.work_dir / "s3:/bucket").mkdir(parents=True)

@@ -205,9 +205,9 @@ bool archived_users_choose(struct archive *archive, const struct users_target *t
         return buffer_fail(
             problem,
             "users, roles or quotas changed after the base backup of %s, and no intact base backup has those changes, "
-            "so "
-            "a removed user or an old password could come back. If the archiver is running, retry after its next base "
-            "backup. Otherwise restore --revision=%" PRIu64 ", or " OLD_USERS_REMEDY "\n",
+            "so a removed user or an old password could come back. If the archiver is running, retry after its next "
+            "base backup. Otherwise " OLD_USERS_REMEDY ". A restore with --revision=%" PRIu64
+            " has the old users, too, and the keys of that time\n",
             timestamp_format((int64_t)(choice.newest->finished_ms / 1000), time), choice.newest->revision);
     }
     warn_of_inexact_users(archive, &choice);

@@ -365,7 +365,7 @@ static bool has_unfinished_restore(const struct config *config)
     return found;
 }
 
-enum error restore_check_destination(const struct config *config, char text[static ERROR_TEXT_BYTES])
+static enum error restore_check_destination(const struct config *config, char text[static ERROR_TEXT_BYTES])
 {
     if (has_unfinished_restore(config) || !data_dir_has_files(config)) return ERR_OK;
 
@@ -373,6 +373,40 @@ enum error restore_check_destination(const struct config *config, char text[stat
                         "a node's data already exists (%s, %s, %s); use another --data-dir, or follow "
                         "docs/guides/restore.md, which keeps that data",
                         config->raft_state_file, config->log_directory, config->snapshot_directory);
+}
+
+/* Creates the node's directories, and takes its lock, which excludes nodes and other restores. */
+static enum error lock_destination(const struct config *config, struct disk *disk, struct disk_lock **lock,
+                                   char text[static ERROR_TEXT_BYTES])
+{
+    enum error error = restore_check_destination(config, text);
+    if (error != ERR_OK) return error;
+
+    error = data_dir_create(config, disk);
+    if (error == ERR_OK) error = disk_lock(disk, config->lock_file, lock);
+    if (error != ERR_OK) {
+        disk_text_copy(text, disk->error_text);
+        return error;
+    }
+
+    error = restore_check_destination(config, text); /* again, now that nobody else writes */
+    if (error != ERR_OK) disk_unlock(disk, *lock);
+    return error;
+}
+
+enum error restore_mark_destination(const struct config *config, char text[static ERROR_TEXT_BYTES])
+{
+    struct os_disk disk;
+    os_disk_init(&disk);
+    struct disk_lock *lock;
+    enum error error = lock_destination(config, &disk.port, &lock, text);
+    if (error == ERR_OK) {
+        error = data_dir_begin_restore(config, &disk.port);
+        if (error != ERR_OK) disk_text_copy(text, disk.port.error_text);
+        disk_unlock(&disk.port, lock);
+    }
+    os_disk_destroy(&disk);
+    return error;
 }
 
 /* ---- the restore ---- */
@@ -427,21 +461,14 @@ enum error restore_run(const struct restore_request *request, struct restore_res
                        char text[static ERROR_TEXT_BYTES])
 {
     text[0] = '\0';
-    enum error error = restore_check_destination(request->config, text);
-    if (error != ERR_OK) return error;
-
     struct os_disk disk;
     os_disk_init(&disk);
     struct restore restore = {.request = request, .cluster = *request->cluster, .disk = &disk.port};
-    struct disk_lock *lock = NULL; /* excludes nodes and other restores */
-    error = data_dir_create(request->config, &disk.port);
-    if (error == ERR_OK) error = disk_lock(&disk.port, request->config->lock_file, &lock);
+    struct disk_lock *lock;
+    enum error error = lock_destination(request->config, &disk.port, &lock, text);
     if (error == ERR_OK) {
-        error = restore_check_destination(request->config, text); /* again, now that nobody else writes */
-        if (error == ERR_OK) error = write_node_files(&restore, text);
+        error = write_node_files(&restore, text);
         disk_unlock(&disk.port, lock);
-    } else {
-        disk_text_copy(text, disk.port.error_text);
     }
     buffer_free(&restore.users.payload);
     os_disk_destroy(&disk);

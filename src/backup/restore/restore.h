@@ -2,7 +2,7 @@
  * restore.h - initializes a node's data directory from a backup, from etcd's data, or from an archive.
  *
  * Members that are restored from the same data, with the same members, cluster token and flags, form one new cluster. A
- * failed restore removes its files. A killed restore leaves a marker file, which keeps a node from starting on the
+ * failed restore removes its files. A failed or killed one leaves a marker file, which keeps a node from starting on the
  * incomplete data and lets the next restore replace it.
  */
 #ifndef CORACLE_BACKUP_RESTORE_RESTORE_H
@@ -46,9 +46,9 @@ struct restore_result {
     bool has_created_root; /* and has enabled authentication */
 };
 
-/* Returns ERR_EXISTS, with a message in `text`, if the node's directories already contain data. restore_run checks this
-   too; call this function first to fail before slow preparations. */
-enum error restore_check_destination(const struct config *config, char text[static ERROR_TEXT_BYTES]);
+/* Takes only the first step of restore_run, with its errors: checks the node's directories, and creates the marker. Call it
+   before preparations that are slow or can fail, such as loading an archive. */
+enum error restore_mark_destination(const struct config *config, char text[static ERROR_TEXT_BYTES]);
 
 /* Writes and fsyncs the node's files. Returns ERR_EXISTS if there is data already, ERR_LOCKED if a node or another
    restore is using the directories, or an error of restored_users_choose, snapshot_file_read or the disk; ERR_IO

@@ -138,9 +138,8 @@ static int restore_archive(struct restore_request request, const char *key_file,
     const struct config *config = request.config;
     const struct configuration *cluster = request.cluster;
 
-    /* Loading an archive is slow, so check the destination first. */
     char problem[ERROR_TEXT_BYTES];
-    if (restore_check_destination(config, problem) != ERR_OK) return cli_fail(CLI_FAILED, "%s", problem);
+    if (restore_mark_destination(config, problem) != ERR_OK) return cli_fail(CLI_FAILED, "%s", problem);
 
     os_overflow_enable(&(struct os_overflow_config){.directory = config->snapshot_directory});
     struct archive_state *state = request.archived = cli_archive_load(request.source, key_file, point);

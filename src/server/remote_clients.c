@@ -15,7 +15,8 @@
 static bool is_forwarded_from_network(const struct client_connection *client, const struct forwarded_client *forwarded)
 {
     if (!forwarded->has_header || !client->clients->config->is_closed) return false;
-    return !client->is_on_this_host || !address_is_loopback(forwarded->address);
+    /* A proxy that writes only the other header passes on whatever the client has put into the configured one. */
+    return !client->is_on_this_host || forwarded->has_other_header || !address_is_loopback(forwarded->address);
 }
 
 bool remote_client_needs_login(const struct client_connection *client, const struct forwarded_client *forwarded)

@@ -173,8 +173,10 @@ struct forwarded_client trusted_proxies_find_client(const struct trusted_proxies
 {
     struct forwarded_client client = {0};
     for (size_t i = 0; i < header_count; i++) {
-        client.has_header |= is_header_of_kind(&headers[i], PROXY_HEADER_X_FORWARDED_FOR) ||
+        bool is_forwarding = is_header_of_kind(&headers[i], PROXY_HEADER_X_FORWARDED_FOR) ||
                              is_header_of_kind(&headers[i], PROXY_HEADER_FORWARDED);
+        client.has_header |= is_forwarding;
+        client.has_other_header |= is_forwarding && !is_header_of_kind(&headers[i], proxies->header);
     }
 
     struct ip_address address = find_rightmost_untrusted(proxies, headers, header_count);

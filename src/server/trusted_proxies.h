@@ -49,6 +49,7 @@ bool trusted_proxies_contain(const struct trusted_proxies *proxies, const char *
 /* The client that a proxy has named. If it has named none, `origin` and `address` are zero. */
 struct forwarded_client {
     bool has_header;                /* of either kind, even without a valid address: the request was forwarded */
+    bool has_other_header;          /* of the kind that isn't configured, so the client may have written `address` */
     uint64_t origin;                /* as from address_origin, for a direct connection of that client */
     char address[INET6_ADDRSTRLEN]; /* canonical, without a port */
 };

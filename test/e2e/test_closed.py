@@ -309,6 +309,8 @@ class LocalProxyTest(e2e.TestCase):
         remote = {"X-Forwarded-For": "127.0.0.1, 192.0.2.1"}
         self.assert_json_error(node.request("PUT", "/v1/data/a", b"1", remote), 503, "closed")
         self.assert_json_error(node.request("PUT", "/v1/data/a", b"1", {"Forwarded": "for=192.0.2.1"}), 503, "closed")
+        both = {"Forwarded": "for=192.0.2.1", "X-Forwarded-For": "127.0.0.1"}  # the proxy has written only the first
+        self.assert_json_error(node.request("PUT", "/v1/data/a", b"1", both), 503, "closed")
         self.assertEqual(node.request("PUT", "/v1/data/a", b"1", {"X-Forwarded-For": "::1"}).status, 200)
         self.assertEqual(node.request("GET", "/readyz").status, 503)
 

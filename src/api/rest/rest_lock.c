@@ -90,7 +90,7 @@ static void rest_waiter_fail(struct etcd_stream *stream, enum error error, struc
     if (why->size == 0 && error_http_status(error) >= 503 && error_http_status(error) <= 504) {
         buffer_append_format(why,
                              "%s. The lease may be in the queue, or hold the lock; repeat the request at another node, "
-                             "or DELETE the lock with this lease",
+                             "or revoke the lease",
                              error_text(error));
     }
     struct buffer body = {0};

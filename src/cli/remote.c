@@ -203,6 +203,11 @@ static void withhold_descriptor(const char *path)
     if (strcmp(path, "-") == 0 || strcmp(path, "/dev/stdin") == 0) fd = STDIN_FILENO;
     if (fd < 0 && sscanf(path, "/dev/fd/%9d", &fd) != 1 && sscanf(path, "/proc/self/fd/%9d", &fd) != 1) return;
 
+    /* If the number wasn't inherited, it may be one of the event loop's by now, so it must stay open. */
+    if (fd > STDERR_FILENO) {
+        fcntl(fd, F_SETFD, FD_CLOEXEC);
+        return;
+    }
     int null = open("/dev/null", O_RDWR | O_CLOEXEC);
     if (null < 0 || dup2(null, fd) < 0) close(fd);
     if (null >= 0) close(null);

@@ -112,8 +112,8 @@ bool remote_is_secured(const struct remote_options *options);
    isn't used; otherwise the caller frees it. On failure, prints the error and returns false. */
 bool remote_tls_new(const struct remote_options *options, const char *protocol, struct os_tls **out);
 
-/* Replaces each inherited descriptor from which a credential was read, as with --password-file=/dev/fd/3, by /dev/null. A
-   child could otherwise read the file again. Call it after connecting. The session keeps what it has read. */
+/* Keeps children from inheriting a descriptor that has a credential, as with --password-file=/dev/fd/3. They could
+   otherwise read the file again. Stdin is replaced with /dev/null, so call this after connecting. */
 void remote_withhold_credentials(const struct remote_options *options);
 
 /* Records in `options` whether the current endpoints use TLS. Call it before replacing `endpoints` with addresses that

@@ -119,8 +119,8 @@ class EnvTest(EnvCases, CommandLine):
         file = self.directory() / "password"
         file.write_text("password-of-alice\n")
         for path, fd in ("/dev/fd/7", 7), ("-", 0):
-            script = f'exec "$0" env app/ --user=alice --password-file={path} -- cat /dev/fd/{fd} {fd}<"$1"'
-            self.assertEqual(self.run_directly("sh", "-c", script, e2e.BINARY, file, check=True).stdout, "")
+            script = f'exec "$0" env app/ --user=alice --password-file={path} -- sh -c "cat /dev/fd/{fd}; echo ran" {fd}<"$1"'
+            self.assertEqual(self.run_directly("sh", "-c", script, e2e.BINARY, file, check=True).stdout, "ran\n")
 
     def test_all_pages_are_of_one_revision(self):
         def write(version):

@@ -65,6 +65,13 @@ class Command(WatchTest):
         e2e.wait_until(lambda: e2e.coracle("put", "app/a", "2", environment=self.environment).returncode == 0, "a write succeeds")
         self.wait_for_runs(process, "1", "2")
 
+    def test_an_unused_password_file_may_name_a_descriptor_that_was_not_inherited(self):
+        for count, fd in enumerate((3, 4, 6, 7), 1):
+            self.environment["CORACLE_PASSWORD_FILE"] = f"/dev/fd/{fd}"
+            process = self.watch()
+            self.wait_for_runs(process, *["1"] * count)
+            self.assertEqual(self.end(process, signal.SIGTERM), 0)
+
     def test_it_cant_read_the_password_from_an_inherited_descriptor(self):
         (self.work / "password").write_text("secret-word\n")
         self.run_ok("user", "add", "root", f"--new-user-password-file={self.work}/password")

@@ -525,6 +525,15 @@ class RecognitionTest(KubernetesCase):
                 self.undo(*form)
                 self.assertEqual(self.written(), objects)
 
+    def test_a_snapshot_with_a_very_deep_prefix(self):
+        self.use_prefix("/1/2/3/4/5/6/7/8/")
+        snapshot, objects = self.directory() / "snapshot", {"namespaces/shop": stored("shop"), "secrets/shop/a": stored("a")}
+        self.put(objects)
+        self.succeeds("backup", snapshot, f"--endpoints={self.node.endpoint()}")
+        self.harmed = self.put(dict.fromkeys(objects))
+        self.undo(self.prefix + "namespaces/", target=[f"--archive={snapshot}"])
+        self.assertEqual(self.written(), {"namespaces/shop": stored("shop")})
+
     def test_keys_beside_kubernetes_are_reverted_too(self):
         self.prefix = ""
         self.accident({"app/pods/a": b"old", "/registry/pods/shop/a": stored("pod")}, {})

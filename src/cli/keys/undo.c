@@ -234,6 +234,11 @@ static bool undo_load_archive(struct undo_command *undo)
     return plan->archived != NULL;
 }
 
+static bool undo_lacks_archived_values(const struct undo_plan *plan)
+{
+    return plan->archived != NULL && !archive_state_has_values(plan->archived, undo_kubernetes_read_prefix(plan));
+}
+
 static int undo_build_plan(struct undo_command *undo)
 {
     struct call_run *run = undo->run;
@@ -241,12 +246,14 @@ static int undo_build_plan(struct undo_command *undo)
     if (!undo_kubernetes_find(plan, run->session, plan->then)) return undo_fail_to_plan(run);
 
     /* If the cluster has lost Kubernetes' keys, only the archive has shown that the plan may need more than PREFIX. */
-    if (plan->archived != NULL && !archive_state_has_values(plan->archived, undo_kubernetes_read_prefix(plan))) {
+    if (undo_lacks_archived_values(plan)) {
         if (!undo_load_archive(undo)) return run->exit_code;
         plan->api_prefix = bytes_of(NULL, 0);
         if (!undo_kubernetes_find(plan, run->session, plan->then)) return undo_fail_to_plan(run);
     }
     if (plan->api_prefix.size == 0 && !undo_plan_build(plan, run->session)) return undo_fail_to_plan(run);
+    /* Only the plan notices an API server's prefix that has more segments than the search tries. */
+    if (undo_lacks_archived_values(plan) && !undo_load_archive(undo)) return run->exit_code;
 
     int exit_code = undo_plan_kubernetes(undo);
     if (exit_code == CLI_OK) exit_code = undo_check_archive(undo);

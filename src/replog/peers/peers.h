@@ -33,8 +33,8 @@
 
 #define PEERS_BACKOFF_MIN (10 * TIME_NS_PER_MS)
 #define PEERS_BACKOFF_MAX (1000 * TIME_NS_PER_MS)
-/* A member dials each listed address to which it has no connection at least this often, whichever side is responsible
-   for dialing. A wiped first member relies on that (join/membership.h). */
+/* The longest pause before a member dials the next address of a peer to which it has no connection, whichever side is
+   responsible for dialing. A wiped first member relies on that (join/membership.h). */
 #define PEERS_REDIAL_MAX (4 * PEERS_BACKOFF_MAX)
 /* Every running peer is heard from within this time, also one that keeps being rejected. So what a handshake has shown
    counts for this long, and a peer that is silent for longer is down or cut off. */

@@ -32,20 +32,23 @@ class Member(e2e.Node):
         self.certificates = certificates
         self.peer_url = f"{'https' if certificates else 'http'}://{host}:{rpc_port}"
         self.initial_cluster = None
+        self.state = "new"
+        self.unreachable_urls = []
 
     def tails(self):
         return self.tail()
 
     def command(self):
+        advertised = [self.peer_url, *self.unreachable_urls]
         flags = {
             "name": self.name,
             "data-dir": self.data_dir,
             "listen-client-urls": f"http://{self.endpoint()}",
             "advertise-client-urls": f"http://{self.endpoint()}",
             "listen-peer-urls": self.peer_url,
-            "initial-advertise-peer-urls": self.peer_url,
-            "initial-cluster": self.initial_cluster or f"{self.name}={self.peer_url}",
-            "initial-cluster-state": "existing" if self.initial_cluster else "new",
+            "initial-advertise-peer-urls": ",".join(advertised),
+            "initial-cluster": self.initial_cluster or ",".join(f"{self.name}={url}" for url in advertised),
+            "initial-cluster-state": "existing" if self.initial_cluster else self.state,
         }
         if self.certificates:
             flags["peer-cert-file"], flags["peer-key-file"] = (self.certificates / f"{self.name}.{kind}" for kind in ("crt", "key"))
@@ -88,11 +91,12 @@ class WipedFirstMemberTest(e2e.TestCase):
         e2e.wait_until_writable(new)
         e2e.wait_until(lambda: "catching up" not in self.ctl(member, "member", "list"), f"{new.name} votes")
 
-    def grow_and_wipe(self, certificates=None, has_users=False):
+    def grow_and_wipe(self, certificates=None, has_users=False, unreachable_urls=()):
         """Returns the first member, which is down and wiped, and another one."""
         first, second, third = members = [self.member(name, host, certificates) for name, host in HOSTS.items()]
         for member in members:
             member.binary = self.binary_of_cluster
+        first.unreachable_urls = unreachable_urls
         first.start()
         self.ctl(first, "put", "registry/shop", "running")
         self.add(second, first)
@@ -139,6 +143,23 @@ class WipedFirstMemberTest(e2e.TestCase):
 
     def test_it_rejoins_with_kubeadms_certificates_although_there_are_users(self):
         self.assert_rejoins(*self.grow_and_wipe(self.new_ca(), has_users=True))
+
+    def test_it_listens_until_the_others_have_tried_each_of_its_addresses(self):
+        first, second = self.grow_and_wipe(unreachable_urls=["http://192.0.2.1:1", "http://192.0.2.1:2"])
+        e2e.wait_until(lambda: "a member is unreachable" in second.log(), "the others dial it only now and then")
+        first.start()
+        self.assert_is_in_cluster(first, second)
+        self.assertRegex(first.log(), f"{LISTENS}.*15")
+        self.assertNotIn(BOOTSTRAPS, first.log())
+
+    def test_an_interrupted_wait_leaves_no_existing_cluster(self):
+        member = self.member("cp-1", HOSTS["cp-1"])
+        member.unreachable_urls = [f"http://192.0.2.1:{port}" for port in (1, 2, 3)]  # for a long wait
+        member.start()
+        e2e.wait_until(lambda: LISTENS in member.log(), "it listens")
+        member.kill()
+        member.state = "existing"
+        self.assertIn("requires existing data", e2e.coracle(*member.command()[1:]).stderr)
 
     def test_it_waits_for_a_credential_until_it_is_added_again(self):
         first, second = self.grow_and_wipe(has_users=True)

@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <math.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,6 +29,7 @@
 #include "cli/etcd/etcd_flags.h"
 #include "cli/progress.h"
 #include "node/config.h"
+#include "node/data_dir.h"
 #include "node/join.h"
 #include "node/tls_config.h"
 #include "os/net/dns_srv.h"
@@ -458,8 +458,7 @@ static void check_initial_state(struct etcd_given *given, const struct config *c
                                 const struct configuration *members)
 {
     bool existing = strcmp(etcd_value_or(given, FLAG_INITIAL_STATE, "new"), "existing") == 0;
-    bool has_data = access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0;
-    if (!existing || members->joins || has_data) return;
+    if (!existing || members->joins || data_dir_inspect(config) != DATA_DIR_NO_MEMBER) return;
     etcd_add_problem(given, FLAG_INITIAL_STATE, "requires existing data",
                      "to join a cluster without data, list the other members in --initial-cluster");
 }
@@ -557,16 +556,6 @@ static bool parse_go_duration(const char *text, int64_t *out_ms)
     return true;
 }
 
-/* Parses an integer of YAML that is written as a float. Helm writes large numbers that way: 8.589934592e+09. */
-static bool parse_whole_float(const char *text, int64_t *out)
-{
-    char *end;
-    double value = strtod(text, &end);
-    if (end == text || *end != '\0' || !(fabs(value) < 0x1p63) || value != floor(value)) return false;
-    *out = (int64_t)value;
-    return true;
-}
-
 /* Fits *number into the range of the flag's setting, if the row allows that. Returns false to use the default. */
 static bool fit_number(struct etcd_given *given, unsigned flag, const struct numeric_flag *row, int64_t *number)
 {
@@ -603,7 +592,7 @@ static const char *translate_number(struct etcd_given *given, unsigned flag, con
             return NULL;
         }
     } else if (!options_parse_go_integer(value, &number) &&
-               !(given->file[flag].text != NULL && parse_whole_float(value, &number))) {
+               !(given->file[flag].text != NULL && etcd_config_file_parse_float(value, &number))) {
         if (!duration_parse(value, DURATION_MS, &(uint64_t){0}))
             return value; /* the setting accepts it, such as 8GiB, or says what is wrong with it */
         etcd_add_problem(given, flag, "isn't an integer", "give a number without a unit");

@@ -1,10 +1,14 @@
 #include "cli/etcd/etcd_config_file.h"
 
 #include <ctype.h>
+#include <inttypes.h>
+#include <math.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "base/mem.h"
+#include "base/options.h"
 #include "base/types.h"
 #include "cli/etcd/yaml_tree.h"
 
@@ -58,7 +62,7 @@ struct file_entry {
 /* The reader first finds the entry that counts for each setting, since a later one replaces an earlier one. */
 struct file_reader {
     const char *path;
-    struct file_entry flags[ETCD_FLAG_COUNT], sections[SECTION_COUNT], client_common_names;
+    struct file_entry flags[ETCD_FLAG_COUNT], sections[SECTION_COUNT], client_common_names, go_tls_fields;
     struct buffer *problems, *warnings;
     size_t warning_count;
 };
@@ -124,6 +128,9 @@ static struct file_entry *find_slot(struct file_reader *reader, const struct fil
     for (size_t i = 0; i < SECTION_COUNT; i++) {
         if (strcasecmp(section_names[i], name) == 0) return &reader->sections[i];
     }
+    /* etcd doesn't document these names of its Go structs, but obeys some of their fields, such as CRLFile. */
+    if (strcasecmp(name, "ClientTLSInfo") == 0 || strcasecmp(name, "PeerTLSInfo") == 0)
+        return entry->value->child_count > 0 ? &reader->go_tls_fields : NULL;
     unsigned flag = find_flag(name);
     if (flag == ETCD_FLAG_COUNT) return NULL;
     if (text_find(etcd_flags[flag].name, only_flags, ARRAY_COUNT(only_flags)) < ARRAY_COUNT(only_flags)) return NULL;
@@ -229,6 +236,26 @@ static bool append_yaml_value(const struct yaml_tree_node *value, struct buffer 
     return true;
 }
 
+bool etcd_config_file_parse_float(const char *text, int64_t *out)
+{
+    char *end;
+    double value = strtod(text, &end);
+    if (end == text || *end != '\0' || !(fabs(value) < 0x1p63) || value != floor(value)) return false;
+    *out = (int64_t)value;
+    return true;
+}
+
+/* A duration without a unit is a number of nanoseconds, in any of YAML's spellings. */
+static void add_unit_to_duration(struct buffer *text)
+{
+    int64_t number;
+    if (!options_parse_go_integer(buffer_string(text), &number) &&
+        !etcd_config_file_parse_float(buffer_string(text), &number))
+        return;
+    buffer_clear(text);
+    buffer_append_format(text, "%" PRId64 "ns", number);
+}
+
 static void read_flag_value(struct file_reader *reader, unsigned flag, struct etcd_file_value *out)
 {
     const struct file_entry *entry = &reader->flags[flag];
@@ -242,8 +269,7 @@ static void read_flag_value(struct file_reader *reader, unsigned flag, struct et
     } else if (!is_text) {
         reject_entry(reader, entry, "is neither a string nor a list of strings", "write KEY: VALUE");
     } else {
-        if (etcd_flag_is_duration(flag) && text.size > 0 && text.data[text.size - 1] <= '9')
-            buffer_append_string(&text, "ns");
+        if (etcd_flag_is_duration(flag)) add_unit_to_duration(&text);
         append_entry_location(reader, entry, &from);
         *out = (struct etcd_file_value){mem_copy_string(buffer_string(&text)), mem_copy_string(buffer_string(&from))};
     }
@@ -267,11 +293,15 @@ static void read_root(struct file_reader *reader, const struct yaml_tree_node *r
 
     for (unsigned flag = 0; flag < ETCD_FLAG_COUNT; flag++) read_flag_value(reader, flag, &out[flag]);
 
-    /* Ignoring this key would admit clients that etcd rejects. */
+    /* Ignoring these keys would admit clients that etcd rejects. */
     const struct file_entry *names = &reader->client_common_names;
     if (names->key != NULL && !is_null(names->value) && names->value->expanded_bytes > 1) {
         reject_entry(reader, names, "is not supported",
                      "restrict clients with allowed-hostname, or with users that are named after their certificates");
+    }
+    if (reader->go_tls_fields.key != NULL) {
+        reject_entry(reader, &reader->go_tls_fields, "is not supported",
+                     "use the sections for transport security, and CORACLE_CLIENT_CRL_FILE or CORACLE_PEER_CRL_FILE");
     }
     if (reader->warning_count > WARNINGS_MAX) {
         buffer_append_format(reader->warnings, "%s: %zu more keys have no effect\n", reader->path,

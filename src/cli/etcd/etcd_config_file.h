@@ -27,4 +27,7 @@ bool etcd_config_file_parse(struct bytes text, const char *path, struct etcd_fil
                             struct buffer *problems, struct buffer *warnings);
 void etcd_config_file_free(struct etcd_file_value values[static ETCD_FLAG_COUNT]);
 
+/* Parses an integer of YAML that is written as a float. Helm writes large numbers that way: 8.589934592e+09. */
+bool etcd_config_file_parse_float(const char *text, int64_t *out);
+
 #endif

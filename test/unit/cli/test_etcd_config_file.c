@@ -87,6 +87,14 @@ TEST_WITH(test_json_is_yaml, set_up, tear_down)
     assert_string_equal(value_of(reading, "heartbeat-interval")->text, "100");
 }
 
+TEST_WITH(test_nanoseconds_in_other_spellings, set_up, tear_down)
+{
+    struct reading *reading = *state;
+    assert_true(read_text(reading, "watch-progress-notify-interval: 5e+09\ngrpc-keepalive-timeout: 20_000_000_000\n"));
+    assert_string_equal(value_of(reading, "watch-progress-notify-interval")->text, "5000000000ns");
+    assert_string_equal(value_of(reading, "grpc-keepalive-timeout")->text, "20000000000ns");
+}
+
 /* Keys that etcd doesn't know have no effect, as in etcd. */
 TEST_WITH(test_unknown_keys_are_reported, set_up, tear_down)
 {
@@ -195,6 +203,9 @@ TEST(test_problems)
         {"name: \"a\\0b\"", "e.yaml:1: name: is neither a string nor a list of strings; write KEY: VALUE\n"},
         {"\npeer-transport-security: x",
          "e.yaml:2: peer-transport-security: isn't a section; indent its keys below it\n"},
+        {"ClientTLSInfo: {CRLFile: crl.der}\n",
+         "e.yaml:1: ClientTLSInfo: is not supported; use the sections for transport security, and "
+         "CORACLE_CLIENT_CRL_FILE or CORACLE_PEER_CRL_FILE\n"},
         {"client-transport-security:\n  allowed-cn: [a]\n",
          "e.yaml:2: client-transport-security.allowed-cn: is not supported; restrict clients with allowed-hostname, or "
          "with users that are named after their certificates\n"},

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "dump/file_tree.h"
+#include "dump/key_paths.h"
 #include "os/file.h"
 
 #define PREFIX_NAME "prefix"

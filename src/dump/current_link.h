@@ -24,7 +24,6 @@
 #include "dump/export_reader.h"
 
 #define CURRENT_LINK_NAME "current"
-#define CURRENT_LINK_STATE_NAME ".coracle-export"
 
 struct current_link;
 

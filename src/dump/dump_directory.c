@@ -13,7 +13,7 @@
 
 #include "dump/current_link.h"
 #include "dump/file_tree.h"
-#include "dump/new_directory.h"
+#include "dump/key_paths.h"
 #include "os/file.h"
 
 /* What an entry counts for beside its name and content, so that links to directories can't multiply a tree forever. */

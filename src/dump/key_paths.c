@@ -1,8 +1,6 @@
 #include "dump/key_paths.h"
 
 #include "base/check.h"
-#include "dump/current_link.h"
-#include "dump/new_directory.h"
 
 static const char *key_path_name_problem(struct bytes name)
 {

@@ -14,6 +14,10 @@
 /* Half of Linux's PATH_MAX. The other half is for the directory's own path, so that any program can open the file. */
 #define KEY_PATH_BYTES_MAX 2048
 
+/* The names that exports keep for themselves (current_link.h and new_directory.h). No key's path may have them. */
+#define CURRENT_LINK_STATE_NAME ".coracle-export"
+#define NEW_DIRECTORY_INCOMPLETE ".coracle-incomplete-"
+
 /* Returns NULL if `path`, a key without the prefix, is a valid relative path. Otherwise returns the reason, as a static
    text that continues a sentence about the key: "ends in a slash". */
 const char *key_path_problem(struct bytes path);

@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "dump/file_tree.h"
+#include "dump/key_paths.h"
 
 /* Like renameat, but doesn't replace what somebody has created meanwhile, if the file system can tell. NFS can't. */
 static bool rename_to_new_name(int from_fd, const char *from, int to_fd, const char *to)

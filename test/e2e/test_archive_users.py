@@ -97,7 +97,7 @@ class UsersTest(archiver.TestCase):
         for file in sorted(self.target.glob("copy-*"))[1:]:
             file.unlink()
         for flags in [], [point]:
-            self.assertRegex(self.failed_restore(self.target, *flags), r"could come back.*--revision=\d+, or pass --allow-old-users")
+            self.assertRegex(self.failed_restore(self.target, *flags), r"could come back.*pass --allow-old-users.*--revision=\d+ has the old users")
             for form in "coracle", "etcd":
                 file, done = self.save(*flags, f"--format={form}")
                 self.assertEqual((done.returncode, file.exists()), (1, False), done)

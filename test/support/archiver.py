@@ -191,5 +191,6 @@ class TestCase(e2e.TestCase):
         """Runs a restore that must fail, and returns its stderr."""
         directory = self.directory() / "data"
         done = e2e.coracle("restore", target, *flags, "--id=one", f"--data-dir={directory}")
-        self.assertEqual((done.returncode, directory.exists()), (1, False), done)
+        left = {path.name for path in directory.rglob("*") if path.is_file()}
+        self.assertEqual((done.returncode, left), (1, {"unfinished", "coracle.wal", "state.lock"}), done)  # the marker, and no data
         return done.stderr

@@ -199,15 +199,16 @@ class ArchiveTest(archiver.TestCase):
         writer.wait_until_safe().stop()
 
         archive, place = f"--archive={self.target}", self.directory()
+        ambiguous = "(?s)is ambiguous.*--timeline=2.*--timeline=1"
+        self.assertRegex(self.failed_restore(self.target, f"--revision={revision}"), ambiguous)
         for command in (
-            ("restore", self.target, f"--revision={revision}", "--id=one", f"--data-dir={place}/data"),
             ("backup", place / "point", archive, f"--revision={revision}"),
             ("get", "key", archive, f"--rev={revision}"),
             ("undo", "key", archive, f"--rev={revision}", "--yes", f"--endpoints={self.endpoints}"),
         ):
             done = e2e.coracle(*command)
             self.assertEqual((done.returncode, list(place.iterdir())), (1, []), done)
-            self.assertRegex(done.stderr, "(?s)is ambiguous.*--timeline=2.*--timeline=1")
+            self.assertRegex(done.stderr, ambiguous)
         values = [self.succeeds("get", "key", archive, f"--rev={revision}", f"--timeline={timeline}") for timeline in (1, 2)]
         self.assertEqual(values, ["first\n", "second\n"])
 

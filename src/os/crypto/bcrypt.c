@@ -143,11 +143,10 @@ static void wipe_and_free_job(struct password_job *job)
 /* `setting` has the method, the cost and the salt. A hash is a setting, too. */
 static enum error compute_hash(const char *password, const char *setting, char out[static PASSWORD_HASH_BYTES])
 {
-    struct crypt_data *data = mem_alloc_zero(sizeof *data);
-    const char *result = crypt_rn(password, setting, data, (int)sizeof *data);
+    struct crypt_data data = {0};
+    const char *result = crypt_rn(password, setting, &data, (int)sizeof data);
     if (result != NULL) text_format(out, PASSWORD_HASH_BYTES, "%s", result);
-    explicit_bzero(data, sizeof *data);
-    mem_free(data);
+    explicit_bzero(&data, sizeof data);
     return result != NULL ? ERR_OK : ERR_INTERNAL;
 }
 

@@ -175,7 +175,7 @@ class BudgetsTest(e2e.TestCase):
         budgets = re.findall(r"^\|.*\| `(\w+)` \|$", table, re.MULTILINE)
         metric = 'coracle_over_budget_total{budget="%s"}'
         names = [name for name in self.node.metrics() if name.startswith("coracle_over_budget_total")]
-        others = re.findall(r"`(\w+)`", table[table.index("The other limits") :])
+        others = re.findall(r"`(\w+)`", table.split("For these, the label `budget` is")[1])
         self.assertEqual(names, [metric % budget for budget in budgets + others])
         for budget in budgets:
             with self.subTest(budget):

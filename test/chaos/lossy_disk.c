@@ -49,8 +49,10 @@ bool lossy_disk_fails(struct lossy_disk *disk, enum lossy_call call, const char 
 {
     struct lossy_fault *fault = &disk->faults[call];
     if (fault->left == 0 || strstr(path, fault->part) == NULL) return false;
-    /* A node ignores an error when it writes its process id to its lock file, so a test couldn't expect it to exit. */
-    if (call == LOSSY_CALL_WRITE && strstr(path, ".lock") != NULL) return false;
+    /* A node outlives a failed write to its lock file, or to the mailbox of `coracle recover`, since neither holds data.
+       So a test couldn't expect it to exit. */
+    bool holds_no_data = strstr(path, ".lock") != NULL || strstr(path, ".mailbox") != NULL;
+    if (call == LOSSY_CALL_WRITE && holds_no_data) return false;
     fault->left--;
     disk->failed[call]++;
     return true;

@@ -176,7 +176,7 @@ class MistakeTest(InputCase):
 
     def test_no_user_gets_an_empty_or_unintended_password(self):
         for words in ["root:"], ["root", "--interactive=false"]:
-            self.assertIn("password is empty", self.coracle("etcdctl", "user", "add", *words, stdin="\n", code=128))
+            self.assertRegex(self.coracle("etcdctl", "user", "add", *words, stdin="\n", code=128), "password is empty.*--no-password")
         self.assertIn("exclusive", self.coracle("user", "add", "root:one", f"--new-user-password-file={self.write(b'two')}", code=2))
         self.assertEqual(self.coracle("user", "list"), "")
 

@@ -239,7 +239,7 @@ static bool new_password_from_argument(const char *where, const char *text, stru
 }
 
 /* Gets a new password as etcdctl does. `visible` is the password from the command line, or NULL. Without one, prompts
-   twice, or reads one word with --interactive=false. Only a prompt rejects an empty password. */
+   twice, or reads one word with --interactive=false. */
 static bool new_password_as_etcdctl(const char *user, const char *visible, struct buffer *out)
 {
     char prompt[512];
@@ -250,7 +250,10 @@ static bool new_password_as_etcdctl(const char *user, const char *visible, struc
         password_read_as_etcdctl(interactive ? prompt : NULL, out);
     }
     /* etcdctl checks this only at its prompt, so that "root:$UNSET" lets everybody log in as root. */
-    if (out->data[0] == '\0') return cli_error("the new password is empty");
+    if (out->data[0] == '\0') {
+        return cli_error("the new password is empty; is a shell variable unset? A user who logs in only with a client "
+                         "certificate is created with `user add --no-password`");
+    }
     if (visible != NULL || !interactive) return true;
 
     struct buffer again = {0};

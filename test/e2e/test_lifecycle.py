@@ -240,8 +240,8 @@ class StoppingTest(e2e.TestCase):
 
 class LogTest(e2e.TestCase):
     def test_quiet_in_steady_state(self):
-        # With shorter timeouts, a stall of the host would cause an election or a reconnection, and these are logged.
-        cluster = self.cluster(3, {"election-timeout": 5000, "heartbeat": 100, "rpc-timeout": 5000}).start()
+        # With shorter timeouts, a stall of the host would cause an election, a reconnection or a slow request, and these are logged.
+        cluster = self.cluster(3, {"election-timeout": 5000, "heartbeat": 100, "rpc-timeout": 5000, "slow-request": 5000}).start()
         cluster.wait_until_writable()
         e2e.wait_until(lambda: all("serving client traffic" in node.log() for node in cluster.nodes), "all have logged their start")
         logs = [node.log() for node in cluster.nodes]

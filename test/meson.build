@@ -133,6 +133,7 @@ if unit_tests
             'quotas',
             'ranges',
             'readme',
+            'recover_mailbox',
             'recover',
             'reference',
             'removal',

@@ -40,7 +40,7 @@ NIGHTLY_TESTS = (
     "compat/etcd/fleet", "compat/etcd/move_script", "e2e/archive_resources", "e2e/budgets", "e2e/endurance", "e2e/full_disk", "e2e/memory",
     "e2e/overflow", "e2e/progress", "e2e/request_cost", "e2e/retention", "e2e/slow_disks", "e2e/slow_member_reports", "e2e/snapshot",
     # Tests that wait for minutes.
-    "compat/etcd/odd_clients",
+    "compat/etcd/odd_clients", "e2e/recover_mailbox",
     # Tests that start very many processes.
     "compat/etcd/archive", "compat/etcd/beside", "compat/etcd/etcdctl", "e2e/archive_safety", "e2e/audit", "e2e/config", "e2e/drill",
     "e2e/guides_data", "e2e/hostile_server", "e2e/k8s", "e2e/long_command_pairs", "e2e/members", "e2e/mirror", "e2e/obstacles", "e2e/removal",

@@ -151,11 +151,16 @@ static void dialog_fail(struct surviving_node *node, enum error error, const cha
     dialog_end(node);
 }
 
-/* The node empties the response once it has restarted. Its files then show whether it has forked. */
-static void dialog_check_fork(struct surviving_node *node)
+static bool dialog_has_forked(struct surviving_node *node)
 {
     struct raft_state state;
-    if (read_state(node, &state) && state.members.fork_id != node->fork_id) {
+    return read_state(node, &state) && state.members.fork_id != node->fork_id;
+}
+
+/* Ends the dialog with a node that has restarted. Only its files show whether it has forked. */
+static void dialog_check_fork(struct surviving_node *node)
+{
+    if (dialog_has_forked(node)) {
         node->response.state = RECOVER_FORKING;
         dialog_end(node);
     } else {
@@ -191,18 +196,24 @@ static void dialog_poll(void *user)
         return;
     }
 
+    /* A node empties the mailbox once it has restarted. If that write fails, the node takes the request for a new one.
+       If its responses fail, too, it falls silent. */
+    bool is_silent = ++node->silent_polls > RESPONSE_TIMEOUT_S * POLLS_PER_S;
+    bool has_restarted = is_confirmed && (latest.id != node->request.id || latest.state == RECOVER_CHECKING ||
+                                          (is_silent && dialog_has_forked(node)));
+
     if (node->polls++ % POLLS_PER_S == 0) node->unlocked_s = is_node_running(node) ? 0 : node->unlocked_s + 1;
     if (node->unlocked_s > STOPPED_AFTER_S) {
         dialog_fail(node, ERR_NOT_READY,
                     "it isn't running. Start it with its usual settings, and run this command again. If it exits "
                     "because it was removed, see 'A node isn't admitted' in docs/guides/troubleshooting.md");
-    } else if (node->response.state != RECOVER_FORKING && ++node->silent_polls > RESPONSE_TIMEOUT_S * POLLS_PER_S) {
+    } else if (has_restarted) {
+        dialog_check_fork(node);
+    } else if (is_silent && node->response.state != RECOVER_FORKING) {
         dialog_fail(node, ERR_NOT_READY,
                     "it doesn't respond, because it is still starting, hangs, or runs another release");
     } else if (latest.id == node->request.id) {
         dialog_take_response(node, &latest);
-    } else if (is_confirmed) {
-        dialog_check_fork(node);
     }
 }
 

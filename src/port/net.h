@@ -17,6 +17,9 @@
 
 #define NET_EXPORTER_BYTES 32u
 #define NET_IP_TEXT_BYTES 80u
+/* The connect timeout per address. Linux sends SYNs at 0, 1 and 3 s, and this timeout leaves time for a response to the
+   third. */
+#define NET_CONNECT_MS 3500
 
 struct net_stream; /* opaque, like net_listener; defined by the implementation */
 struct net_listener;

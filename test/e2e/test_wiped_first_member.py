@@ -11,6 +11,7 @@ from support.members import wait_for_members, wait_for_obstacle
 
 CLONE_NEWNET = 0x40000000
 HOSTS = {"cp-1": "192.0.2.1", "cp-2": "192.0.2.2", "cp-3": "192.0.2.3"}
+SILENT_HOST = "192.0.2.9"  # routed to the namespace's loopback, which drops its packets
 LISTENS, BOOTSTRAPS = "listening for an existing cluster", "bootstrapped the cluster"
 
 
@@ -20,6 +21,7 @@ def setUpModule():
     e2e.run_ip("link", "set", "lo", "up")
     for host in HOSTS.values():
         e2e.run_ip("addr", "add", f"{host}/32", "dev", "lo")
+    e2e.run_ip("route", "add", f"{SILENT_HOST}/32", "dev", "lo")
 
 
 class Member(e2e.Node):
@@ -145,11 +147,11 @@ class WipedFirstMemberTest(e2e.TestCase):
         self.assert_rejoins(*self.grow_and_wipe(self.new_ca(), has_users=True))
 
     def test_it_listens_until_the_others_have_tried_each_of_its_addresses(self):
-        first, second = self.grow_and_wipe(unreachable_urls=["http://192.0.2.1:1", "http://192.0.2.1:2"])
+        first, second = self.grow_and_wipe(unreachable_urls=[f"http://{SILENT_HOST}:1", f"http://{SILENT_HOST}:2"])
         e2e.wait_until(lambda: "a member is unreachable" in second.log(), "the others dial it only now and then")
         first.start()
         self.assert_is_in_cluster(first, second)
-        self.assertRegex(first.log(), f"{LISTENS}.*15")
+        self.assertRegex(first.log(), f"{LISTENS}.*20")
         self.assertNotIn(BOOTSTRAPS, first.log())
 
     def test_an_interrupted_wait_leaves_no_existing_cluster(self):

@@ -24,9 +24,6 @@
 #include "port/net.h"
 
 #define NET_RECEIVE_BYTES 65536 /* size of the shared receive buffer: the most data in one `received` callback */
-/* The connect timeout per address. Linux sends SYNs at 0, 1 and 3 s, and this timeout leaves time for a response to the
-   third. */
-#define NET_CONNECT_MS 3500
 #define NET_CLOSE_SEND_MS 30000 /* time limit for flushing the queue after net_close */
 /* After net_close, input is read and discarded until the peer closes too (a lingering close). The connection is reset
    as soon as any of these three limits is reached. */

@@ -129,7 +129,7 @@ void membership_notice_caller(struct membership *membership, const struct admiss
 static time_ns lone_start_listen_time(const struct member_config *config)
 {
     uint32_t other_count = MAX(config->members.items[0].peer_urls.count, 1u) - 1;
-    return MEMBERSHIP_LISTEN_TIME + other_count * (config->rpc_timeout + PEERS_REDIAL_MAX);
+    return MEMBERSHIP_LISTEN_TIME + other_count * (NET_CONNECT_MS * TIME_NS_PER_MS + PEERS_REDIAL_MAX);
 }
 
 /* Returns true if this node may enter the cluster of this decision. */

@@ -134,13 +134,16 @@ enum error data_dir_read_state(struct disk *disk, const char *path, struct raft_
 
 enum data_dir_content data_dir_inspect(const struct config *config)
 {
-    if (!data_dir_has_files(config)) return DATA_DIR_NO_MEMBER;
+    return data_dir_has_files(config) ? data_dir_inspect_state(config->raft_state_file) : DATA_DIR_NO_MEMBER;
+}
 
+enum data_dir_content data_dir_inspect_state(const char *path)
+{
     struct os_disk disk;
     os_disk_init(&disk);
     struct raft_state *state = mem_alloc_zero(sizeof *state);
     enum data_dir_content content = DATA_DIR_MEMBER;
-    if (data_dir_read_state(&disk.port, config->raft_state_file, state) == ERR_OK) {
+    if (data_dir_read_state(&disk.port, path, state) == ERR_OK) {
         if (state->members.count > 1 && configuration_is_freshly_restored(&state->members))
             content = DATA_DIR_RESTORED_MEMBER;
         if (state->cluster_id == 0) content = DATA_DIR_NO_MEMBER;

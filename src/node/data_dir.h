@@ -41,6 +41,8 @@ enum data_dir_content {
     DATA_DIR_MEMBER,          /* anything else, even if it is corrupt; the startup decides what it is worth */
 };
 enum data_dir_content data_dir_inspect(const struct config *config);
+/* The same for a node that is known to have files, from the path of its Raft state file. */
+enum data_dir_content data_dir_inspect_state(const char *path);
 
 /* Returns true if the directory holds etcd's data, and none of Coracle's. The config's paths must be resolved. */
 bool data_dir_belongs_to_etcd(const struct config *config);

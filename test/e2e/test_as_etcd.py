@@ -72,6 +72,14 @@ class AsEtcd(e2e.TestCase):
             self.assertIn(wrong[-1].split("=")[1], done.stderr)
         self.assertEqual(list(place.iterdir()), [])
 
+    def test_explaining_a_file_names_all_ignored_and_rejected_keys_at_once(self):
+        path = self.directory() / "etcd.yaml"
+        path.write_text("cert-file: a.crt\nClientTLSInfo: {CRLFile: a.der}\nPeerTLSInfo: {CRLFile: b.der}\n")
+        done = e2e.coracle("etcd", "--explain-flags", f"--config-file={path}")
+        self.assertEqual(done.returncode, 2, done)
+        for said in "cert-file has no effect", "ClientTLSInfo: is not supported", "PeerTLSInfo: is not supported":
+            self.assertIn(said, done.stderr)
+
     def test_client_certificates_need_a_ca_file(self):
         certificates = self.make_certificates()
         client, peer = e2e.free_ports(2)
@@ -341,6 +349,12 @@ class AsEtcd(e2e.TestCase):
                 *flags,
                 prefix=prefix,
             )
+
+        # A node that is stopped while it waits for the others has a state file, but no cluster yet.
+        interrupted = start(0, "--discovery-srv-name=db")
+        e2e.wait_until((self.work_dir / "data-0/member/state").exists, "the first node has saved its state")
+        interrupted.terminate()
+        interrupted.wait(e2e.WAIT_S)
 
         processes = [start(i, "--discovery-srv-name=db") for i in range(3)]
         for i in range(3):

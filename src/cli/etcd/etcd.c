@@ -341,13 +341,14 @@ static void discover_members(struct etcd_given *given, struct configuration *out
     buffer_free(&why);
 }
 
-/* Returns true if the node's data directory has a Raft state file. The node then reads the member list from that file
-   instead of the flags. A check of the flags also counts etcd's data, which a move is about to convert. */
+/* Returns true if the node has entered a cluster. It then reads the member list from its Raft state file instead of
+   the flags. A check of the flags also counts etcd's data, which a move is about to convert. */
 static bool etcd_cluster_is_known(const struct etcd_given *given)
 {
     char *directory = etcd_data_directory(given), *data = config_data_directory(directory),
          *state = path_join(data, "state");
-    bool there = access(state, F_OK) == 0 || (given->only_checks && etcd_data_is_directory(directory));
+    bool is_member = access(state, F_OK) == 0 && data_dir_inspect_state(state) != DATA_DIR_NO_MEMBER;
+    bool there = is_member || (given->only_checks && etcd_data_is_directory(directory));
     mem_free(state);
     mem_free(data);
     mem_free(directory);
@@ -835,11 +836,13 @@ static int etcd_run_or_restore(struct etcd_given *given, const struct etcdutl_re
     if (is_valid && !given->only_checks) config_check_paths(&config, &problems);
     buffer_append_string(&given->problems, buffer_string(&problems));
     int exit_code = CLI_USAGE;
-    if (given->only_checks) explain_etcd_flags(given);
+    if (given->only_checks) {
+        explain_etcd_flags(given);
+        cli_print_error(buffer_bytes(&given->warnings));
+    }
     if (given->problems.size > 0 || (backup == NULL && !given->only_checks && !redirect_log(given))) {
         cli_print_error(buffer_bytes(&given->problems));
     } else if (given->only_checks) {
-        cli_print_error(buffer_bytes(&given->warnings));
         exit_code = CLI_OK;
     } else if (backup != NULL) {
         exit_code = restore_etcd_member(backup, &config, &members);

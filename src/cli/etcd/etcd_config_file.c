@@ -59,10 +59,14 @@ struct file_entry {
     bool is_merged;                           /* the entry comes from the value of a merge key, "<<" */
 };
 
+/* etcd doesn't document these names of its Go structs, but obeys some of their fields, such as CRLFile. */
+static const char *const go_tls_names[] = {"ClientTLSInfo", "PeerTLSInfo"};
+
 /* The reader first finds the entry that counts for each setting, since a later one replaces an earlier one. */
 struct file_reader {
     const char *path;
-    struct file_entry flags[ETCD_FLAG_COUNT], sections[SECTION_COUNT], client_common_names, go_tls_fields;
+    struct file_entry flags[ETCD_FLAG_COUNT], sections[SECTION_COUNT], client_common_names;
+    struct file_entry go_tls_fields[ARRAY_COUNT(go_tls_names)];
     struct buffer *problems, *warnings;
     size_t warning_count;
 };
@@ -128,9 +132,9 @@ static struct file_entry *find_slot(struct file_reader *reader, const struct fil
     for (size_t i = 0; i < SECTION_COUNT; i++) {
         if (strcasecmp(section_names[i], name) == 0) return &reader->sections[i];
     }
-    /* etcd doesn't document these names of its Go structs, but obeys some of their fields, such as CRLFile. */
-    if (strcasecmp(name, "ClientTLSInfo") == 0 || strcasecmp(name, "PeerTLSInfo") == 0)
-        return entry->value->child_count > 0 ? &reader->go_tls_fields : NULL;
+    for (size_t i = 0; i < ARRAY_COUNT(go_tls_names); i++) {
+        if (strcasecmp(go_tls_names[i], name) == 0 && entry->value->child_count > 0) return &reader->go_tls_fields[i];
+    }
     unsigned flag = find_flag(name);
     if (flag == ETCD_FLAG_COUNT) return NULL;
     if (text_find(etcd_flags[flag].name, only_flags, ARRAY_COUNT(only_flags)) < ARRAY_COUNT(only_flags)) return NULL;
@@ -299,8 +303,9 @@ static void read_root(struct file_reader *reader, const struct yaml_tree_node *r
         reject_entry(reader, names, "is not supported",
                      "restrict clients with allowed-hostname, or with users that are named after their certificates");
     }
-    if (reader->go_tls_fields.key != NULL) {
-        reject_entry(reader, &reader->go_tls_fields, "is not supported",
+    for (size_t i = 0; i < ARRAY_COUNT(go_tls_names); i++) {
+        if (reader->go_tls_fields[i].key == NULL) continue;
+        reject_entry(reader, &reader->go_tls_fields[i], "is not supported",
                      "use the sections for transport security, and CORACLE_CLIENT_CRL_FILE or CORACLE_PEER_CRL_FILE");
     }
     if (reader->warning_count > WARNINGS_MAX) {

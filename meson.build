@@ -54,7 +54,7 @@ endif
 if get_option('b_sanitize') == 'none' and not get_option('simulation')
     add_project_arguments(
         '-U_FORTIFY_SOURCE',
-        '-D_FORTIFY_SOURCE=3',
+        get_option('optimization') == '0' ? [] : '-D_FORTIFY_SOURCE=3', # glibc warns that it needs optimization
         compiler.get_supported_arguments(
             '-fstack-clash-protection',
             '-fcf-protection=full', # x86

@@ -124,6 +124,7 @@ if unit_tests
             'mirror',
             'obstacles',
             'old_releases',
+            'openapi',
             'overflow',
             'peer_tls',
             'permissions',
@@ -184,6 +185,7 @@ if unit_tests
         'vitess': ['suite'],
     }
     # What the tests run, by the name of a test or else of its directory. First the targets of this build, which has sanitizers.
+    # ./dev test builds `binary:coracle` in place of this build's `coracle`, so a test that runs both also names `checked:coracle` below.
     depends = {
         'unit/layers': [coracle, coracle_sim, sim_one_seed_program, sim_sweeps_program],
         'compat/porcupine': [porcupine_histories],
@@ -196,7 +198,6 @@ if unit_tests
         'compat/s3-servers': [coracle, target_tool],
         'sim': [coracle_sim, sim_sweeps_program],
         'sim/archive': [archive_sim],
-        'e2e/old_releases': [coracle, coracle_next],
         'e2e/upgrade': [coracle, coracle_next],
         'chaos/replays': [],
         'chaos/slow_members': [],
@@ -217,9 +218,10 @@ if unit_tests
         depends += {'compat/apps' / application: []}
     endforeach
     # Then the targets of other builds, as BUILD:TARGET. Meson can't build these, but passes them on to ./dev test. Flags decide which
-    # builds `binary` and `simulator` are; usually release and sim. `dist` is what ./dev release builds, and `package` what
+    # builds `binary` and `simulator` are; usually edit or release, and sim. `dist` is what ./dev release builds, and `package` what
     # ./dev package builds.
     with_next_release = 'binary:coracle binary:coracle-next'
+    with_sanitizers = 'binary:coracle checked:coracle'
     with_lossyfs = 'binary:coracle chaos:test/chaos/lossyfs'
     depends_elsewhere = {
         'unit/layers': '',
@@ -239,7 +241,11 @@ if unit_tests
         'chaos/replays': with_lossyfs,
         'chaos/replays/planted': with_lossyfs + ' sim:coracle',
         'chaos/replays/tigerbeetle': with_lossyfs + ' binary:coracle-next',
-        'e2e/embed': 'binary:all',
+        'e2e/embed': 'binary:coracle binary:all',
+        'e2e/hostile_server': with_sanitizers,
+        'e2e/long_command_pairs': with_sanitizers,
+        'e2e/long_commands': with_sanitizers,
+        'e2e/top_command': with_sanitizers,
         'e2e/readme': 'binary:coracle release:coracle',
         'packaging/install/image': 'binary:coracle release:coracle',
         'packaging/install/package': 'binary:coracle release:all release:coracle-next',

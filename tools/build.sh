@@ -5,13 +5,30 @@ source tools/setup.sh
 
 testing=false # set by tools/tests.py: compiler warnings are errors
 
+readonly PROGRESS_S=10
+
+# fail_with_log LOG COMMAND
+fail_with_log() {
+    awk '!/^\[/ && ++shown <= 80' "$1" >&2
+    die "$2 failed (all of its output: $1)"
+}
+
 # quietly LOG COMMAND...: runs the command, and shows its output only if it fails.
 quietly() {
     local log=$1
     shift
-    "$@" >"$log" 2>&1 && return
-    awk '!/^\[/ && ++shown <= 80' "$log" >&2
-    die "$1 failed (all of its output: $log)"
+    "$@" >"$log" 2>&1 || fail_with_log "$log" "$1"
+}
+
+# show_progress DIRECTORY: reads ninja's output, and prints a line every PROGRESS_S.
+show_progress() {
+    local line shown=$SECONDS
+    while read -r line; do
+        if [ $((SECONDS - shown)) -ge $PROGRESS_S ] && [[ $line =~ ^\[([0-9]+)/([0-9]+)\] ]]; then
+            say "$1: ${BASH_REMATCH[1]} of ${BASH_REMATCH[2]} steps" >&2
+            shown=$SECONDS
+        fi
+    done
 }
 
 # compile NAME [TARGET]...: runs ninja in build/NAME.
@@ -22,10 +39,10 @@ compile() {
     local directory=build/$1 log=build/$1.build.log warned=build/$1/objects-with-warnings objects status=0
     shift
     if $testing && [ -s "$warned" ]; then (cd "$directory" && xargs rm -f) <"$warned" && rm "$warned"; fi
-    (NINJA_STATUS='[%f/%t] ' quietly "$log" ninja -C "$directory" "$@") || status=$?
+    NINJA_STATUS='[%f/%t] ' ninja -C "$directory" "$@" 2>&1 | tee "$log" | show_progress "$directory" || status=$?
     objects=$(awk '/^\[[0-9]+\/[0-9]+\] / { output = $NF } /\[-W[^ ]+\]$/ && output ~ /\.o$/ { print output }' "$log")
     [ -z "$objects" ] || say "$objects" >>"$warned"
-    [ $status -eq 0 ] || exit $status
+    [ $status -eq 0 ] || fail_with_log "$log" ninja
     [ -n "$objects" ] || return 0
     $testing || { say "the compiler printed warnings: $log" >&2 && return; }
     awk '!/^\[/ && ++shown <= 80' "$log" >&2
@@ -42,6 +59,7 @@ build() {
     need "${BUILD_PACKAGES[@]}"
     case $name in
     release) options=("${release[@]}" -Db_lto=true -Db_lto_threads="$(nproc)") ;;
+    edit) options=(--buildtype=debug -Dunit_tests=false -Dwerror=true) ;; # compiles and links quickly
     chaos)
         need "${CHAOS_PACKAGES[@]}"
         options=("${release[@]}" -Dchaos=true)

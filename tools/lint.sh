@@ -67,15 +67,19 @@ analyze() {
     say "the analyzer found nothing new"
 }
 
-# Runs all linters at once, and then shows the output of each.
-run_linters() {
-    local linter failed=()
-    local -A processes
+need_linters() {
     need "${BUILD_PACKAGES[@]}" "${LINT_PACKAGES[@]}"
     need_ruff
     need_mypy
     need_eslint
     need_actionlint
+}
+
+# Runs all linters at once, and then shows the output of each.
+run_linters() {
+    local linter failed=()
+    local -A processes
+    need_linters
     build lint proto/libcoracle_proto.a proto/libcoracle_peer_proto.a # for the generated headers and compile_commands.json
 
     for linter in "${LINTERS[@]}"; do

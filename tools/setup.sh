@@ -59,6 +59,8 @@ ninja-build          ninja-build         command -v ninja
 pkg-config           pkgconf-pkg-config  command -v pkg-config
 protobuf-c-compiler  protobuf-c-compiler command -v protoc-c
 python3              python3             command -v python3
+python3-jsonschema   python3-jsonschema  has_python_module jsonschema
+python3-yaml         python3-pyyaml      has_python_module yaml
 sanitizers           libasan,libubsan    can_link cc -fsanitize=address,undefined
 util-linux           util-linux          command -v unshare
 xz-utils             xz                  command -v xz
@@ -116,6 +118,10 @@ has_meson() {
     version=$(meson --version) && printf '%s\n' "$2" "$version" | sort --check=quiet --version-sort
 }
 
+has_python_module() {
+    "$(system_python)" -c "import $1"
+}
+
 has_headers() {
     # shellcheck disable=SC2086
     ${CC:-cc} -E -x c - <<<"$(printf '#include <%s>\n' "$@")"
@@ -137,6 +143,7 @@ check_without_apt() {
         'command -v '* | 'pkg-config '*) package=${check#command -v } package=${package#pkg-config } ;;
         has_compiler) package='a C compiler' ;;
         has_meson*) package=${check#has_} ;;
+        has_python_module*) package="Python's module ${check#* }" ;;
         has_headers*) package="one of the headers ${check#* }" ;;
         can_link*) package="the libraries for ${check#* }" ;;
         esac

@@ -1,7 +1,8 @@
 """./dev test and ./dev fuzz: selects tests, builds what they need, and lets Meson run them.
 
-Meson knows each test's command, timeout, priority and targets, and whether it must run alone (test/meson.build). This script adds what
-Meson can't do: a test may need several builds and packages, and tests that only compute run at a lower priority beside those that wait.
+Meson knows each test's command, timeout, priority and targets, and whether it must run alone (test/meson.build). The test's file names
+its suite and its packages (test_headers.py). This script adds what Meson can't do: a test may need several builds, and tests that only
+compute run at a lower priority beside those that wait.
 """
 
 import argparse
@@ -19,41 +20,15 @@ import sys
 import tempfile
 import time
 
-from tools import test_report
+from tools import test_headers, test_report
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 CORES = len(os.sched_getaffinity(0))
 
-# The tests that don't fit into CI's time budget, by the beginnings of their names. ./dev test --nightly runs them.
-NIGHTLY_TESTS = (
-    # Tests of the test tools. Most need a further build, with planted bugs.
-    "chaos/mutants", "chaos/replays/planted", "explore/mutants", "sim/mutants", "sim/runner", "unit/explore/digests", "unit/sim/fault_budget",
-    # More seeds and faults.
-    "chaos/replays/etcd35", "chaos/replays/redis", "chaos/replays/tigerbeetle", "chaos/slow_members", "sim/archive", "sim/sweeps",
-    "chaos/doctor", "unit/server/repair",
-    # Tests that install or compile large programs.
-    "compat/apps/patroni/quick", "compat/apps/tooz/quick", "compat/clients/etcdctl", "compat/clients/manual", "compat/clients/node",
-    "compat/clients/prometheus", "compat/etcd/suite", "compat/openapi/", "compat/s3/requests", "compat/s3/target", "e2e/archive_s3", "e2e/console",
-    "e2e/embed", "e2e/recipes/", "packaging/install/chart", "packaging/install/dev", "packaging/install/image", "packaging/install/package",
-    "packaging/install/texts",
-    # Tests with much data or load.
-    "compat/etcd/fleet", "compat/etcd/move_script", "e2e/archive_resources", "e2e/budgets", "e2e/endurance", "e2e/full_disk", "e2e/memory",
-    "e2e/overflow", "e2e/progress", "e2e/request_cost", "e2e/retention", "e2e/slow_disks", "e2e/slow_member_reports", "e2e/snapshot",
-    # Tests that wait for minutes.
-    "compat/etcd/odd_clients", "e2e/recover_mailbox",
-    # Tests that start very many processes.
-    "compat/etcd/archive", "compat/etcd/beside", "compat/etcd/etcdctl", "e2e/archive_safety", "e2e/audit", "e2e/config", "e2e/drill",
-    "e2e/guides_data", "e2e/hostile_server", "e2e/k8s", "e2e/long_command_pairs", "e2e/members", "e2e/mirror", "e2e/obstacles", "e2e/removal",
-    "e2e/second_site", "e2e/witness", "compat/etcd/snapshot_as_archive", "compat/etcd/survey",
-)
-# These take even longer, and run only if they are named.
-LONGEST_TESTS = r"compat/(apps/(?!.*/quick$)|etcd/robustness|(clients-built|etcd-releases|kubernetes|s3-servers)/)|machines/|packaging/(fresh|release)/"
-NOT_IN_CI = re.compile("|".join([*NIGHTLY_TESTS, LONGEST_TESTS]))
-# The part of CI's tests that ./dev test runs without arguments.
-DEFAULT_TESTS = ("unit/", "fuzz/", "sim/sanitizers", "e2e/cli", "e2e/hardening", "e2e/kill", "e2e/rest")
 # The tests that never wait for a clock, a disk or a socket.
 COMPUTING_TESTS = re.compile(r"(?!unit/(backup|cli|node|os)/)(unit|sim|explore)/")
 COMPUTING_NICENESS = 5
+FUZZ_SECONDS = 3  # for each target, after its saved inputs
 # Finds reads of uninitialized memory, which the sanitizers don't. ASan already finds the leaks.
 VALGRIND = ("valgrind", "--quiet", "--error-exitcode=1", "--leak-check=no", "--fair-sched=yes")
 # Valgrind only emulates the resource limits that growth_limit and net_connect test. It is too slow for the others.
@@ -75,8 +50,7 @@ def introspect(build_dir, what):
     return json.loads(pathlib.Path(build_dir, "meson-info", f"intro-{what}.json").read_text())
 
 
-def select(build_dir, parts):
-    """Returns the names that contain one of the parts. Without parts, returns those that CI runs."""
+def names_in(build_dir):
     names = [test["name"] for test in introspect(build_dir, "tests")]
     if build_dir.endswith("tsan"):  # TSan finds nothing in single-threaded programs
         names = [name for name in names if name.startswith(("unit/", "e2e/", "compat/clients/"))]
@@ -84,13 +58,26 @@ def select(build_dir, parts):
         names = [name for name in names if name.startswith(("unit/", "fuzz/")) and not NOT_UNDER_VALGRIND.fullmatch(name)]
     if build_dir.endswith(("tsan", "coverage", "valgrind")):  # the layering checks inspect object files, and run none of their code
         names = [name for name in names if not name.startswith("unit/layers/")]
-    return [name for name in names if any(part in name for part in parts) or not (parts or NOT_IN_CI.match(name))]
+    return names
+
+
+def has_words(name, part):
+    """`e2e/rest` is in e2e/rest and e2e/rest_locks, but not in e2e/restore."""
+    return re.search(r"(?<![a-z0-9])" * part[:1].isalnum() + re.escape(part) + r"(?![a-z0-9])" * part[-1:].isalnum(), name)
+
+
+def select(build_dir, parts, suites):
+    """Returns the tests of the suites, and those whose names contain one of the parts."""
+    names = names_in(build_dir)
+    for part in parts:
+        if not any(has_words(name, part) for name in names):
+            similar = [name for name in names if part in name][:5]
+            sys.exit(f"dev: no test has the words {part} in its name" + f"; try {', '.join(similar)}" * bool(similar))
+    return [name for name in names if test_headers.of(name).suite in suites or any(has_words(name, part) for part in parts)]
 
 
 def packages_of(names):
-    """Returns the packages that Python tests list in a line `# needs: …`."""
-    paths = (ROOT / "test" / directory / f"test_{program}.py" for directory, _, program in (name.rpartition("/") for name in names))
-    lines = [line for path in paths if path.exists() for line in re.findall(r"^# needs: (.*)$", path.read_text(), re.MULTILINE)]
+    lines = [" ".join(test_headers.of(name).needs) for name in names]
     if os.environ.get("CORACLE_TEST_BROWSER") == "firefox":
         return [line.replace("chromium chromium-driver", "firefox-esr geckodriver") for line in lines]
     return lines
@@ -103,7 +90,10 @@ def targets_of(build_dir, names):
     for test in introspect(build_dir, "tests"):
         if test["name"] in names:
             own = [f"checked:{pathlib.Path(files[target]).resolve().relative_to(pathlib.Path(build_dir).resolve())}" for target in test["depends"]]
-            for entry in own + test["env"].get("CORACLE_TEST_DEPENDS", "").split():
+            declared = test["env"].get("CORACLE_TEST_DEPENDS", "").split()
+            if "binary:coracle" in declared:  # plain Meson runs the binary of its own build instead
+                own = [entry for entry in own if entry != "checked:coracle"]
+            for entry in own + declared:
                 build, target = entry.split(":")
                 targets.setdefault(build, set()).add(target)
     return {build: sorted(found) for build, found in targets.items()}
@@ -118,6 +108,12 @@ def idle_s():
     return (int(fields[4]) + int(fields[5])) / os.sysconf("SC_CLK_TCK")
 
 
+def with_niceness(niceness):
+    """Returns the words to put before a command that has a session of its own."""
+    python = shutil.which("python3", path=f"/usr/bin:{os.environ['PATH']}")  # not a version manager's slow shim
+    return [python, "-IS", str(ROOT / "tools/run_test.py"), str(niceness)]
+
+
 class Phases:
     def __init__(self):
         self.running = {}  # by process ID: the process, its phase, and the clocks at its start
@@ -129,10 +125,10 @@ class Phases:
         self.running[process.pid] = process, name, time.monotonic(), idle_s()
         return process
 
-    def start_in_idle_time(self, name, command):
-        """The phase is silent. If it fails, the step that needs its results repeats it, and shows why."""
-        silent = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.DEVNULL)
-        return self.start(name, ["nice", "-n", "19", *command], process_group=0, **silent)
+    def start_in_idle_time(self, name, command, output=subprocess.DEVNULL):
+        """Without `output`, the phase is silent. If it fails, the step that needs its results repeats it, and shows why."""
+        streams = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
+        return self.start(name, [*with_niceness(19), *command], start_new_session=True, **streams)
 
     def wait(self, *processes):
         """Returns true if all succeeded."""
@@ -182,8 +178,7 @@ def need(phases, words):
 
 def meson_test(build_dir, niceness, *arguments):
     """Meson appends "-python3", the wrapper's name, to the names of its logs."""
-    python = shutil.which("python3", path=f"/usr/bin:{os.environ['PATH']}")  # not a version manager's slow shim
-    wrapper = shlex.join([python, "-IS", str(ROOT / "tools/run_test.py"), str(niceness), *(VALGRIND if build_dir.endswith("valgrind") else ())])
+    wrapper = shlex.join([*with_niceness(niceness), *(VALGRIND if build_dir.endswith("valgrind") else ())])
     return ["meson", "test", "-C", build_dir, "--no-rebuild", "--print-errorlogs", f"--wrapper={wrapper}", *arguments]
 
 
@@ -197,7 +192,7 @@ def log_of(build_dir, base="testlog"):
 def build_fuzzers(phases, parts):
     """Returns the names of their tests."""
     phases.require("build/fuzz", shell("need_llhttp; build fuzz build.ninja", testing=False))
-    names = select("build/fuzz", parts)
+    names = [name for name in names_in("build/fuzz") if any(part in name for part in parts or [""])]
     if not names:
         sys.exit(f"dev: no fuzz target has {' '.join(parts)} in its name; they are in test/fuzz/")
     phases.require("build/fuzz", shell(shlex.join(["build", "fuzz", *targets_of("build/fuzz", names)["checked"]]), testing=False))
@@ -284,12 +279,12 @@ def fuzz(phases, options):
 # ---- ./dev test ----
 
 
-def choose_builds(options, parts):
-    """Returns the builds behind the names in test/meson.build. Real processes run the release binary, unless a flag selects another."""
-    checked = options.checked or "debug"
-    binary = options.checked or "release"
-    simulator = "sim" if parts else "release"  # CI's tests need neither probes nor planted bugs, which saves a build
-    return {"checked": checked, "binary": binary, "simulator": simulator}
+def choose_builds(options, names):
+    """Returns the builds behind the names in test/meson.build."""
+    is_optimized = options.all or options.nightly or options.long or options.release or any(test_headers.of(name).is_optimized for name in names)
+    binary = options.checked or ("release" if is_optimized else "edit")
+    simulator = "sim" if options.parts or options.nightly else "release"  # CI's tests need neither probes nor planted bugs, which saves a build
+    return {"checked": options.checked or "debug", "binary": binary, "simulator": simulator}
 
 
 def build_targets(phases, builds, names):
@@ -333,40 +328,43 @@ def run_tests(phases, options, builds, names):
 def test(phases, options):
     began = time.monotonic()
     options.long |= options.etcd
-    parts = options.parts + ["etcd/suite", "etcd/robustness"] * options.etcd + list(NIGHTLY_TESTS) * options.nightly
-    is_default = not parts and not options.all
-    if is_default:
-        print("the tests for every change: up to 10 minutes on two cores, and less once everything is built")
-    builds = choose_builds(options, parts)
+    options.parts += ["etcd/suite", "etcd/robustness"] * options.etcd
+    suites = test_headers.IN_CI if options.all else ["nightly"] if options.nightly else [] if options.parts else ["quick"]
+    checked = options.checked or "debug"
 
     # All tests read this variable to decide how much to do.
     os.environ.pop("CORACLE_TEST_QUICK", None)
     if not options.long:
         os.environ["CORACLE_TEST_QUICK"] = "1"
+    os.environ["CORACLE_FUZZ_SECONDS"] = str(FUZZ_SECONDS if options.all or options.long else 0)
     if options.checked == "coverage":  # a process of another user can't write its counters
         os.environ |= {"CORACLE_TEST_COVERAGE": "1", "GCOV_ERROR_FILE": "/dev/null"}
 
-    in_idle_time = []
     if options.all or options.nightly:
         need(phases, "go")
         os.environ["GOFLAGS"] = f"{GO_FLAGS} {subprocess.check_output(['go', 'env', 'GOFLAGS'], text=True).strip()}"
-        in_idle_time.append(phases.start_in_idle_time("go-peers", shell(COMPILE_GO_PEERS)))
         need(phases, '"${CHAOS_PACKAGES[@]}"')
-    phases.require("set-up", shell(f"need_llhttp; build {builds['checked']} build.ninja"))  # after this, Meson knows the tests
-    names = select(f"build/{builds['checked']}", parts)
-    if is_default:
-        names = [name for name in names if name.startswith(DEFAULT_TESTS)]
+    go_peers = [phases.start_in_idle_time("go-peers", shell(COMPILE_GO_PEERS))] if options.all or options.nightly else []
+    phases.require("set-up", shell(f"need_llhttp; build {checked} build.ninja"))  # after this, Meson knows the tests
+    names = select(f"build/{checked}", options.parts, suites)
+    builds = choose_builds(options, names)
     need(phases, " ".join(packages_of(names)))
 
-    if options.all:  # includes targets that no test runs, so that they keep compiling
-        phases.require(f"build/{builds['checked']}", shell(f"build {builds['checked']}"))
+    if options.all:
+        phases.require("set-up", shell("source tools/lint.sh; need_linters", testing=False))
+        phases.require(f"build/{checked}", shell(f"build {checked}"))  # also the targets that no test runs, so that they keep compiling
     build_targets(phases, builds, names)
-    phases.wait(*in_idle_time)
+    phases.wait(*go_peers)
 
-    passed, logs = run_tests(phases, options, builds, names) if names else (True, [])
-    phases.show()
-    test_report.slowest(*logs)
-    test_report.failures(*logs)
+    with open("build/lint.log" if options.all else os.devnull, "w+") as lint_log:
+        lint = [phases.start_in_idle_time("lint", ["./dev", "lint"], lint_log)] if options.all else []
+        passed, logs = run_tests(phases, options, builds, names) if names else (True, [])
+        passed &= phases.wait(*lint)
+        phases.show()
+        test_report.slowest(*logs)
+        test_report.failures(*logs)
+        lint_log.seek(0)
+        print(lint_log.read(), end="")
     print("In all: {} min {} s".format(*divmod(int(time.monotonic() - began), 60)))
     return test_report.count(*logs) and passed
 
@@ -378,7 +376,7 @@ def parse_arguments():
     groups = of_test.add_mutually_exclusive_group()
     for flag in "--all", "--nightly":
         groups.add_argument(flag, action="store_true")
-    for flag in "--long", "--etcd":
+    for flag in "--long", "--etcd", "--release":
         of_test.add_argument(flag, action="store_true")
     of_test.add_argument("--only", metavar="CASE")
     of_test.add_argument("--jobs", type=int, metavar="N")

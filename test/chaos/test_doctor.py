@@ -4,6 +4,8 @@ Each fault is held for HOLD_S, alone and together with each other one. The docto
 random order. CORACLE_TEST_SEED repeats the choice of members.
 """
 
+# suite: nightly
+
 import dataclasses
 import itertools
 import os

@@ -1,5 +1,7 @@
 """Both checkers of histories must agree, about correct histories and about wrong ones."""
 
+# suite: ci
+
 import collections
 import os
 import random

@@ -1,5 +1,7 @@
 """Tests that lossyfs loses exactly what it should. Otherwise, ./dev chaos would prove nothing."""
 
+# suite: ci
+
 import collections
 import errno
 import mmap

@@ -1,5 +1,7 @@
 """Tests that the checks of ./dev chaos find a server that doesn't sync."""
 
+# suite: nightly
+
 import os
 import shutil
 import subprocess

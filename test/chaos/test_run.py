@@ -3,6 +3,8 @@
 CORACLE_TEST_QUICK=1 makes it even shorter. For long runs, use ./dev chaos --minutes N.
 """
 
+# suite: ci
+
 import collections
 import subprocess
 import sys

@@ -1,5 +1,6 @@
 """A few rows of ./dev bench faults, with a light load. Only outcomes that don't depend on the machine's speed are asserted."""
 
+# suite: nightly, optimized
 # needs: go e2fsprogs mount util-linux
 
 import concurrent.futures

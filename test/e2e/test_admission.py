@@ -1,5 +1,7 @@
 """Tests peer admission (src/replog/join/admission.h): attacks on the peer port of real nodes must fail, and legitimate joins must succeed."""
 
+# suite: ci
+
 import collections
 import contextlib
 import os

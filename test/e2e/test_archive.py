@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Tests `coracle archive` with a directory as its target, and the commands that read an archive."""
 
+# suite: ci
+
 import json
 import os
 import pathlib

@@ -2,6 +2,8 @@
 """The archiver shares its machine with the cluster: it never fills a disk, and its memory doesn't grow with the data.
 `./dev bench archive-large` measures the same with 2 GB."""
 
+# suite: nightly, optimized
+
 import json
 import os
 import pathlib

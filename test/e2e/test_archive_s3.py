@@ -4,6 +4,7 @@
  CORACLE_TEST_MINUTES=N  the length of the long version of the kill test; the default is 60
 """
 
+# suite: nightly
 # needs: go
 
 import bisect

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests that `coracle archive` reports data as safe only if it can be restored, despite other clusters, other archives and wrong clocks. The simulator
 (test/sim/archive) covers many variants; these are the same scenarios with real processes and files."""
+# suite: nightly
 # needs: libfaketime
 
 import shutil

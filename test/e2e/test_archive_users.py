@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Tests that a restore from an archive brings back no user, password or permission that had been removed by its target."""
 
+# suite: ci
+
 import json
 import time
 

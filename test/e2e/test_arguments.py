@@ -3,6 +3,7 @@
 
 CORACLE_TEST_SEED chooses the order of the runs, and which of the shared flags each command gets."""
 
+# suite: ci
 # needs: python3-yaml
 
 import random

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Tests the binary under the name `etcd`, with etcd's flags and environment variables."""
 
+# suite: ci
+
 import base64
 import json
 import pathlib

@@ -1,5 +1,7 @@
 """Tests the audit log with real nodes: which lines there are, where they go, and what happens if writing fails."""
 
+# suite: nightly
+
 import base64
 import json
 import os

@@ -1,5 +1,7 @@
 """Tests users, roles and authentication with `coracle`: their setup, and the commands that need them."""
 
+# suite: ci
+
 import base64
 import hmac
 import http.client

@@ -1,5 +1,7 @@
 """Tests that no accident of a client gets a node with 128 MiB killed, and that honest clients finish beside it."""
 
+# suite: ci
+
 import collections
 import contextlib
 import itertools

@@ -1,14 +1,22 @@
 """Tests that a cluster remembers its archives and its last backup until they are forgotten. The rules themselves are tested
 in test/unit/api/test_backup_status.c."""
 
+# suite: ci
+# needs: python3-jsonschema python3-yaml
+
 import json
 import subprocess
 
 from support import calls
 from support import cluster as e2e
+from support import openapi
 from support.archiver import Archiver, call
 from support.backup_reports import DRILL_FAILED, DRILL_PASSED, SAFE, UNRESTORABLE, report, send
 from support.protobuf import field
+
+
+def setUpModule():
+    openapi.check_responses()
 
 
 def warnings(node):

@@ -1,5 +1,7 @@
 """Tests that a backup destroys no better one, that it has all writes and nothing else, and that its restore opens no door."""
 
+# suite: ci
+
 import os
 import shutil
 

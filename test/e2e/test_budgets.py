@@ -1,6 +1,8 @@
 """Tests each row of the table 'Budgets' in docs/reference/limits.md: a greedy client exhausts the budget, and other clients must still be served.
 A row without a greedy client in this file fails the test."""
 
+# suite: nightly, optimized
+
 import base64
 import json
 import re

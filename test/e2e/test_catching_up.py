@@ -1,5 +1,7 @@
 """Tests 'Nodes that are behind' in docs/design/security.md: after a start, a node serves no data until it has caught up once."""
 
+# suite: ci
+
 import concurrent.futures
 import json
 

@@ -1,5 +1,6 @@
 """Tests `coracle cert`. Its certificates are checked with the `openssl` program and with real TLS connections."""
 
+# suite: ci
 # needs: openssl
 
 import json

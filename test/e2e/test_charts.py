@@ -1,5 +1,7 @@
 """Tests that the manual's charts show the committed results of `./dev bench charts`, and show them to scale."""
 
+# suite: ci
+
 import json
 import unittest
 import xml.etree.ElementTree as ElementTree

@@ -1,5 +1,7 @@
 """Tests the commands that use the etcd interface, as people and scripts use them."""
 
+# suite: quick
+
 import base64
 import json
 import os

@@ -1,5 +1,7 @@
 """Tests that `coracle serve` is closed on a network. Each node has a network namespace, so this process is a remote host to it."""
 
+# suite: ci
+
 import http.client
 import json
 import re

@@ -1,6 +1,8 @@
 """Tests the comparison of two clusters with the same data. One is made from the other, and then they change
 independently."""
 
+# suite: ci
+
 import shutil
 
 from support import cluster as e2e

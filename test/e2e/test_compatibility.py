@@ -1,6 +1,7 @@
 """Tests that docs/reference/compatibility.md names tests that exist, and versions that these tests use; and that the binary, the page and the baseline
 agree on the oldest release for a rolling upgrade."""
 
+# suite: ci
 # needs: git
 
 import json
@@ -10,8 +11,7 @@ import unittest
 from support import baseline
 from support import cluster as e2e
 from support.upgrades import THIS_RELEASE
-from tools import evidence
-from tools.tests import NIGHTLY_TESTS, NOT_IN_CI
+from tools import evidence, test_headers
 
 DEBIAN = {"bullseye": "11", "bookworm": "12", "trixie": "13"}
 ETCD_MODULES = "test/compat/etcd/go.mod"
@@ -79,7 +79,7 @@ class PageTest(unittest.TestCase):
     def test_ci_runs_a_test_of_each_promise(self):
         for promise, tests in rows("promise"):
             with self.subTest(promise):
-                self.assertTrue(any(not NOT_IN_CI.match(name) for name in self.full_names(tests)))
+                self.assertTrue(any(test_headers.of(name).suite in test_headers.IN_CI for name in self.full_names(tests)))
 
     def test_the_versions_are_those_that_the_tests_pin(self):
         versions = {what: version for what, version, _, _ in rows("what")}
@@ -94,10 +94,10 @@ class PageTest(unittest.TestCase):
         for what, _, tests, run in rows("what"):
             with self.subTest(what):
                 for name in self.full_names(tests):
-                    if not NOT_IN_CI.match(name):
+                    if test_headers.of(name).suite in test_headers.IN_CI:
                         self.assertEqual(run, "CI")
                         continue
-                    if name.startswith(NIGHTLY_TESTS):
+                    if test_headers.of(name).suite == "nightly":
                         self.assertEqual(run, "nightly")
                         continue
                     command, *parts = commands.get(run, [None])

@@ -1,5 +1,7 @@
 """Tests that clients, backups and other members see the same values, whether or not a member compresses them."""
 
+# suite: ci
+
 import base64
 import hashlib
 import json

@@ -1,5 +1,7 @@
 """Tests invalid configurations, corrupt files and faulty peers. Each must be rejected with a reason, and without side effects."""
 
+# suite: nightly
+
 import contextlib
 import json
 import os

@@ -1,5 +1,7 @@
 """Tests that code which is injected into a node can do little, and that confinement never keeps a node from serving."""
 
+# suite: ci
+
 import ctypes
 import pathlib
 import platform

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Uses the console's pages Cluster, Live and Load, and its login, in a real browser against real nodes."""
 
+# suite: nightly
 # needs: chromium chromium-driver libnss3-tools openssl
 
 import pathlib

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Finds and reads keys in the console, in a real browser against real nodes."""
 
+# suite: nightly
 # needs: chromium chromium-driver
 
 import time

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests that the console never shows old state as current, whatever happens to the node that has served it."""
 
+# suite: nightly
 # needs: chromium chromium-driver nginx
 
 import datetime

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Changes keys in the console while other clients write, and while responses get lost."""
 
+# suite: nightly
 # needs: chromium chromium-driver
 
 import unittest

@@ -1,6 +1,8 @@
 """Tests coordination with plain HTTP requests, as with curl: keys that expire, compare-and-set through any node, and locks that
 skip clients that have disconnected."""
 
+# suite: ci
+
 import base64
 import json
 import socket

@@ -1,5 +1,7 @@
 """Tests that a process that crashes dumps no core, which would contain its secrets, unless the operator asks for that."""
 
+# suite: ci
+
 import os
 import resource
 import signal

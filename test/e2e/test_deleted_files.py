@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Somebody deletes files of a running node, whose memory then has the only copy of the data. Or only the spare of its log, which has none."""
 
+# suite: ci
+
 import contextlib
 import os
 import re

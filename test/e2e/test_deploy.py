@@ -1,6 +1,7 @@
 """Tests that the files in deploy/ agree with the binary and with each other. No cluster is needed, because the files are only read.
 test/packaging/install/test_chart.py tests those for Kubernetes."""
 
+# suite: ci
 # needs: python3-yaml
 
 import json

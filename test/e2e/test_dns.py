@@ -1,5 +1,7 @@
 """Members with host names, while the C library's resolver fails. test/unit/replog/node_scripts/dns_*.txt have more cases."""
 
+# suite: ci
+
 import unittest
 
 from support import cluster as e2e

@@ -1,5 +1,8 @@
 """Tests `coracle doctor`: its diagnostics, and that a bug report contains no keys, values or secrets."""
 
+# suite: ci
+# needs: python3-jsonschema python3-yaml
+
 import contextlib
 import http.client
 import json
@@ -8,10 +11,15 @@ import tarfile
 import unittest
 
 from support import cluster as e2e
+from support import openapi
 from support.command_line import CommandLine
 
 # A stall of the host causes no election. If the leader is killed, the others notice it at once.
 STEADY = {"election-timeout": 5000}
+
+
+def setUpModule():
+    openapi.check_responses()
 
 
 class DoctorTest(CommandLine):

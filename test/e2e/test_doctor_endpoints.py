@@ -1,5 +1,7 @@
 """Tests that `coracle doctor` and `coracle status` judge all their endpoints, in whatever order they are given."""
 
+# suite: ci
+
 import contextlib
 import itertools
 import json

@@ -1,5 +1,6 @@
 """Tests that `coracle archive check --restore` passes only if the archive restores the cluster's data, and has no side effects."""
 
+# suite: nightly
 # needs: libfaketime
 
 import contextlib

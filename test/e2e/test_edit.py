@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Tests `coracle edit`, with scripts as editors."""
 
+# suite: ci
+
 import json
 import signal
 import socket

@@ -2,6 +2,8 @@
 """Builds examples/counter.c as a user of the library would: against the installed libreplog, shared and static. Its processes are
 killed while they count."""
 
+# suite: nightly
+
 import os
 import pathlib
 import random

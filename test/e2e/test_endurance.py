@@ -11,6 +11,8 @@ A restart frees leaked memory. So the first member never restarts after its upgr
 the state.
 """
 
+# suite: nightly, optimized
+
 import collections
 import json
 import os

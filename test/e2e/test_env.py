@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Tests `coracle env`, which starts a program with the keys below a prefix as its variables."""
 
+# suite: ci
+
 import resource
 import signal
 import subprocess

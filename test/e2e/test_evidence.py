@@ -1,5 +1,7 @@
 """Tests that docs/design/evidence.md quotes the README, that it and test/RUNS.md name commands that exist, and that `./dev evidence` writes what happened."""
 
+# suite: ci
+
 import os
 import re
 import shutil

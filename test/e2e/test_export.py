@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """`coracle export` to JSON and to a directory. test/compat/etcd/test_export.py runs some of the cases against an etcd."""
 
+# suite: ci
+
 import json
 import signal
 import subprocess

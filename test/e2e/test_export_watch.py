@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """`coracle export --watch`. test/compat/etcd/test_export.py runs some of the cases against an etcd."""
 
+# suite: ci
 # needs: mount strace
 
 import contextlib

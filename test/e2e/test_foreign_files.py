@@ -2,6 +2,8 @@
 
 test_k8s.py has the volume of a pod, and test_archive_s3.py has a bucket."""
 
+# suite: ci
+
 import socket
 
 from support import archiver

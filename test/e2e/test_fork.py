@@ -1,5 +1,7 @@
 """Tests --force-new-cluster: it forks without asking anybody, and only once, even if nobody removes it (src/replog/recovery/fork.h)."""
 
+# suite: ci
+
 import shutil
 
 from support import cluster as e2e

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Full disks. Each node has its data on a small file system of its own, which outlasts the node's restarts."""
 
+# suite: nightly, optimized
 # needs: btrfs-progs mount
 
 import base64

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Follows docs/guides/configuration.md with a real nginx, and kills the leader while changes arrive."""
 
+# suite: ci
 # needs: nginx
 
 import concurrent.futures

@@ -1,5 +1,6 @@
 """Follows the guides on users, data and topologies. Each block must print what the page shows."""
 
+# suite: nightly
 # needs: nginx
 
 import json

@@ -1,5 +1,6 @@
 """Tests that a TLS handshake with a costly certificate or key share fails before OpenSSL works on it."""
 
+# suite: ci, optimized
 # needs: openssl
 
 import socket

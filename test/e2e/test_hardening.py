@@ -1,5 +1,7 @@
 """Tests the release binary's protection against exploits, with readelf and objdump, and which libraries it loads."""
 
+# suite: ci, optimized
+
 import platform
 import re
 import subprocess

@@ -1,5 +1,7 @@
 """A message names only flags, variables and commands that work where it is printed."""
 
+# suite: ci
+
 import json
 import re
 import shlex

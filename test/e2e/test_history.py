@@ -1,6 +1,7 @@
 """Tests the times of changes, `coracle history`, reads by time, and `coracle undo`."""
 
-# needs: libfaketime
+# suite: ci
+# needs: python3-jsonschema python3-yaml libfaketime
 
 import datetime
 import glob
@@ -14,7 +15,12 @@ import time
 import unittest
 
 from support import cluster as e2e
+from support import openapi
 from support.archiver import Archiver
+
+
+def setUpModule():
+    openapi.check_responses()
 
 
 def rfc_3339(second):

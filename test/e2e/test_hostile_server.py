@@ -1,5 +1,7 @@
 """Runs the client commands against a malicious server: a real node behind a proxy that rewrites the body of each response."""
 
+# suite: nightly
+
 import concurrent.futures
 import contextlib
 import itertools

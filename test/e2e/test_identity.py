@@ -1,6 +1,8 @@
 """Tests who counts as a member: after renames and moves, beside clones, after missed changes, and on copied directories
 (src/replog/join/address_rule.h). Clones must never disturb the original, and an intact majority must serve without an operator."""
 
+# suite: ci
+
 import shutil
 
 from support import cluster as e2e

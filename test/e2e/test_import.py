@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests `coracle import`. test/compat/etcd/test_import.py runs the shared cases with an etcd."""
 
+# suite: ci
 # needs: strace
 
 import json

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Tests that commands read transactions, text files and names as they are meant, or reject them with the reason."""
 
+# suite: ci
+
 import base64
 import json
 import os

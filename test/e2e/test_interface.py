@@ -5,6 +5,7 @@ data/interface/ has a sorted list for each part of it, with one fact per line. A
 new one isn't recorded. `./dev generate` adds the new ones, and never removes a line. Don't remove or change a line that was released.
 """
 
+# suite: ci
 # needs: python3-yaml
 
 import contextlib

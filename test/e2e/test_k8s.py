@@ -1,6 +1,8 @@
 """Tests the join mode k8s. A directory has the files of the downward API, and names are published like those of a headless
 service. Each pod has its own network and its own hosts file."""
 
+# suite: nightly
+
 import os
 import re
 import shutil

@@ -9,6 +9,8 @@ CORACLE_TEST_SEED repeats the order of faults, but not their timing; each run pr
 longer. ./dev chaos does the same with disks that lose unsynced data.
 """
 
+# suite: quick
+
 import collections
 import itertools
 import json

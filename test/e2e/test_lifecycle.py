@@ -1,5 +1,7 @@
 """Tests a node's lifecycle: start, leadership transfer, shutdown, and restart with or without its data. Also tests the commands for these."""
 
+# suite: ci
+
 import concurrent.futures
 import contextlib
 import json

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Tests copies of a data directory that are made file by file while the node runs, as kubeadm does before an upgrade."""
 
+# suite: ci
+
 import shutil
 import subprocess
 import threading

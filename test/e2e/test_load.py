@@ -1,5 +1,8 @@
 """Tests GET /v1/load and the log of slow requests: the counts are what the clients sent, and the first row is the culprit."""
 
+# suite: ci
+# needs: python3-jsonschema python3-yaml
+
 import base64
 import json
 import socket
@@ -7,9 +10,14 @@ import ssl
 import urllib.request
 
 from support import cluster as e2e
+from support import openapi
 from support.command_line import CommandLine
 
 STEADY = {"election-timeout": 5000, "rpc-timeout": 10000}  # a request that failed or was repeated would change the counts
+
+
+def setUpModule():
+    openapi.check_responses()
 
 
 def encoded(text):

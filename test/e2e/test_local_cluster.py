@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Tests that commands without --endpoints use the local cluster, and that they don't use one that somebody else has planted."""
 
+# suite: ci
+
 import json
 import os
 import re

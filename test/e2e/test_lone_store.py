@@ -1,5 +1,7 @@
 """Tests that a lone node gets a store only on purpose, from `coracle serve --init`."""
 
+# suite: ci
+
 import json
 import os
 import socket

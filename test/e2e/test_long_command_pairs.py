@@ -1,5 +1,7 @@
 """Each command that runs for long meets each pair of the events of support/long_commands.py, in both orders."""
 
+# suite: nightly
+
 import itertools
 
 from support import cluster as e2e

@@ -1,5 +1,7 @@
 """Each command that runs for long meets each event of support/long_commands.py. test_long_command_pairs.py has the pairs of events."""
 
+# suite: ci
+
 import shutil
 import subprocess
 import time

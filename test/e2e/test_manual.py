@@ -1,5 +1,6 @@
 """Tests the manual as a whole: its links, the names that it uses, and the site that MkDocs builds. Other tests run the guides' commands."""
 
+# suite: ci
 # needs: chromium chromium-driver mkdocs
 
 import collections

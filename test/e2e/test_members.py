@@ -4,6 +4,8 @@ be rejected with a reason, and must have no partial effect.
 CORACLE_TEST_SEED repeats the choices of the long test, but not their timing; each run prints its seed. CORACLE_TEST_ROUNDS makes the test longer.
 """
 
+# suite: nightly
+
 import base64
 import concurrent.futures
 import json

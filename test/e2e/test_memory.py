@@ -1,5 +1,7 @@
 """Tests nodes whose memory is too small for the data: the policy, what operators see, and the commands that load a store."""
 
+# suite: nightly, optimized
+
 import base64
 import itertools
 import os

@@ -2,6 +2,8 @@
 """`coracle mirror` with sources that lose their history, with the largest keys and values, and with rotated credentials.
 test/compat/etcd/test_beside.py runs it against an etcd."""
 
+# suite: nightly
+
 import contextlib
 import re
 import select

@@ -1,5 +1,7 @@
 """Tests that a node which can't take part names its reason and a guide, and that `coracle recover --run` gets out of a lost quorum."""
 
+# suite: nightly
+
 import os
 import shlex
 import shutil

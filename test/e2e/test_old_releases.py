@@ -1,6 +1,8 @@
 """Tests that the backups and archives of all releases restore, and that their data directories start.
 Each directory test/e2e/data/RELEASE gets these cases. test/e2e/data/make.py describes the fixtures."""
 
+# suite: ci
+
 import ctypes
 import json
 import shutil

@@ -6,6 +6,8 @@ CORACLE_TEST_MINUTES    the duration of the randomized test in a long run (30)
 CORACLE_TEST_SEED       repeats its choices, but not their timing; each run prints its seed
 """
 
+# suite: nightly, optimized
+
 import base64
 import hashlib
 import os

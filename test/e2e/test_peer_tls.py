@@ -1,5 +1,7 @@
 """Tests that connections between members use TLS 1.3 without any set-up, and whatever the settings say."""
 
+# suite: ci
+
 import contextlib
 import json
 import selectors

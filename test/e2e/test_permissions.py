@@ -1,6 +1,8 @@
 """Generates the tables of docs/reference/permissions.md, by sending every method and route of the server to a real node, as each kind of caller. Fails if
 the page differs, or if a method or route has no request here. `./dev generate` sets CORACLE_REWRITE, which writes the tables into the page."""
 
+# suite: ci
+
 import base64
 import itertools
 import json

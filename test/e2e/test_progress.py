@@ -1,5 +1,7 @@
 """Commands that may take long show a progress bar on a terminal, leave nothing of it behind, and are quiet elsewhere."""
 
+# suite: nightly, optimized
+
 import signal
 
 from support import archiver

@@ -1,5 +1,7 @@
 """Tests --root-password-file and `coracle provision`, which set up a cluster's access without an operator."""
 
+# suite: ci
+
 import concurrent.futures
 import json
 import re

@@ -1,15 +1,23 @@
 #!/usr/bin/env python3
 """Tests quotas by prefix: the commands, both interfaces, the reports, and that restarts, backups and archives keep them."""
 
+# suite: ci
+# needs: python3-jsonschema python3-yaml
+
 import json
 import subprocess
 import tarfile
 
 from support import archiver
 from support import cluster as e2e
+from support import openapi
 from support.command_line import CommandLine
 
 FULL = 'prefix quota exceeded: "app/a/" is limited to 2 keys and has 2; '
+
+
+def setUpModule():
+    openapi.check_responses()
 
 
 class QuotaTest(CommandLine, archiver.TestCase):

@@ -1,5 +1,7 @@
 """Tests range responses that are larger than a node builds at once: as JSON, to a client that reads slowly while others write."""
 
+# suite: ci
+
 import base64
 import http.client
 import json

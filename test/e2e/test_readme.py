@@ -4,6 +4,7 @@ The output must be what these pages show: a `text` block that follows an `sh` bl
 of macOS, in which `#` starts no comment.
 """
 
+# suite: ci, optimized
 # needs: zsh
 
 import re

@@ -1,6 +1,8 @@
 """Tests `coracle recover` where the choice is hard: a wrong member, new addresses, corrupt files and witnesses.
 test_obstacles.py has the plain loss of a quorum, and test_fork.py has --force-new-cluster."""
 
+# suite: ci
+
 import contextlib
 import json
 import re

@@ -3,6 +3,8 @@
 A real node writes the state files from before and after a fork. The test then plays that node, so that it decides which writes are missing.
 """
 
+# suite: nightly
+
 import fcntl
 import os
 import struct

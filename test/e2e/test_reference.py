@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The generated pages of docs/reference/ are current, and docs/openapi.yaml describes the routes of the code."""
 
+# suite: ci
 # needs: python3-yaml
 
 import difflib

@@ -1,5 +1,7 @@
 """Tests that the files of a former member give no access. The tests forge root's auth token from these files, as whoever finds the disk could."""
 
+# suite: nightly
+
 import hashlib
 import hmac
 import json

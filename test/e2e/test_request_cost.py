@@ -1,5 +1,7 @@
 """Tests that a small request can't cause much memory or work, and that whatever is written can be watched, archived and listed in little memory."""
 
+# suite: nightly, optimized
+
 import contextlib
 import http.client
 import json

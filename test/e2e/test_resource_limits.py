@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Tests nodes on systems that run out of threads or file descriptors, or that deny system calls."""
 
+# suite: ci
+
 import errno
 import os
 import pathlib

@@ -4,6 +4,9 @@ a clean close.
 After each test, the cluster must still be healthy, with the same processes, and within its memory limit.
 """
 
+# suite: quick
+# needs: python3-jsonschema python3-yaml
+
 import base64
 import contextlib
 import gzip
@@ -15,7 +18,7 @@ import socket
 import threading
 
 from support import cluster as e2e
-from support import peer_tls
+from support import openapi, peer_tls
 
 VALUE_BYTES_MAX = 1536 * 1024
 KEY_BYTES_MAX = 64 * 1024
@@ -25,6 +28,10 @@ RESIDENT_BYTES_MAX = 256 * 1024 * 1024
 
 POST = "POST /v1/data HTTP/1.1\r\nHost: localhost\r\n"
 GET = "GET /v1/data/a HTTP/1.1\r\nHost: localhost\r\n\r\n"
+
+
+def setUpModule():
+    openapi.check_responses()
 
 
 def put_request(key, value, extra=""):

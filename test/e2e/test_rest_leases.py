@@ -1,11 +1,19 @@
 """Tests leases over REST: their routes, and the puts, reads and transactions that name them."""
 
+# suite: quick
+# needs: python3-jsonschema python3-yaml
+
 import json
 
 from support import cluster as e2e
+from support import openapi
 
 # The leader logs these when they are due, whatever the clients request.
 LEADERS_OWN_COMMANDS = ("clock", "history_budget")
+
+
+def setUpModule():
+    openapi.check_responses()
 
 
 class LeaseCase(e2e.TestCase):

@@ -1,5 +1,8 @@
 """Tests /v1/locks, also together with `coracle lock` and etcd's methods."""
 
+# suite: quick
+# needs: python3-jsonschema python3-yaml
+
 import base64
 import concurrent.futures
 import json
@@ -7,6 +10,11 @@ import socket
 import subprocess
 
 from support import cluster as e2e
+from support import openapi
+
+
+def setUpModule():
+    openapi.check_responses()
 
 
 class LockCase(e2e.TestCase):

@@ -1,5 +1,6 @@
 """Tests that a restored cluster never uses a revision again that a client may have seen, whatever was restored or recovered before."""
 
+# suite: ci
 # needs: libfaketime
 
 import base64

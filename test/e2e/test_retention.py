@@ -1,6 +1,8 @@
 """Tests how long history is kept, and that the memory is sufficient for it, even while a follower holds its old state and the
 leader's snapshot of the new one."""
 
+# suite: nightly, optimized
+
 import subprocess
 
 from support import cluster as e2e

@@ -1,5 +1,7 @@
 """Tests `coracle backup --allow-corrupt` on nodes with corrupt files: everything readable is saved, and the files don't change."""
 
+# suite: ci
+
 import base64
 import contextlib
 import json

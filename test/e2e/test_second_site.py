@@ -1,5 +1,7 @@
 """Tests docs/guides/second-site.md: a learner that serves clients far from the voters, and leader priorities."""
 
+# suite: nightly
+
 import base64
 import concurrent.futures
 import http.client

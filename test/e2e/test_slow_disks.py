@@ -3,6 +3,8 @@
 CORACLE_TEST_SYNC_MS is the time of a sync. With 5000, also set CORACLE_TEST_WAIT_S=600.
 """
 
+# suite: nightly, optimized
+
 import contextlib
 import os
 import subprocess

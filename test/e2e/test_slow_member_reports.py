@@ -1,5 +1,7 @@
 """Tests that the doctor, `status`, the metrics, the probes and the console's data name a slow member, and what was done about it."""
 
+# suite: nightly, optimized
+
 import contextlib
 import json
 import re

@@ -5,6 +5,8 @@ snapshot while writes continue.
 CORACLE_TEST_KEYS changes the number of keys. A run with 1,000,000 keys takes eight minutes on two cores.
 """
 
+# suite: nightly, optimized
+
 import base64
 import contextlib
 import http.client

@@ -1,5 +1,7 @@
 """Tests stale disks, which lack state that their member has acknowledged: restored, copied, or in use twice."""
 
+# suite: ci
+
 import contextlib
 import http.client
 import json

@@ -2,6 +2,8 @@
 replaced without a restart. Clients write meanwhile, and no write may fail.
 """
 
+# suite: ci
+
 import json
 import resource
 import shutil

@@ -1,5 +1,7 @@
 """Tests how `coracle top` shows the load: in a pipe, and in a terminal."""
 
+# suite: ci
+
 import json
 import os
 import signal

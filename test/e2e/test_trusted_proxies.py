@@ -1,5 +1,7 @@
 """Tests --trusted-proxies: the audit log and the budgets see the client of each request on a proxy's connection, and nobody else can name one."""
 
+# suite: ci
+
 import json
 
 from support import cluster as e2e

@@ -1,5 +1,7 @@
 """Tests that a member which is cut off says so, and what still works there."""
 
+# suite: ci
+
 import concurrent.futures
 import http.client
 import json

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Tests `coracle undo` on keys and values like those of Kubernetes. test/compat/kubernetes/test_undo.py has the real one."""
 
+# suite: ci
+
 import base64
 import calendar
 import json

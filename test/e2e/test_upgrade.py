@@ -2,6 +2,8 @@
 downgraded, and upgraded for good, under load and with kills. Clients must not notice, and no acknowledged write may be lost.
 """
 
+# suite: ci
+
 import time
 
 from support import cluster as e2e

@@ -1,13 +1,21 @@
 """Tests `coracle usage`, GET /v1/usage, and the metrics of the largest prefixes."""
 
+# suite: ci
+# needs: python3-jsonschema python3-yaml
+
 import base64
 import json
 import socket
 
 from support import cluster as e2e
+from support import openapi
 from support.command_line import CommandLine
 
 KEYS = 100_000 if e2e.QUICK else 1_000_000
+
+
+def setUpModule():
+    openapi.check_responses()
 
 
 class UsageTest(CommandLine):

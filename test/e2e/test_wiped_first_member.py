@@ -2,6 +2,8 @@
 """Tests that a wiped first member under `coracle etcd` doesn't become a second cluster. As under kubeadm, it began alone, the others were added,
 and it starts with its original flags. Its peer address must be beyond loopback, so the test takes a network namespace of its own."""
 
+# suite: ci
+
 import ctypes
 import shutil
 import unittest

@@ -1,5 +1,7 @@
 """Tests two members with data and a witness, as real processes."""
 
+# suite: nightly
+
 import json
 import pathlib
 import re

@@ -19,9 +19,9 @@ executable(
 )
 if unit_tests
     test(
-        'unit/explore/digests',
+        'explore/digests',
         executable('test_digests', 'test_digests.c', link_with: explore_library, dependencies: [unit_dep, sim_dep, threads]),
-        suite: 'unit',
+        suite: 'explore',
         env: test_environment,
         timeout: 600,
     )

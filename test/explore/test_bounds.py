@@ -5,6 +5,8 @@ A change to Raft may change these counts. Check that this is intended, and then 
 states, and smaller versions of the others. A long run uses all predefined bounds.
 """
 
+# suite: ci
+
 import os
 import pathlib
 import re

@@ -2,6 +2,7 @@
  * The explorer assumes that members with equal digests behave identically, and that member IDs don't matter. If that
  * were wrong, it would silently miss histories. These tests check both assumptions.
  */
+// suite: nightly
 #include <inttypes.h>
 #include <stdlib.h>
 

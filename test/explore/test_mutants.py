@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """For each of its rules, the explorer must find a planted bug, and print a script that shows it."""
 
+# suite: nightly
+
 import os
 import pathlib
 import re

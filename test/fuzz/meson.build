@@ -1,7 +1,7 @@
 # Each test/fuzz/fuzz_NAME.c has one LLVMFuzzerTestOneInput. test/fuzz/corpus/NAME holds its seed inputs, if there are any, and
 # NAME.tar.xz those that `./dev fuzz --keep` has found.
 #
-# Each target is a test that runs for some seconds. In the suite `fuzz`, replay.c generates the inputs. In a build with -Dfuzz=true,
+# Each target is a test. In the suite `fuzz`, replay.c runs the saved inputs, and mutates them for CI. In a build with -Dfuzz=true,
 # the suite `libfuzzer` uses libFuzzer, which looks for inputs that reach new code.
 fuzz_targets = {
     'api': [sim_dep, nghttp2],
@@ -92,7 +92,7 @@ foreach name, fuzz_dependencies : fuzz_targets
         ]
     else
         fuzz_suite = 'fuzz'
-        fuzz_arguments = ['3']
+        fuzz_arguments = []
     endif
     if filesystem.is_dir(fuzz_corpus)
         fuzz_arguments += meson.current_source_dir() / fuzz_corpus

@@ -1,10 +1,9 @@
 /*
- * replay.c - runs a fuzz target without libFuzzer, so that every test run can use it: `fuzz_NAME SECONDS
- * [FILE|DIRECTORY]...`
+ * replay.c - runs a fuzz target without libFuzzer, so that every test run can use it: `fuzz_NAME [FILE|DIRECTORY]...`
  *
- * Each file is one input. Then, for SECONDS, a seeded generator mutates these into further inputs. So all runs have the
- * same sequence of inputs. The current input is always in the file fuzz_NAME.input, which remains if the target aborts.
- * `fuzz_NAME 0 fuzz_NAME.input` runs it again.
+ * Each file is one input. Then, for CORACLE_FUZZ_SECONDS, a seeded generator mutates these into further inputs. So all
+ * runs have the same sequence of inputs. The current input is always in the file fuzz_NAME.input, which remains if the
+ * target aborts. `fuzz_NAME fuzz_NAME.input` runs it again.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -178,13 +177,10 @@ static void mutate(struct buffer *input, const struct corpus *corpus, struct ran
 
 int main(int argument_count, char **arguments)
 {
-    if (argument_count < 2) {
-        fprintf(stderr, "usage: %s SECONDS [FILE|DIRECTORY]...\n", arguments[0]);
-        return 2;
-    }
-    time_t seconds = atoi(arguments[1]);
+    const char *duration = getenv("CORACLE_FUZZ_SECONDS");
+    time_t seconds = duration != NULL ? atoi(duration) : 0;
     struct corpus corpus = {0};
-    for (int i = 2; i < argument_count; i++) corpus_load(&corpus, arguments[i]);
+    for (int i = 1; i < argument_count; i++) corpus_load(&corpus, arguments[i]);
     struct record record;
     record_open(&record, arguments[0]);
     for (size_t i = 0; i < corpus.count; i++) run(&record, buffer_bytes(&corpus.inputs[i]));

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Injects code into the package's node, under the kernels of Debian 12 and 13, whose versions of Landlock differ."""
 
+# suite: named
 # needs: debhelper e2fsprogs lintian mmdebstrap openssh-client qemu-system-x86 qemu-utils
 
 import guest

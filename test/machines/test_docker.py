@@ -5,6 +5,7 @@ The guest reaches no registry, and would compile for hours. So BusyBox stands in
 Dockerfile's first stage do nothing in it, and it already has their result, from the host. ./dev test fresh/dockerfile runs the real ones.
 """
 
+# suite: named
 # needs: debhelper e2fsprogs lintian mmdebstrap openssh-client qemu-system-x86 qemu-utils binutils-aarch64-linux-gnu busybox-static ca-certificates
 
 import json

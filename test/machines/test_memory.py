@@ -5,6 +5,7 @@ Unlike v1, it charges socket buffers to the node. At MemoryMax, the kernel kills
 slows the node down until it hardly runs.
 """
 
+# suite: named
 # needs: debhelper e2fsprogs lintian mmdebstrap openssh-client qemu-system-x86 qemu-utils
 
 import concurrent.futures

@@ -7,6 +7,7 @@ it mounts what a cut at some point would have left (volatile_disk.py). Whatever 
 The node is its cluster's only member, so no peer can repair a loss. With --long, the samples of cuts are larger.
 """
 
+# suite: named
 # needs: debhelper e2fsprogs lintian mmdebstrap openssh-client qemu-system-x86 qemu-utils
 
 import base64

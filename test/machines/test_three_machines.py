@@ -4,6 +4,7 @@
 The host is the guides' "your computer". As in machine_guides.py, the timeouts of nodes and commands are longer than the defaults.
 """
 
+# suite: named
 # needs: debhelper e2fsprogs go lintian mmdebstrap openssh-client qemu-system-x86 qemu-utils
 
 import contextlib

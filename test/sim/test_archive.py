@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """The archiver under simulation: its seeds are clean and reproducible, and each planted bug is found."""
 
+# suite: nightly, optimized
+
 import os
 import pathlib
 import re

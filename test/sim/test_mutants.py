@@ -2,6 +2,8 @@
 """Every planted bug must be found: by its recorded seed, or if this seed now draws something else, by one of a thousand others. A
 long run always tries a few new seeds too. `./dev mutants` tries a thousand seeds for each bug."""
 
+# suite: nightly
+
 import subprocess
 import sys
 import unittest

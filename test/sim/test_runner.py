@@ -2,6 +2,8 @@
 """Tests `./dev sim` itself: exit codes, reports of failures, replays, traces, files of seeds, saved states, and
 parallel jobs."""
 
+# suite: nightly, optimized
+
 import pathlib
 import re
 import shlex

@@ -1,5 +1,7 @@
 """Runs a few seeds under ASan and UBSan."""
 
+# suite: quick
+
 import unittest
 
 import simulator

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Runs seeds whose only faults are slow members."""
 
+# suite: ci
+
 import unittest
 
 import simulator

@@ -4,6 +4,8 @@
 A long run has a thousand wide seeds, which must reach every probe.
 """
 
+# suite: ci
+
 import unittest
 
 import simulator

@@ -5,6 +5,8 @@ operation failed.
 This test runs an evenly spread part of the cases; `./dev sweeps --full` runs all.
 """
 
+# suite: nightly
+
 import pathlib
 import re
 import subprocess

@@ -1,5 +1,7 @@
 """Replays what Jepsen found in Consul and etcd in 2014. README.md has the story of each test."""
 
+# suite: ci
+
 from replay import Replay, fill, get, put, status, wait_for_log
 from support import cluster as e2e
 from support.members import Machines, wait_for_members

@@ -1,5 +1,6 @@
 """Replays what Jepsen found in etcd 3.4.3. README.md has the story of each test."""
 
+# suite: ci
 # needs: libfaketime
 
 import concurrent.futures

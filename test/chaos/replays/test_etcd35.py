@@ -1,6 +1,8 @@
 """Replays the inconsistencies of etcd 3.5, and the other bugs that etcd's robustness tests list. README.md has the story of
 each test."""
 
+# suite: nightly
+
 import collections
 import concurrent.futures
 import contextlib

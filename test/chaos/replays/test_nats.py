@@ -1,5 +1,7 @@
 """Replays what Jepsen found in NATS 2.12.1. README.md has the story of each test."""
 
+# suite: ci
+
 import os
 
 from replay import HASTY, Replay, drop_log, fill, find, flip, kill, lose_power, put, status, wait_until_certain

@@ -1,5 +1,7 @@
 """Tests that README.md and the tests agree: each item's command selects exactly one case, and each replay has an item."""
 
+# suite: ci
+
 import pathlib
 import re
 import unittest

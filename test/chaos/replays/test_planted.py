@@ -1,6 +1,8 @@
 """Tests that replays can fail. Each of these runs against nodes with a planted bug (test/sim/mutant.h) like the one that the other system
 had, and must report the violation that this bug causes."""
 
+# suite: nightly
+
 import os
 import subprocess
 import sys

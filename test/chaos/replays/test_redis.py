@@ -3,6 +3,8 @@
 CORACLE_TEST_SEED repeats the order of the mixed faults, but not their timing; each run prints its seed.
 """
 
+# suite: nightly
+
 import concurrent.futures
 import itertools
 import os

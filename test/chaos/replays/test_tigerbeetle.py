@@ -1,5 +1,7 @@
 """Replays what Jepsen found in TigerBeetle 0.16.11 to 0.16.30. README.md has the story of each test."""
 
+# suite: nightly
+
 import random
 import signal
 import socket

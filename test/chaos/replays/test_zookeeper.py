@@ -1,5 +1,7 @@
 """Replays Jepsen's test of ZooKeeper in 2013. README.md has the story."""
 
+# suite: ci
+
 import concurrent.futures
 import itertools
 import threading

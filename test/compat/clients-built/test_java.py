@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Java's client for etcd, jetcd."""
 
+# suite: named
 # needs: javac:default-jdk-headless mvn:maven
 
 import pathlib

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Rust's client for etcd, etcd-client."""
 
+# suite: named
 # needs: cargo:cargo-web protobuf-compiler libprotobuf-dev
 
 import pathlib

@@ -9,6 +9,7 @@ outcome, it prints `WHAT ok [MEMBER_ID [MILLISECONDS]]` or `WHAT error TEXT`.
 The victim is the first endpoint. The clients for Node and Java spread their calls, so their probes have three watches and three leases.
 The phase `before` shows whether some of these were on the victim."""
 
+# suite: named
 # needs: go e2fsprogs mount util-linux python3-venv npm:nodejs npm:npm javac:default-jdk-headless mvn:maven
 
 import collections

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests three programs named etcdctl: Debian's, the newest one, and our own."""
 
+# suite: nightly
 # needs: go etcd-client
 
 import pathlib

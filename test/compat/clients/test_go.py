@@ -2,6 +2,7 @@
 """Tests Go's client for etcd, with its concurrency package and its recipes, and the way Kubernetes
 uses it."""
 
+# suite: ci
 # needs: go
 
 import unittest

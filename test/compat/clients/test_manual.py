@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Runs the programs of docs/clients. The one in Java is in clients-built/java."""
 
+# suite: nightly
 # needs: go jq npm:nodejs npm:npm python3-venv
 
 import subprocess

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests Node's client for etcd, etcd3."""
 
+# suite: nightly
 # needs: npm:nodejs npm:npm
 
 import unittest

@@ -6,6 +6,7 @@ An alert may need ten minutes. The test doesn't wait for them: each scrape count
 alert is created again and again, with a scrape after each time.
 """
 
+# suite: nightly
 # needs: promtool
 
 import json

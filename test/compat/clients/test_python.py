@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests Python's client for etcd, aetcd, which has no elections."""
 
+# suite: ci
 # needs: python3-venv
 
 import unittest

@@ -2,6 +2,7 @@
 """Repeats the tests of import, export, archive, mirror and etcdctl with the newest release of each etcd that people run. The first run builds
 them, which takes some minutes."""
 
+# suite: named
 # needs: go openssl
 
 from support import cluster as e2e

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Lets releases of etcd from 3.4 to 3.7 judge the conversion of their files. 3.4.16 and 3.5.21 lack checks that the others have."""
 
+# suite: named
 # needs: go
 
 from support import cluster as e2e

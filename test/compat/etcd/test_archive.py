@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests archives of a real etcd. test/compat/etcd-releases runs the same cases with other releases."""
 
+# suite: nightly
 # needs: go
 
 from support import cluster as e2e

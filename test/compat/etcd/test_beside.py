@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests docs/guides/beside-etcd.md. test/compat/etcd-releases runs the same cases with other releases."""
 
+# suite: nightly
 # needs: go openssl
 
 from support import cluster as e2e

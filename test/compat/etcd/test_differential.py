@@ -5,6 +5,7 @@ The requests go to all members in turn. A follower must forward changes to the l
 CORACLE_ETCD_SEED and CORACLE_ETCD_OPERATIONS choose the sequence; by default it is always the same.
 """
 
+# suite: ci
 # needs: go
 
 import os

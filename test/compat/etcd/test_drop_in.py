@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests Coracle as a drop-in replacement for a real etcd: how each handles the other's flags and data."""
 
+# suite: ci
 # needs: go
 
 import pathlib

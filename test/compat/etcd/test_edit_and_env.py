@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """`coracle env`, `coracle edit` and --if-revision need only the etcd API, so they work with a real etcd."""
 
+# suite: ci
 # needs: go
 
 from support import cluster as e2e

@@ -6,6 +6,7 @@ CHANGES run in two new clusters, in one with etcdctl and in the other with our p
 that differ between the clusters get the same names before the comparison. Then both programs run READS in one cluster, and the
 output is compared unchanged. All of this is done with Coracle's nodes and with those of a real etcd."""
 
+# suite: nightly
 # needs: go
 
 import contextlib

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """`coracle export` with a real etcd."""
 
+# suite: ci
 # needs: go
 
 import types

@@ -1,5 +1,6 @@
 """The rows of ./dev bench fleet, with a fiftieth of the clients. Only outcomes that don't depend on the machine's speed are asserted."""
 
+# suite: nightly, optimized
 # needs: go openssl
 
 import os

@@ -2,6 +2,7 @@
 """Gives odd flags, configuration files and paths to etcd 3.7 and its tools, and to the imitations. etcd is the judge: what it accepts must be
 accepted, with the same meaning."""
 
+# suite: ci
 # needs: go
 
 import base64

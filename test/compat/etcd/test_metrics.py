@@ -6,6 +6,7 @@ etcd shows a metric with labels only after its first event. So both clusters go 
 etcd's source.
 """
 
+# suite: ci
 # needs: go
 
 import contextlib

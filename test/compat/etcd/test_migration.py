@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests the migration from etcd and back. test/compat/etcd-releases runs the same cases with other releases."""
 
+# suite: ci
 # needs: go
 
 from support import cluster as e2e

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests deploy/move.sh where something goes wrong, and measures its pause. test_migration.py follows docs/guides/from-etcd.md."""
 
+# suite: nightly, optimized
 # needs: go
 
 import shutil

@@ -4,6 +4,7 @@
 oddclients/cases_test.go lists the clients. They all wait at the same time, for about three minutes.
 """
 
+# suite: nightly
 # needs: go
 
 from support import cluster as e2e

@@ -3,6 +3,7 @@
 
 Each test runs with and without compaction. Only without it does a watcher have to catch up on all that it missed during a fault."""
 
+# suite: named
 # needs: go iproute2 util-linux
 
 import unittest

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests snapshots as --archive. test/compat/etcd-releases runs the same cases with other releases of etcd."""
 
+# suite: nightly
 # needs: go
 
 from support import cluster as e2e

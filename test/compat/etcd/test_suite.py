@@ -32,6 +32,7 @@ subtests of a test were skipped, it fails here, because it has tested nothing. T
 - TestWatchDelay… allow 150 ms for an event while ten clients read as much as they can. On a busy machine, they also fail
   with a real etcd."""
 
+# suite: nightly
 # needs: go
 
 import os

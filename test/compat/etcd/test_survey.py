@@ -1,5 +1,6 @@
 """Runs ./dev bench survey at tiny sizes, and checks the rules of its summary on invented results. No measured time is asserted."""
 
+# suite: nightly, optimized
 # needs: go openssl zstd
 
 import subprocess

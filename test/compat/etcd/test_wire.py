@@ -2,6 +2,7 @@
 """Checks that our protobuf and JSON of the etcd v3 interface have the same meaning as those of
 etcd's own Go modules."""
 
+# suite: ci
 # needs: go
 
 import os

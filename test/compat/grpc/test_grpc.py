@@ -2,6 +2,7 @@
 """Tests http/grpc with clients from other projects: grpc-go, Go's HTTP/2 client, h2spec and curl. Also tests our client with
 grpc-go's server."""
 
+# suite: ci
 # needs: go
 
 import os

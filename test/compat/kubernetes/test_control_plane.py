@@ -9,6 +9,7 @@ left it, according to every server.
 
 The first run builds both programs, which takes long. The programs are kept in build/clients."""
 
+# suite: named
 # needs: go
 
 import base64

@@ -5,6 +5,7 @@ gets it back, first with the undo of kubernetes-undo.md, and then with a restore
 The commands are those of the pages, except for the time. A second restore with --keep-revisions shows what the jump of the revisions prevents.
 """
 
+# suite: named
 # needs: ca-certificates go mmdebstrap promtool python3-venv
 
 import json

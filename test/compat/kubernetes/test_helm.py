@@ -2,6 +2,7 @@
 """Takes releases of the Helm chart through their life on a real Kubernetes, while a client writes through the Service. After each step,
 every member must have every acknowledged write, and no container may have crashed. README.md has the details."""
 
+# suite: named
 # needs: go helm containerd:containerd runc:runc containernetworking-plugins busybox-static umoci iptables openssl python3-venv ca-certificates
 
 import concurrent.futures

@@ -4,6 +4,7 @@
 They need an idle core: an API server must start within 10 s, and TestPatchConflicts times out on a busy machine, also on etcd.
 To see whether a failure is Coracle's, repeat it on etcd: CORACLE_TEST_ON_ETCD=1 ./dev test kubernetes/integration --only=CASE"""
 
+# suite: named
 # needs: go iproute2 util-linux
 
 import os

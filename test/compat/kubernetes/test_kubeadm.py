@@ -6,6 +6,7 @@ a real API server.
 In kubeadm's manifests, each machine's etcd also listens on 127.0.0.1. So each machine is a network namespace, which requires
 root."""
 
+# suite: named
 # needs: go python3-venv ca-certificates curl openssl
 
 import json

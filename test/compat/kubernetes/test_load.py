@@ -3,6 +3,7 @@
 
 The first run builds the API server, which takes long. CORACLE_KUBERNETES_BIN may name a directory that has it already."""
 
+# suite: named
 # needs: go
 
 import json

@@ -5,6 +5,7 @@ as before, and kubectl cleans up.
 The first run builds the API server, which takes long. kubectl comes from conda-forge, because go.mod lacks the modules that it needs.
 CORACLE_KUBERNETES_BIN may name a directory that has both already."""
 
+# suite: named
 # needs: go python3-venv ca-certificates
 
 import itertools

@@ -4,6 +4,7 @@
 The cluster and its faults are those of ./dev bench faults, so this needs root. The API server comes from conda-forge, unless
 CORACLE_KUBERNETES_BIN names a directory that has one. Latencies are printed, but not asserted."""
 
+# suite: named
 # needs: go python3-venv ca-certificates e2fsprogs mount util-linux
 
 import collections

@@ -3,6 +3,7 @@
 
 These tests embed an etcd. testdata/test_server.go replaces the one file that starts it, unless CORACLE_TEST_ON_ETCD=1 is set."""
 
+# suite: named
 # needs: go iproute2 util-linux
 
 import shutil

@@ -5,6 +5,7 @@ storage driver and the operator of addons.py. Its store is first a real etcd, an
 Each accident must leave the cluster as it was, so the next one happens in the same cluster. The commands are those of the page, except for the directories,
 the namespace and the revision. etcd runs in no container, so a shell function stands for crictl."""
 
+# suite: named
 # needs: go helm containerd:containerd runc:runc containernetworking-plugins busybox-static umoci iptables
 # needs: less openssl python3-venv python3-yaml ca-certificates
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Generates a Python and a TypeScript client from the OpenAPI description that a node serves, and uses them on that node."""
 
+# suite: nightly
 # needs: openapi-generators
 
 import os

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """Checks docs/openapi.yaml against a node: Schemathesis derives good and bad requests from it, and compares the responses."""
 
-# needs: python3-venv
+# suite: nightly
+# needs: python3-venv python3-yaml
 
+import json
 import os
 import pathlib
 import subprocess
@@ -10,6 +12,7 @@ import sys
 import unittest
 
 from support import cluster as e2e
+from support import openapi
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 SCHEMATHESIS = "schemathesis==4.32.5"
@@ -34,10 +37,12 @@ class OpenApi(e2e.TestCase):
         cluster = self.cluster(1, {}).start()
         cluster.wait_until_writable()
         self.assertEqual(cluster.nodes[0].request("POST", "/v3/lease/grant", {"ID": 7, "TTL": 3600}).status, 200)
+        description = self.directory() / "openapi.json"
+        description.write_text(json.dumps(openapi.strict_document()))
         done = subprocess.run(
             [
                 *[schemathesis(), "--no-color", "--config-file", pathlib.Path(__file__).with_name("schemathesis.toml")],
-                *["run", ROOT / "docs" / "openapi.yaml", "--url", f"http://{cluster.nodes[0].endpoint()}"],
+                *["run", description, "--url", f"http://{cluster.nodes[0].endpoint()}"],
                 *["--exclude-operation-id", "watch"],  # the response never ends
                 *["--phases", "examples,coverage,fuzzing", "--max-examples", EXAMPLES, "--continue-on-failure"],
                 *["--generation-database", "none", "--seed", SEED],

@@ -1,5 +1,6 @@
 """Compares the simulator's checker of histories with Porcupine, an independent one, on thousands of histories."""
 
+# suite: ci
 # needs: go
 
 import os

@@ -1,5 +1,6 @@
 """Archives in moto, from PyPI. It also has STS."""
 
+# suite: named
 # needs: python3-venv
 
 import sys

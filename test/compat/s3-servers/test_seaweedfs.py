@@ -1,5 +1,7 @@
 """Archives in SeaweedFS. Takes `weed` from the PATH, or else from conda-forge, for which it needs micromamba."""
 
+# suite: named
+
 import json
 import shutil
 import unittest

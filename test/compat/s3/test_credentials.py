@@ -1,6 +1,8 @@
 """Where S3 credentials come from, and when they are renewed. One server on loopback stands in for S3, STS, the container
 endpoint and IMDS. It checks only key ids and tokens; test_target.py has a server that checks signatures."""
 
+# suite: ci
+
 import calendar
 import http.server
 import json

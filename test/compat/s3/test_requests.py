@@ -4,6 +4,7 @@
 The long version has the 96,000 change files of a busy day, and prints the measurements in docs/design/performance.md.
 """
 
+# suite: nightly
 # needs: go
 
 import collections

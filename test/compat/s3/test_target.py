@@ -1,5 +1,6 @@
 """An archive's target in S3, call by call, against a real server and a failing one. e2e/test_archive_s3.py has the archiver."""
 
+# suite: nightly
 # needs: go
 
 import concurrent.futures

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests the recipes in examples/go."""
 
+# suite: nightly
 # needs: procps go
 
 import scenarios

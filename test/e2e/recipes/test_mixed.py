@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests that the recipes in different languages share their locks and queues."""
 
+# suite: nightly
 # needs: procps python3-venv go jq
 
 import scenarios

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests the recipes in examples/python."""
 
+# suite: nightly
 # needs: procps python3-venv
 
 import scenarios

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests the recipes in examples/shell."""
 
+# suite: nightly
 # needs: procps jq
 
 import scenarios

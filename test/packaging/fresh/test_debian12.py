@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """./dev run, ./dev test and ./dev fuzz on a bare Debian 12."""
 
+# suite: named
 # needs: git mmdebstrap
 
 import unittest

@@ -4,6 +4,7 @@
 A bare Debian from mmdebstrap stands in for debian:12, so no registry is needed. This machine must run Debian 12, too.
 """
 
+# suite: named
 # needs: buildah ca-certificates mmdebstrap runc skopeo umoci
 
 import pathlib

@@ -2,6 +2,7 @@
 """Tests the Helm chart and the plain manifests by rendering them, and by giving the binary what its containers would get.
 test/compat/kubernetes/test_helm.py runs the chart on a cluster."""
 
+# suite: nightly
 # needs: helm promtool python3-yaml
 
 import base64

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Tests ./dev on other systems: those where it can't work, one without apt, and one whose compiler emits more warnings."""
 
+# suite: nightly
+
 import json
 import os
 import pathlib
@@ -353,7 +355,7 @@ class WarningsTest(Checkout):
         self.assertEqual(self.compiled(), ["main.c", "old.c"])
 
         for _ in range(2):
-            done = self.run_command("./dev", "test", "small")
+            done = self.run_command("./dev", "test", "--release", "small")
             self.assertEqual(done.returncode, 1, done.stdout)
             self.assertIn("[-Wunused-macros]", done.stdout)
             self.assertEqual(self.compiled(), ["old.c"])
@@ -361,11 +363,11 @@ class WarningsTest(Checkout):
 
         # After the fix, alternating between the commands compiles nothing.
         (self.root / "old.c").write_text("int old;\n")
-        output = self.succeed("./dev", "test", "small")
+        output = self.succeed("./dev", "test", "--release", "small")
         self.assertRegex(output, r"(?s) s  set-up\n.* s  build/release\n.* s  tests\n.* s  .*e2e/small\n.*\n1 passed, 0 failed\n$")
         self.assertEqual(self.compiled(), ["old.c"])
         self.succeed("./dev", "build")
-        self.succeed("./dev", "test", "small")
+        self.succeed("./dev", "test", "--release", "small")
         self.assertEqual(self.compiled(), [])
 
     def test_plain_meson_needs_neither_a_quiet_compiler_nor_cmocka(self):

@@ -4,6 +4,7 @@
 The containers use only loopback, or network namespaces of their own.
 """
 
+# suite: nightly, optimized
 # needs: buildah ca-certificates go python3-yaml runc skopeo umoci
 
 import json

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Installs the Debian packages on minimal systems: on one, and on a cluster that goes through the manual's guides."""
 
+# suite: nightly, optimized
 # needs: ca-certificates debhelper go lintian mmdebstrap
 
 import concurrent.futures

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests the manual pages and the shell completion, which are generated from the output of --help."""
 
+# suite: nightly
 # needs: fish man-db zsh
 
 import os

@@ -1,5 +1,6 @@
 """Tests what the workflows rely on: how ./dev soak handles failures, and the checks before a release is published."""
 
+# suite: ci
 # needs: python3-yaml
 
 import os

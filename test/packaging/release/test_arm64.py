@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Runs the unit tests and the long tour for arm64, under qemu-user. This doesn't test arm64's weak memory ordering."""
 
+# suite: named
 # needs: ca-certificates skopeo umoci
 
 import json

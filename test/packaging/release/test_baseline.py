@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests the rolling upgrade from the baseline commit to the static binary, whose OpenSSL is newer, with a rollback, under checked writes and with kills."""
 
+# suite: named
 # needs: git iproute2
 
 import dist

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Checks the files of a release against each other, and tests the lifecycle of its packages under systemd, on Debian 11."""
 
+# suite: named
 # needs: mmdebstrap rpm
 
 import hashlib

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Publishes the release to a real OCI registry on loopback, with TLS and a password. Then pulls the images and the chart from there."""
 
+# suite: named
 # needs: docker-registry helm skopeo umoci
 
 import base64

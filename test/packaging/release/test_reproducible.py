@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Rebuilds the release from the same commit and the same downloads, in a different environment. All files must be identical."""
 
+# suite: named
 # needs: faketime
 
 import os

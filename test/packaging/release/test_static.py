@@ -4,6 +4,7 @@
 CORACLE_TEST_ROOTS=DIRECTORY:…  more root directories for the long tour, such as an unpacked "mini root filesystem" of Alpine
 """
 
+# suite: named
 # needs: curl go mmdebstrap
 
 import os

@@ -11,6 +11,8 @@ The calls are read from the static libraries of the build in CORACLE_BUILD_DIR, 
 count: that is how a lower module calls back into a higher one.
 """
 
+# suite: quick
+
 import os
 import pathlib
 import re

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Checks that the table in docs/design/dependencies.md has exactly the libraries of the build files, and names code that exists."""
 
+# suite: quick
+
 import pathlib
 import re
 import unittest

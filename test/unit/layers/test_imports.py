@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Checks that no Python file imports a test, or touches the search path for modules. What tests share belongs in test/support."""
 
+# suite: quick
+
 import pathlib
 import re
 import unittest

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Checks which directory includes which in the repository. Also tests the checker with planted violations."""
 
+# suite: quick
+
 import pathlib
 import tempfile
 import unittest

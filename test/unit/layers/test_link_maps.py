@@ -5,6 +5,8 @@ Compares the linker's maps of the server and of each program of the simulator, i
 use LTO.
 """
 
+# suite: quick
+
 import os
 import pathlib
 import re

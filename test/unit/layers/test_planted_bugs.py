@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Checks that the patches of the planted bugs (test/sim/mutant.h) depend on the code around them, and on nothing else."""
 
+# suite: quick
+
 import re
 import unittest
 

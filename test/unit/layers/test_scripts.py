@@ -1,16 +1,18 @@
 #!/usr/bin/env python3
-"""Checks the shell scripts for pipelines that fail by chance, that tests declare the binaries that they run, and the list of nightly tests.
+"""Checks the shell scripts for pipelines that fail by chance, that tests declare the binaries that they run, and how ./dev test selects tests.
 
 A reader that exits early, such as `head` or `grep -q`, kills its writer with SIGPIPE, and under `pipefail` the pipeline then fails.
 Whether it does depends on the scheduler. Give such a reader a file or a here-string, or use one that reads to the end.
 """
+
+# suite: quick
 
 import os
 import pathlib
 import re
 import unittest
 
-from tools import tests
+from tools import test_headers, tests
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 BUILD_DIR = os.environ.get("CORACLE_BUILD_DIR", ROOT / "build" / "debug")
@@ -67,7 +69,7 @@ class Dependencies(unittest.TestCase):
     def test_the_needs_of_several_tests_are_merged(self):
         self.assertEqual(
             self.builds("e2e/endurance", "compat/s3/target"),
-            {"checked": ["coracle", "test/compat/s3/target_tool"], "binary": ["coracle", "coracle-next"]},
+            {"checked": ["test/compat/s3/target_tool"], "binary": ["coracle", "coracle-next"]},
         )
 
     def test_tests_that_run_the_next_release_declare_it(self):
@@ -77,14 +79,36 @@ class Dependencies(unittest.TestCase):
             for path in paths:
                 self.assertIn("coracle-next", self.builds(f"{path.parent.relative_to(ROOT / 'test')}/{path.stem.removeprefix('test_')}")[build], path)
 
+    def test_only_tests_that_run_the_sanitized_binary_build_it(self):
+        for name in tests.names_in(str(BUILD_DIR)):
+            path = ROOT / "test" / "/test_".join(f"{name}.py".rsplit("/", 1))
+            if name.startswith("e2e/"):
+                runs = re.search(r"\b(BINARY_CHECKED|FullScreen|import long_commands)\b", path.read_text())
+                self.assertEqual("coracle" in self.builds(name).get("checked", []), bool(runs), name)
+
 
 class Selection(unittest.TestCase):
-    def test_each_nightly_entry_selects_tests_that_ci_leaves_out(self):
-        in_ci = set(tests.select(str(BUILD_DIR), []))
-        for entry in tests.NIGHTLY_TESTS:
-            selected = set(tests.select(str(BUILD_DIR), [entry]))
-            self.assertTrue(selected, entry)
-            self.assertEqual(selected & in_ci, set())
+    def select(self, *parts, suites=()):
+        return set(tests.select(str(BUILD_DIR), parts, suites))
+
+    def test_a_name_selects_whole_words(self):
+        self.assertEqual(self.select("e2e/rest"), {"e2e/rest", "e2e/rest_leases", "e2e/rest_locks"})
+        self.assertEqual(self.select("rest_locks", "s3-servers/"), {"e2e/rest_locks", "compat/s3-servers/moto", "compat/s3-servers/seaweedfs"})
+        with self.assertRaisesRegex(SystemExit, "no test has the words e2e/resto in its name; try e2e/restore$"):
+            self.select("e2e/rest", "e2e/resto")
+
+    def test_a_test_names_its_suite(self):
+        for suite, names in {
+            "quick": {"unit/replog/scripts", "fuzz/http1", "sim/sanitizers", "e2e/kill"},
+            "ci": {"e2e/restore"},
+            "nightly": {"unit/server/repair", "e2e/console"},
+            "named": {"machines/docker"},
+        }.items():
+            self.assertLessEqual(names, self.select(suites=[suite]), suite)
+
+    def test_a_wrong_or_missing_suite_is_an_error(self):
+        for text in "", "# suite: nigthly", "# suite: ci, optimised", "# suite: ci\n# suite: quick":
+            self.assertRaises(ValueError, test_headers.parse, text, None)
 
 
 if __name__ == "__main__":

@@ -4,6 +4,8 @@
 Reads the static libraries of the build in CORACLE_BUILD_DIR, which must not use LTO.
 """
 
+# suite: quick
+
 import os
 import pathlib
 import subprocess

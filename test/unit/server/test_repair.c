@@ -1,5 +1,6 @@
 /* Files in a simulated cluster are corrupted while the nodes serve, or while a node is down. Everything is repaired,
    and nothing is lost. */
+// suite: nightly
 #include <stdio.h>
 #include <stdlib.h>
 

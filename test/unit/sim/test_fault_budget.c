@@ -1,5 +1,6 @@
 /* The fault budget limits how many members are corrupt at a time, keeps corruption detectable, and tracks when a member
    has recovered. */
+// suite: nightly
 #include "test/sim/faults/sim_fault_budget.h"
 
 #include <stdlib.h>

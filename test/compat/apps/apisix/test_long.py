@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests an imitation of APISIX's watch loop in a store that others write to, for 16 minutes, and during a move from etcd."""
 
+# suite: named
 # needs: go python3-yaml
 
 import time

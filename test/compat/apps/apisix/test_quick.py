@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Tests that an imitation of APISIX's watch loop leaves a failing member without an exception or a reload."""
 
+# suite: ci
 # needs: python3-yaml
 
 import imitation

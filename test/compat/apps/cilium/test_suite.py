@@ -1,5 +1,6 @@
 """Cilium's own tests of its etcd client, its shared store, and its allocator of identities. Some of them use no store."""
 
+# suite: named
 # needs: go util-linux
 
 from support import cluster as e2e

@@ -1,5 +1,6 @@
 """The tests that come with kvtools/etcdv3, which is Traefik's client."""
 
+# suite: named
 # needs: go util-linux
 
 from support import cluster as e2e

@@ -4,6 +4,7 @@
 Each run has a process and a cluster of its own, and prints a line of results, which build/debug/meson-logs keeps.
 Several run at a time, since they mostly wait."""
 
+# suite: named
 # needs: go patroni postgresql python3-yaml e2fsprogs mount
 
 import collections

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Follows the guide for Patroni, and then changes the primary twice. test_faults.py has the cases that a busy machine could disturb."""
 
+# suite: nightly
 # needs: patroni postgresql python3-yaml
 
 import unittest

@@ -1,5 +1,7 @@
 """SeaweedFS' filer keeps its directories and the metadata of its files in Coracle."""
 
+# suite: named
+
 import json
 
 from support import application

@@ -1,5 +1,6 @@
 """OpenStack's services get their locks and groups from the library tooz, which uses etcd's JSON gateway."""
 
+# suite: nightly
 # needs: python3-venv
 
 import contextlib

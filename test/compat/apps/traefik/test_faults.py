@@ -1,5 +1,7 @@
 """Traefik watches its routes in Coracle, and proxies requests by them."""
 
+# suite: named
+
 import sys
 
 from support import application

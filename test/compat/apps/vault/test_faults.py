@@ -1,5 +1,7 @@
 """Two Vault servers keep their secrets in Coracle, and elect the active one there."""
 
+# suite: named
+
 import json
 import time
 

@@ -1,5 +1,6 @@
 """Vitess's own tests of its topology in etcd, also with TLS."""
 
+# suite: named
 # needs: go util-linux
 
 from support import cluster as e2e

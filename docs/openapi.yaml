@@ -1,4 +1,4 @@
-# The REST API of api_port. test/compat/openapi compares this file with a running server.
+# The REST API of api_port. Responses may gain fields, so only the schemas of requests reject unknown ones.
 openapi: 3.1.0
 info:
   title: Coracle
@@ -55,7 +55,6 @@ paths:
               schema:
                 type: object
                 required: [revision, data]
-                additionalProperties: false
                 properties:
                   revision: {$ref: '#/components/schemas/Revision'}
                   data:
@@ -109,7 +108,6 @@ paths:
               schema:
                 type: object
                 required: [deleted, count, revision]
-                additionalProperties: false
                 properties:
                   deleted: {type: boolean, description: True if there were any}
                   count: {type: integer, minimum: 0, description: The number of deleted keys}
@@ -188,7 +186,6 @@ paths:
               schema:
                 type: object
                 required: [deleted, revision]
-                additionalProperties: false
                 properties:
                   deleted: {type: boolean, description: True if the key existed}
                   revision: {$ref: '#/components/schemas/Revision'}
@@ -218,7 +215,6 @@ paths:
               schema:
                 type: object
                 required: [revision, oldest_revision, changes]
-                additionalProperties: false
                 properties:
                   revision: {$ref: '#/components/schemas/Revision'}
                   oldest_revision: {$ref: '#/components/schemas/Revision', description: The oldest revision that can still be read. Earlier revisions have been compacted}
@@ -228,7 +224,6 @@ paths:
                     items:
                       type: object
                       required: [revision, op]
-                      additionalProperties: false
                       properties:
                         k: {type: string}
                         k_base64: {type: string}
@@ -285,7 +280,6 @@ paths:
               schema:
                 type: object
                 required: [succeeded, revision, results]
-                additionalProperties: false
                 properties:
                   succeeded: {type: boolean, description: True if the conditions held}
                   revision: {$ref: '#/components/schemas/Revision'}
@@ -295,7 +289,7 @@ paths:
                       anyOf:
                         - {$ref: '#/components/schemas/Record'}
                         - {type: 'null', description: The result of a get if the key doesn't exist}
-                        - {type: object, required: [deleted], additionalProperties: false, properties: {deleted: {type: boolean}, count: {type: integer, minimum: 0, description: 'The number of deleted keys, for a delete with a prefix'}}}
+                        - {type: object, required: [deleted], properties: {deleted: {type: boolean}, count: {type: integer, minimum: 0, description: 'The number of deleted keys, for a delete with a prefix'}}}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Error'}
@@ -358,7 +352,6 @@ paths:
               schema:
                 type: object
                 required: [lease, ttl, remaining]
-                additionalProperties: false
                 properties:
                   lease: {$ref: '#/components/schemas/LeaseId'}
                   ttl: {type: integer, description: The granted TTL in seconds}
@@ -380,7 +373,6 @@ paths:
               schema:
                 type: object
                 required: [revision]
-                additionalProperties: false
                 properties:
                   revision: {$ref: '#/components/schemas/Revision'}
         '400': {$ref: '#/components/responses/Error'}
@@ -461,7 +453,6 @@ paths:
               schema:
                 type: object
                 required: [deleted, revision]
-                additionalProperties: false
                 properties:
                   deleted: {type: boolean}
                   revision: {$ref: '#/components/schemas/Revision'}
@@ -677,14 +668,12 @@ paths:
               schema:
                 type: object
                 required: [quotas]
-                additionalProperties: false
                 properties:
                   quotas:
                     type: array
                     items:
                       type: object
                       required: [quota, fullest]
-                      additionalProperties: false
                       properties:
                         k: {$ref: '#/components/schemas/Key'}
                         k_base64: {$ref: '#/components/schemas/Base64Key'}
@@ -697,7 +686,6 @@ paths:
                           items:
                             type: object
                             required: [keys, bytes]
-                            additionalProperties: false
                             properties:
                               k: {$ref: '#/components/schemas/Key'}
                               k_base64: {$ref: '#/components/schemas/Base64Key'}
@@ -752,7 +740,6 @@ paths:
               schema:
                 type: object
                 required: [sentence, level, findings]
-                additionalProperties: false
                 properties:
                   sentence: {type: string, description: The summary}
                   level: {$ref: '#/components/schemas/Level'}
@@ -762,7 +749,6 @@ paths:
                     items:
                       type: object
                       required: [level, what, why]
-                      additionalProperties: false
                       properties:
                         level: {$ref: '#/components/schemas/Level'}
                         what: {type: string, description: The problem}
@@ -957,7 +943,6 @@ paths:
                     items:
                       type: object
                       required: [revision]
-                      additionalProperties: true
                       properties:
                         revision: {$ref: '#/components/schemas/Revision'}
                         user: {type: string, description: The client's user}
@@ -1174,7 +1159,6 @@ components:
       type: object
       description: Why this node doesn't take part in its cluster. Missing if it does
       required: [reason, what, advice, command]
-      additionalProperties: false
       properties:
         reason: {type: string, description: 'A code such as `no_quorum`; docs/guides/troubleshooting.md lists them'}
         what: {type: string, description: The reason as a sentence}
@@ -1208,7 +1192,6 @@ components:
     Entry:
       description: A key with its value and its lease
       type: object
-      additionalProperties: false
       properties:
         k: {$ref: '#/components/schemas/Key'}
         k_base64: {$ref: '#/components/schemas/Base64Key'}
@@ -1219,7 +1202,6 @@ components:
       description: A key with the revision of its last change, and with its value if you requested values. In the result of a put, the record has only the revision
       type: object
       required: [revision]
-      additionalProperties: false
       properties:
         k: {$ref: '#/components/schemas/Key'}
         k_base64: {$ref: '#/components/schemas/Base64Key'}
@@ -1240,7 +1222,6 @@ components:
     Quota:
       description: The limits of a prefix. If a field is missing, the prefix has no limit of that kind
       type: object
-      additionalProperties: false
       properties:
         keys: {type: integer, minimum: 1}
         bytes: {type: integer, minimum: 1}
@@ -1248,7 +1229,6 @@ components:
       description: One entry in a list of keys that stands for all keys below a sub-prefix. It appears only if you list keys with `separator`
       type: object
       required: [folder]
-      additionalProperties: false
       properties:
         k: {$ref: '#/components/schemas/Key'}
         k_base64: {$ref: '#/components/schemas/Base64Key'}
@@ -1327,7 +1307,6 @@ components:
       description: How the cluster admits a new or wiped node, whose public key it doesn't know yet
       type: object
       required: [policy, secret]
-      additionalProperties: false
       properties:
         policy: {type: string, enum: [addresses, credentials], description: 'With the policy `addresses`, a node at a listed address needs no credential'}
         secret: {type: boolean, description: The cluster has a secret}
@@ -1336,7 +1315,6 @@ components:
       items:
         type: object
         required: [node_id, member_id, rpc_address, api_address, reachable, is_leader, learner]
-        additionalProperties: false
         properties:
           node_id: {type: string, description: Empty until the node has started for the first time}
           member_id: {$ref: '#/components/schemas/Id'}
@@ -1378,12 +1356,10 @@ components:
     Error:
       type: object
       required: [error]
-      additionalProperties: false
       properties:
         error:
           type: object
           required: [code, message]
-          additionalProperties: false
           properties:
             code: {type: string, pattern: '^[a-z_]+$'}
             message: {type: string, minLength: 1}
@@ -1395,7 +1371,6 @@ components:
           schema:
             type: object
             required: [lease, ttl]
-            additionalProperties: false
             properties:
               lease: {$ref: '#/components/schemas/LeaseId'}
               ttl: {type: integer, description: The granted TTL in seconds. Very short TTLs are raised to the minimum}
@@ -1406,7 +1381,6 @@ components:
           schema:
             type: object
             required: [create_revision]
-            additionalProperties: false
             properties:
               k: {type: string, description: 'The holder''s key: the name, a slash, and the lease in hexadecimal'}
               k_base64: {$ref: '#/components/schemas/Base64', description: 'Instead of `k`, if that isn''t UTF-8'}
@@ -1421,7 +1395,6 @@ components:
           schema:
             type: object
             required: [revision]
-            additionalProperties: false
             properties:
               revision: {$ref: '#/components/schemas/Revision'}
     Backups:
@@ -1431,14 +1404,12 @@ components:
           schema:
             type: object
             required: [archives]
-            additionalProperties: false
             properties:
               archives:
                 type: array
                 items:
                   type: object
                   required: [target, state, size_bytes]
-                  additionalProperties: false
                   properties:
                     target: {type: string, description: The archive's name}
                     state: {type: string, enum: [safe, behind, unrestorable, verifying, no_archiver]}
@@ -1471,7 +1442,6 @@ components:
           schema:
             type: object
             required: [revision]
-            additionalProperties: false
             properties:
               revision: {$ref: '#/components/schemas/Revision'}
               ttl: {type: integer, description: 'The granted TTL in seconds. Very short TTLs are raised to the minimum'}
@@ -1483,7 +1453,6 @@ components:
           schema:
             type: object
             required: [cluster_release, admission, members]
-            additionalProperties: false
             properties:
               cluster_release: {$ref: '#/components/schemas/Release'}
               member_id: {$ref: '#/components/schemas/Id', description: The member that was changed}

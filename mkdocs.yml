@@ -79,7 +79,6 @@ nav:
           - guides/three-machines.md
           - guides/sizing.md
           - guides/witness.md
-          - guides/second-site.md
       - Secure it:
           - guides/certificates.md
           - guides/users.md

@@ -435,7 +435,7 @@ const struct setting settings_table[] = {
     {.flag = "serve-clients", .field = "serve_clients",
      SWITCH(server.serves_as_learner), .default_text = "false",
      .help = "Serve clients even as a learner: serializable reads and watches are served locally, and other requests "
-             "are forwarded to the leader. See docs/guides/second-site.md."},
+             "are forwarded to the leader. See docs/guides/witness.md."},
 
     {.flag = "priority", .field = "priority",
      NUMBER(server.member.priority), .default_text = "0", .min = 0, .max = 100,

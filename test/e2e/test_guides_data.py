@@ -194,7 +194,7 @@ class Machines(e2e.TestCase):
         return servers
 
     def test_witness(self):
-        page = Page(self, "guides/witness")
+        page = Page(self, "guides/witness", "Two servers and a witness")
         self.try_a_witness(page.block("cluster init"))
         self.set_up_with_a_witness(page.block("node-3", "json"))
 
@@ -245,7 +245,7 @@ class Machines(e2e.TestCase):
             machine.node.end()
 
     def test_second_site(self):
-        page = Page(self, "guides/second-site")
+        page = Page(self, "guides/witness", "A learner at a second site")
         far = self.hosts.add("10.0.0.9")
         (voter,) = self.first_site(1)
         stop_learner = far.serve(page.block("coracle serve"))

@@ -13,7 +13,7 @@ import threading
 
 from support import browser
 from support import cluster as e2e
-from support.guide import fenced_blocks
+from support.guide import Page, fenced_blocks
 
 ROOT = e2e.REPOSITORY
 FENCED_BLOCK = re.compile(r"^ *```.*?^ *```$", re.M | re.S)
@@ -115,10 +115,16 @@ class TextTest(TestCase):
         self.assert_none(lambda _, text: faults_of_markdown(text), pages())
 
     def test_a_test_runs_each_guide(self):
-        tested = {f"docs/{name}.md" for name in re.findall(r'Page\(self(?:\.test)?, "([\w/-]+)"\)', sources("test/"))}
-        with_commands = {name for name, text in pages("docs/start/", "docs/clients/", "docs/guides/").items() if "sh" in dict(fenced_blocks(text))}
-        self.assertGreater(len(with_commands), 20)
-        self.assertEqual(with_commands - tested, set())
+        tested = collections.defaultdict(list)
+        for name, section in re.findall(r'Page\(self(?:\.test)?, "([\w/-]+)"(?:, "([^"]+)")?\)', sources("test/")):
+            tested[f"docs/{name}.md"] += Page(None, name, section).remaining()
+
+        def untested(name, text):
+            return [body for language, body in fenced_blocks(text) if language == "sh" and body not in tested[name]]
+
+        guides = pages("docs/start/", "docs/clients/", "docs/guides/")
+        self.assertGreater(sum("sh" in dict(fenced_blocks(text)) for text in guides.values()), 20)
+        self.assert_none(untested, guides)
 
     def test_the_build_by_hand_is_that_of_dev(self):
         install, build = (body.replace("\\\n", "").split() for language, body in fenced_blocks(texts()["docs/start/install.md"]) if language == "bash")

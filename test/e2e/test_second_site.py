@@ -1,4 +1,4 @@
-"""Tests docs/guides/second-site.md: a learner that serves clients far from the voters, and leader priorities."""
+"""Tests a learner that serves clients far from the voters (docs/guides/witness.md), and leader priorities."""
 
 # suite: nightly
 

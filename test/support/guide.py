@@ -1,7 +1,7 @@
 """Gives tests the commands of the manual as they are printed, and makes sure that none is left out.
 
-In docs/start, docs/clients and docs/guides, every block that is marked `sh` is meant to be pasted. One test case follows a page from top to bottom.
-test/e2e/test_manual.py checks that each such page has one.
+In docs/start, docs/clients and docs/guides, every block that is marked `sh` is meant to be pasted. One test case follows a page, or one section of
+it, from top to bottom. test/e2e/test_manual.py checks that these cases cover every such block.
 """
 
 import pathlib
@@ -17,11 +17,18 @@ def fenced_blocks(text):
 
 
 class Page:
-    """A page, such as "guides/backup". The test case, if one is given, fails unless it has taken each `sh` block by the time that it ends."""
+    """A page, such as "guides/backup", or only its section with the heading `## section`.
 
-    def __init__(self, test, name):
+    The test case, if one is given, fails unless it has taken each `sh` block by the time that it ends.
+    """
+
+    def __init__(self, test, name, section=None):
         self.name = name
         self.text = (DOCS / f"{name}.md").read_text()
+        if section:
+            _, heading, rest = self.text.partition(f"\n## {section}\n")
+            assert heading, f"docs/{name}.md has no section {section!r}"
+            self.text = rest.partition("\n## ")[0]
         self.blocks = fenced_blocks(self.text)
         self.untaken = [body for language, body in self.blocks if language == "sh"]
         if test:

@@ -96,7 +96,6 @@ nav:
           - guides/members.md
           - guides/upgrade.md
           - guides/storage.md
-          - guides/quotas.md
       - Repair:
           - guides/doctor.md
           - guides/troubleshooting.md

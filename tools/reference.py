@@ -287,7 +287,7 @@ CONDITIONAL_METRICS = [
     "`coracle_audit_…` needs `--audit-log`, and `coracle_certificate_days_left` needs a certificate.",
     "`coracle_archive_target_…`, `coracle_archive_drill_…` and `coracle_backup_…` appear after the first archive, restore drill or backup.",
     """Metrics with the label `prefix` reveal parts of keys, so they aren't served on `--listen-metrics-urls`. With authentication, request
-    `/metrics?prefixes` as a user who may read all keys. The metrics `coracle_prefix_quota_…` also need a [quota](../guides/quotas.md).""",
+    `/metrics?prefixes` as a user who may read all keys. The metrics `coracle_prefix_quota_…` also need a [quota](../guides/storage.md#quotas).""",
 ]
 
 ETCD_METRICS = """These have etcd's names, types and labels, so alerts and dashboards made for etcd work unchanged.

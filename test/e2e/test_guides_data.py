@@ -75,7 +75,7 @@ class Clients(e2e.TestCase):
         def history_bytes():
             return self.node.request("GET", "/v1/usage?prefix=site/").json()["bytes_with_history"]
 
-        page = Page(self, "guides/storage")
+        page = Page(self, "guides/storage", "Find and free used space")
         self.serve()
         *preparations, compaction = page.remaining()
         for block in preparations:
@@ -96,7 +96,7 @@ class Clients(e2e.TestCase):
         self.assertIn("shop/orders/", self.paste(slowest))
 
     def test_quotas(self):
-        page = Page(self, "guides/quotas")
+        page = Page(self, "guides/storage", "Quotas")
         self.serve()
         self.paste(page.block("quota set events/ "))
         self.paste(page.block("put events/1"), status=1)

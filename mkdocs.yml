@@ -138,7 +138,6 @@ nav:
           - reference/errors.md
           - reference/permissions.md
           - reference/metrics.md
-          - Points in time: reference/time.md
           - reference/replog.md
       - etcd:
           - reference/etcd.md

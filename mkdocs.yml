@@ -154,7 +154,6 @@ nav:
           - reference/recover.md
       - Backups and copies:
           - reference/archive.md
-          - reference/mirror.md
       - Limits and formats:
           - reference/limits.md
           - reference/memory.md

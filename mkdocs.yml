@@ -105,9 +105,6 @@ nav:
           - guides/configuration.md
           - guides/scripts.md
           - guides/recipes.md
-      - Run applications:
-          - guides/patroni.md
-          - guides/apisix.md
       - Move from etcd:
           - guides/beside-etcd.md
           - guides/from-etcd.md

@@ -17,7 +17,7 @@ CHURN_BYTES_PER_S = 160_000
 
 class ImitatedApisix(imitation.TestCase):
     def test_others_write_while_no_route_changes(self):
-        self.begin(Page(self, "guides/apisix"))
+        self.begin(Page(self, "clients/applications", "APISIX"))
         began = time.monotonic()
         for second in range(1, CHURN_S + 1):
             self.put("/other", e2e.incompressible(CHURN_BYTES_PER_S))
@@ -28,7 +28,7 @@ class ImitatedApisix(imitation.TestCase):
         self.assertTrue(all(worker.timeout_count for worker in self.workers), "no watch was resumed at an old revision")
 
     def test_etcd_is_replaced(self):
-        self.begin(Page(self, "guides/apisix"), etcd=[kubernetes.build_etcd()])
+        self.begin(Page(self, "clients/applications", "APISIX"), etcd=[kubernetes.build_etcd()])
         self.store.replace_etcd()
         self.add_route()
         self.assertEqual([worker.reloads for worker in self.workers], [[], []])  # etcd 3.7 causes an exception when it stops

@@ -11,7 +11,7 @@ from support.guide import Page
 
 class ImitatedApisix(imitation.TestCase):
     def setUp(self):
-        self.begin(Page(self, "guides/apisix"))
+        self.begin(Page(self, "clients/applications", "APISIX"))
 
     def test_its_member_is_cut_off(self):
         victim = self.watched_node()

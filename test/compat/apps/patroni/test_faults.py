@@ -117,7 +117,7 @@ def execute(run, etcd_binary):
     with contextlib.ExitStack() as stack:
         disks = stack.enter_context(contextlib.closing(faults.SlowDisks())) if run.scenario is slow_disks else None
         etcd = [etcd_binary, "--bcrypt-cost=4", *ETCD_FLAGS[run.store]] if run.store in ETCD_FLAGS else None
-        store = stack.enter_context(Store(Page(None, "guides/patroni"), etcd, run.store == "witness", disks)).start()
+        store = stack.enter_context(Store(Page(None, "clients/applications", "Patroni"), etcd, run.store == "witness", disks)).start()
         database = stack.enter_context(Database(store))
         if run.scenario is primary_is_cut_off:
             database.first.settings["etcd3"] |= {"hosts": [store.wait_for_leader(among=store.servers).endpoint()], "use_proxies": True}

@@ -17,7 +17,7 @@ REASON = why_not()
 @unittest.skipIf(REASON, REASON)
 class Patroni(e2e.TestCase):
     def test_there_is_one_primary_and_no_commit_is_lost(self):
-        with Store(Page(self, "guides/patroni")) as store, Database(store.start(), loop_wait=2, retry_timeout=14) as database:
+        with Store(Page(self, "clients/applications", "Patroni")) as store, Database(store.start(), loop_wait=2, retry_timeout=14) as database:
             database.start()
             with database.paused():
                 for node in store.nodes:

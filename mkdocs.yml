@@ -89,6 +89,7 @@ nav:
           - guides/backup.md
           - guides/restore.md
           - guides/archive.md
+          - guides/s3.md
           - guides/undo.md
       - Operate:
           - guides/monitoring.md
@@ -149,8 +150,6 @@ nav:
       - Members:
           - Admitting new members: reference/admission.md
           - reference/recover.md
-      - Backups and copies:
-          - reference/archive.md
       - Limits and formats:
           - reference/limits.md
           - reference/memory.md

@@ -110,7 +110,7 @@ class ThreeMachinesTest(e2e.TestCase):
         for node in self.nodes:
             node.lengthen_timeouts()
 
-        archive = Page(None, "guides/archive")  # install/package also runs the blocks for S3 and for restores
+        archive = Page(None, "guides/archive")  # install/package also runs the block for restores
         self.operator.set_up_three_machines()
         self.operator.back_up()
         self.operator.start_archive(archive)

@@ -191,7 +191,7 @@ class Operator:
         self.restore_point_in_time(restore, archive, timeline=2, next_color="green")
         self.restore_point_in_time(restore, archive, timeline=3, next_color="yellow")
         self.retire_archive(archive)
-        self.archive_to_s3(archive, restore, s3_host)
+        self.archive_to_s3(Page(self.test, "guides/s3"), restore, s3_host)
         self.replace_secrets()
         self.restart_and_upgrade(next_binary)
         self.troubleshoot()

@@ -112,8 +112,7 @@ nav:
           - guides/to-etcd.md
       - Kubernetes:
           - guides/kubernetes.md
-          - guides/kubernetes-gitops.md
-          - guides/kubernetes-scale.md
+          - reference/chart.md
           - guides/kubernetes-restore.md
           - guides/from-bitnami.md
           - guides/kubeadm.md
@@ -146,7 +145,6 @@ nav:
           - reference/settings.md
           - reference/tls.md
           - reference/console.md
-          - reference/chart.md
       - Members:
           - Admitting new members: reference/admission.md
           - reference/recover.md
@@ -164,7 +162,6 @@ nav:
           - design/specified-parts.md
           - design/recovery.md
           - design/slow-members.md
-          - design/pods.md
           - repository/SECURITY.md
           - design/security.md
           - design/dependencies.md

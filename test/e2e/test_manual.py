@@ -122,7 +122,7 @@ class TextTest(TestCase):
         def untested(name, text):
             return [body for language, body in fenced_blocks(text) if language == "sh" and body not in tested[name]]
 
-        guides = pages("docs/start/", "docs/clients/", "docs/guides/")
+        guides = pages("docs/start/", "docs/clients/", "docs/guides/", "docs/reference/chart.md")
         self.assertGreater(sum("sh" in dict(fenced_blocks(text)) for text in guides.values()), 20)
         self.assert_none(untested, guides)
 

@@ -1,4 +1,5 @@
-# docs/reference/chart.md explains how to use these values. A comment that begins with "--" is also a row of the table in README.md.
+# docs/guides/kubernetes.md and docs/reference/chart.md explain how to use these values.
+# A comment that begins with "--" is also a row of the table in README.md.
 
 # -- The number of members, from 1 to 7. Three survive the loss of one, and five the loss of two. You can raise or lower the number later.
 replicaCount: 3

@@ -192,7 +192,7 @@ class LifeTest(HelmTest):
 
     def test_08_replica_count_3_5_1_3(self):
         first = self.release.pod_uids()["coracle-0"]
-        page, terminal = Page(self, "guides/kubernetes-scale"), Terminal(self.namespace, self.directory())
+        page, terminal = Page(self, "reference/chart", "Scale"), Terminal(self.namespace, self.directory())
         values = {**self.release.values, "replicaCount": 3}
         (terminal.directory / "coracle.yaml").write_text("".join(f"{name}: {json.dumps(value)}\n" for name, value in values.items()))
         terminal.paste(page.block("helm upgrade"))
@@ -331,7 +331,7 @@ class OtherValuesTest(OwnReleasesTest):
         writer.verify("volume 0 lost while no other pod ran")
 
     def test_plain_manifests(self):
-        page, terminal = Page(None, "reference/chart"), Terminal(self.namespace, self.directory())
+        page, terminal = Page(self, "guides/kubernetes", "Without Helm"), Terminal(self.namespace, self.directory())
         manifests = "---\n".join(path.read_text() for path in sorted(e2e.REPOSITORY.glob("deploy/kubernetes/*.yaml")))
         manifests = re.sub(r"(?m)(^ +image:) .*", rf"\1 {image_name()}", manifests)
         (terminal.directory / "manifests.yaml").write_text(manifests)
@@ -442,7 +442,7 @@ class OtherValuesTest(OwnReleasesTest):
         self.start_writer(release, "a second restore of the same archive", archived)
 
     def follow_the_install_guide(self, terminal):
-        page, release = Page(self, "guides/kubernetes"), Release(self.namespace, "coracle")
+        page, release = Page(self, "guides/kubernetes", "A first release"), Release(self.namespace, "coracle")
         terminal.paste(page.block("./dev image"))
         terminal.paste(page.block("helm install"))
         release.root = f"root:{release.secret('root-password')}"
@@ -461,7 +461,8 @@ class OtherValuesTest(OwnReleasesTest):
                     eventually(lambda: self.assertEqual(browser.request("GET", "/v1/data//shop/boat").json().get("v"), "wicker"))
             finally:
                 os.killpg(forward.pid, signal.SIGKILL)
-        self.assertIn("without TLS", eventually(lambda: terminal.paste(page.block("coracle doctor"))))
+        doctor = Page(self, "reference/chart", "Failures").block("coracle doctor")
+        self.assertIn("without TLS", eventually(lambda: terminal.paste(doctor)))
         return release
 
     def test_install_and_restore_from_s3_by_the_guides(self):
@@ -864,7 +865,7 @@ class DisasterTest(OwnReleasesTest):
         release.helm("install", CHART, "--no-hooks", "--values=-", stdin=json.dumps(release.values))
         self.assertNotEqual(release.wait_for_consent_code(), first_code)
 
-        terminal.paste(Page(None, "reference/chart").block("helm uninstall"))
+        terminal.paste(Page(self, "reference/chart", "Uninstalling").block("helm uninstall"))
         release.root = release.cluster_id = None
         release.install()
         self.start_writer(release, "deleted for good, and installed again")

@@ -162,7 +162,7 @@ def examples():
     """Returns the chart's values that the manual shows as YAML. Those within commands are run on a cluster. The last two are complete."""
     manual = "".join(page.read_text() for page in sorted(REPOSITORY.glob("docs/*/*.md")))
     blocks = re.findall(r"```yaml\n# Coracle's values\n(.*?)```", manual, re.S)
-    gitops = "---\n".join(re.findall(r"```yaml\n(apiVersion: .*?)```", (REPOSITORY / "docs/guides/kubernetes-gitops.md").read_text(), re.S))
+    gitops = "---\n".join(re.findall(r"```yaml\n(apiVersion: .*?)```", (REPOSITORY / "docs/guides/kubernetes.md").read_text(), re.S))
     application, *_, helm_release = parse_yaml(gitops)
     return [*parse_yaml("---\n".join(blocks)), application["spec"]["source"]["helm"]["valuesObject"], helm_release["spec"]["values"]]
 
@@ -184,7 +184,8 @@ class FilesTest(e2e.TestCase):
         self.assertNotRegex(text, r"placeholder|Helm|helm\.sh|argocd|TRUSTED_NETWORK")
         (pod,) = pods(objects).values()
         sources = [source["secret"] for source in mounted_files(objects, pod, *containers(pod)).values() if "secret" in source]
-        commands = re.findall(r"kubectl create secret generic (\S+) ((?:.*\\\n)*.*)", Page(None, "reference/chart").block("kubectl apply"))
+        block = Page(None, "guides/kubernetes", "Without Helm").block("kubectl apply")
+        commands = re.findall(r"kubectl create secret generic (\S+) ((?:.*\\\n)*.*)", block)
         documented = {(name, key) for name, flags in commands for key in re.findall(r"--from-(?:literal|file)=([a-z.-]+)", flags)}
         self.assertEqual({(source["name"], source["items"][0]["key"]) for source in sources}, documented)
 

@@ -15,7 +15,7 @@
 {{- $risk := $hasCredentials | ternary "clients would send their passwords and data in clear text" "whoever reaches port 2379 could read and change everything" }}
 {{- $needed := .Values.tls.enabled | ternary list (list "tls.enabled=true with tls.certManager.enabled=true or tls.existingSecret") }}
 {{- $needed = $hasCredentials | ternary $needed (append $needed "auth.enabled=true or tls.clientCertAuth=true") }}
-{{- fail (printf "%s. Either set %s. Or, if you trust the network and all that can reach the pods, set trustedNetwork=true, which switches nothing off, and keeps the clients of an existing release working. See 'TLS or a trusted network' in docs/reference/chart.md" $risk (join ", and " $needed)) }}
+{{- fail (printf "%s. Either set %s. Or, if you trust the network and all that can reach the pods, set trustedNetwork=true, which switches nothing off, and keeps the clients of an existing release working. See 'TLS or a trusted network' in docs/guides/kubernetes.md" $risk (join ", and " $needed)) }}
 {{- end }}
 
 {{- if and .Values.auth.rootPassword .Values.auth.existingSecret }}

@@ -1294,7 +1294,7 @@ components:
               prefix: {type: string, minLength: 1, description: 'For a delete, instead of `k`: deletes all keys that begin with this. It can''t be empty'}
               prefix_base64: {$ref: '#/components/schemas/Base64Key', description: 'Instead of `prefix`, if that isn''t UTF-8'}
     PeerUrls:
-      description: Addresses at which the other members find this one, in the order in which they are tried
+      description: Addresses at which the other members find this one. They use whichever responds first
       type: array
       minItems: 1
       maxItems: 4

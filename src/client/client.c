@@ -7,7 +7,6 @@
 #include "base/mem.h"
 #include "client/methods.h"
 #include "client/response_error.h"
-#include "codec/base64.h"
 #include "codec/json.h"
 #include "http/http2_client.h"
 
@@ -25,21 +24,23 @@
 /* Whether the server of a connection is the expected one (client_expect_stateful_set). */
 enum server_identity { IDENTITY_UNKNOWN, IDENTITY_REQUESTED, IDENTITY_EXPECTED, IDENTITY_WRONG };
 
-/* A connection to one endpoint. New calls use the client's `current` connection. Other connections are draining: they
-   stay open until their last call finishes. */
+/* A connection to one endpoint. It is *dialing* until the server's preface arrives, and then becomes the client's
+   `current` connection, which new calls use. Later it may be *draining*: it stays open until its last call finishes. */
 struct endpoint_connection {
     struct client *client;
-    LIST_ENTRY(endpoint_connection) in_draining;
+    LIST_ENTRY(endpoint_connection) in_list; /* in client->dialing or client->draining */
     struct http2 *http2;
     struct net_stream *stream;
     uint32_t endpoint;
     bool connected, got_preface;
+    size_t early_bytes; /* how much has arrived before `got_preface` */
     enum server_identity identity;
     /* Time of the last data from the server; initially, the start of the connection attempt. */
     time_ns last_received_at;
     time_ns pinged_at; /* 0 if no ping is outstanding */
 };
 
+LIST_HEAD(connection_list, endpoint_connection);
 TAILQ_HEAD(call_list, client_call);
 
 struct client_call {
@@ -55,7 +56,6 @@ struct client_call {
     /* The call fails when client->endpoints.failures, the count of consecutive endpoint failures, reaches this
        value. */
     uint32_t failures_max;
-    struct endpoint_connection *connection;      /* NULL while the call is waiting to be sent */
     struct http2_stream *http2;                  /* NULL while the call is waiting to be sent */
     const struct client_endpoint *last_endpoint; /* NULL until the call is first sent */
     /* length-prefixed copies of the request messages, kept for retries until a response arrives */
@@ -85,14 +85,16 @@ struct client {
     struct loop *loop;
     struct client_endpoints endpoints;
     struct endpoint_connection *current;
-    LIST_HEAD(, endpoint_connection) draining; /* connections that get no new calls */
-    struct call_list timed;                    /* calls that have a timeout, sorted by deadline */
+    struct connection_list dialing;  /* newest first; empty while there is a current connection */
+    struct connection_list draining; /* connections that get no new calls */
+    struct call_list timed;          /* calls that have a timeout, sorted by deadline */
     struct call_list untimed;
     struct call_list waiting;
     struct buffer out;
-    time_ns resume_at;   /* nothing is sent before this time */
-    time_ns stays_until; /* all endpoints have failed, so until then, a slow one is better than another */
-    bool due;            /* client_process has work to do */
+    time_ns next_dial_at; /* while connections are dialing: when the next endpoint may be dialed beside them */
+    time_ns resume_at;    /* nothing is sent before this time */
+    time_ns stays_until;  /* all endpoints have failed, so until then, a slow one is better than another */
+    bool due;             /* client_process has work to do */
     bool paused;
     uint32_t connect_timeout_count; /* connection attempts that have timed out since the last one succeeded */
 
@@ -103,11 +105,8 @@ struct client {
     time_ns login_until;     /* when to stop retrying after the password was rejected; 0 if it wasn't */
     bool has_logged_in, password_can_change;
 
-    const char *stateful_set;    /* NULL if any server will do */
-    char *user_name;             /* NULL if there is no user */
-    struct buffer login;         /* the encoded Authenticate request; empty without a user */
-    struct buffer token;         /* the auth token; may be empty */
-    struct buffer authorization; /* Authorization header for REST requests; may be empty */
+    const char *stateful_set; /* NULL if any server will do */
+    struct client_login login;
     enum token_state token_state;
     uint32_t token_number;          /* incremented after each login attempt, to identify the current auth token */
     struct client_call *token_call; /* the Authenticate call in flight; other calls wait for it */
@@ -176,7 +175,6 @@ bool client_outcome_is_oversized(const struct client_outcome *outcome)
 
 static void wait_for_connection(struct client_call *call)
 {
-    call->connection = NULL;
     call->http2 = NULL;
     TAILQ_INSERT_TAIL(&call->client->waiting, call, in_waiting);
     call->client->due = true;
@@ -201,12 +199,6 @@ static void inherit_login_error(struct client_call *call)
     buffer_append(&call->text, login->text.data, login->text.size);
 }
 
-/* Returns true if the request was sent, so that a server might have received it. */
-static bool is_call_in_flight(const struct client_call *call)
-{
-    return call->http2 != NULL && call->connection->got_preface;
-}
-
 /* Returns true if the connection's silence is the best explanation for a timeout. An attempt that has only just begun
    says less about its endpoint than the failure of the previous attempt. */
 static bool is_silence_significant(const struct endpoint_connection *connection)
@@ -216,15 +208,27 @@ static bool is_silence_significant(const struct endpoint_connection *connection)
            loop_now(client->loop) - connection->last_received_at >= CLIENT_CONNECT_TIMEOUT;
 }
 
+/* Records why a dialing connection has no preface so far. */
+static void record_silence(const struct endpoint_connection *connection)
+{
+    struct client *client = connection->client;
+    if (connection->connected) {
+        record_endpoint_failure(connection, CLIENT_SILENT);
+        return;
+    }
+    struct net_lookup dial = net_lookup(client->net, connection->stream);
+    client_endpoints_record_dial(&client->endpoints, connection->endpoint, &dial, client->net);
+}
+
 static void time_out_call(struct client_call *call)
 {
     struct client *client = call->client;
     inherit_login_error(call);
-    struct endpoint_connection *current = client->current;
-    if (current != NULL && !current->got_preface && is_silence_significant(current)) {
-        record_endpoint_failure(current, current->connected ? CLIENT_SILENT : CLIENT_UNREACHABLE);
+    const struct endpoint_connection *dialing;
+    LIST_FOREACH (dialing, &client->dialing, in_list) {
+        if (is_silence_significant(dialing)) record_silence(dialing);
     }
-    if (!is_call_in_flight(call) && call->error == ERR_NETWORK) {
+    if (call->http2 == NULL && call->error == ERR_NETWORK) {
         buffer_clear(&call->text);
         client_endpoints_explain(&client->endpoints, &call->text);
         if (client->untrusted_until != 0) call->status = GRPC_UNAUTHENTICATED;
@@ -239,7 +243,7 @@ static void time_out_call(struct client_call *call)
         .endpoint =
             call->last_endpoint != NULL ? call->last_endpoint : &client->endpoints.list[client->endpoints.current],
     };
-    if (is_call_in_flight(call)) {
+    if (call->http2 != NULL) { /* a server might have received it */
         outcome.error = ERR_TIMEOUT;
         outcome.status = GRPC_DEADLINE_EXCEEDED;
         outcome.text = bytes_of_string("timed out waiting for a response");
@@ -271,23 +275,12 @@ static void time_out_calls(struct client *client)
 
 /* ---- authentication ---- */
 
-static void client_store_password(struct client *client, const char *password)
-{
-    Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
-    request.name = client->user_name;
-    request.password = (char *)password;
-    buffer_clear(&client->login);
-    protobuf_pack(&request.base, &client->login);
-    buffer_clear(&client->authorization);
-    client_write_basic(client->user_name, password, &client->authorization);
-}
-
 static void reload_password(struct client *client)
 {
-    if (client->source == NULL || client->user_name == NULL) return;
+    if (client->source == NULL || client->login.user == NULL) return;
     const char *password = client->source->password(client->source_user);
     client->password_can_change = password != NULL;
-    if (password != NULL) client_store_password(client, password);
+    if (password != NULL) client_login_set_password(&client->login, password);
 }
 
 /* Returns true if the grace period for rejected credentials, which ends at *until, has expired. If *until is 0, starts
@@ -302,13 +295,7 @@ static bool grace_is_over(const struct client *client, time_ns *until)
 static void client_token_message(void *user, struct bytes message)
 {
     struct client *client = user;
-    struct arena arena = {0};
-    const ProtobufCMessage *response = client_unpack(&etcdserverpb__authenticate_response__descriptor, message, &arena);
-    buffer_clear(&client->token);
-    if (response != NULL) {
-        buffer_append_string(&client->token, ((const Etcdserverpb__AuthenticateResponse *)response)->token);
-    }
-    arena_free(&arena);
+    client_login_read_response(&client->login, message);
 }
 
 /* Sets the error of all waiting calls. They fail in the next client_process if `at_once`, otherwise at their
@@ -334,7 +321,7 @@ static void client_token_closed(void *user, const struct client_outcome *outcome
     client->token_call = NULL;
     client->token_number++;
     client->due = true;
-    if (is_off) buffer_clear(&client->token);
+    if (is_off) buffer_clear(&client->login.token);
     if (outcome->error == ERR_OK || is_off) {
         client->token_state = TOKEN_VALID;
         client->has_logged_in = true;
@@ -365,7 +352,7 @@ static void request_auth_token(struct client *client)
     reload_password(client);
     client->token_state = TOKEN_REQUESTED;
     client->token_call = client_open(client, &request);
-    client_send(client->token_call, buffer_bytes(&client->login));
+    client_send(client->token_call, buffer_bytes(&client->login.request));
     client_end(client->token_call);
 }
 
@@ -373,7 +360,8 @@ static void request_auth_token(struct client *client)
 static bool needs_new_token(struct client_call *call, struct bytes text)
 {
     struct client *client = call->client;
-    if (client->login.size == 0 || call->new_tokens == NEW_TOKENS_MAX || !client_needs_auth_token(text)) return false;
+    if (client->login.user == NULL || call->new_tokens == NEW_TOKENS_MAX || !client_needs_auth_token(text))
+        return false;
     call->new_tokens++;
     /* Renew the token only if this call used the current one. Otherwise another call has already renewed it. */
     if (call->token_number == client->token_number) client_renew_auth_token(client);
@@ -385,7 +373,7 @@ static bool needs_new_token(struct client_call *call, struct bytes text)
 /* Stops using the current connection for new calls. */
 static void drain_current_connection(struct client *client)
 {
-    LIST_INSERT_HEAD(&client->draining, client->current, in_draining);
+    LIST_INSERT_HEAD(&client->draining, client->current, in_list);
     client->current = NULL;
 }
 
@@ -403,14 +391,17 @@ static void fail_endpoint(struct client *client)
             fail_waiting_calls(client, &outcome, true);
         }
     }
+    if (!LIST_EMPTY(&client->dialing)) {
+        client->next_dial_at = loop_now(client->loop); /* dial_next_endpoint moves on */
+        return;
+    }
     client_endpoints_next(&client->endpoints);
     if (client->current != NULL && client->current->endpoint != client->endpoints.current)
         drain_current_connection(client);
 }
 
-/* Closes a connection. Its calls are retried on another connection, or fail. If it was the current connection, the
-   client also fails over to the next endpoint. The exception is an idle connection that had received the server's
-   HTTP/2 preface: closing that isn't a failure of the endpoint. */
+/* Closes a connection. Its calls are retried on another connection, or fail. If it was the current connection and
+   wasn't idle, the client also fails over to the next endpoint. */
 static void client_close_connection(struct endpoint_connection *connection)
 {
     struct client *client = connection->client;
@@ -419,9 +410,9 @@ static void client_close_connection(struct endpoint_connection *connection)
     if (was_current) {
         client->current = NULL;
     } else {
-        LIST_REMOVE(connection, in_draining);
+        LIST_REMOVE(connection, in_list);
     }
-    if (was_current && (!connection->got_preface || !was_idle)) fail_endpoint(client);
+    if (was_current && !was_idle) fail_endpoint(client);
     client->due = true;
 
     /* A reset keeps requests that have failed from being sent later. But proxies log it as an error. */
@@ -433,6 +424,33 @@ static void client_close_connection(struct endpoint_connection *connection)
     connection->stream = NULL;
     http2_client_free(connection->http2);
     mem_free(connection);
+}
+
+/* Closes a connection that has failed. If it was dialing, its endpoint has failed, too. */
+static void client_fail_connection(struct endpoint_connection *connection)
+{
+    struct client *client = connection->client;
+    bool was_dialing = !connection->got_preface;
+    client_close_connection(connection);
+    if (was_dialing) fail_endpoint(client);
+}
+
+/* Makes the connection, whose preface has arrived, the current one, and closes those that have lost the race. */
+static void client_adopt_connection(struct endpoint_connection *winner)
+{
+    struct client *client = winner->client;
+    LIST_REMOVE(winner, in_list);
+    while (!LIST_EMPTY(&client->dialing)) {
+        struct endpoint_connection *loser = LIST_FIRST(&client->dialing);
+        if (loser->last_received_at < winner->last_received_at) record_silence(loser);
+        client_close_connection(loser);
+    }
+
+    record_endpoint_failure(winner, CLIENT_UNTRIED);
+    winner->got_preface = client->endpoints.responded = true;
+    client->current = winner;
+    client->endpoints.current = winner->endpoint;
+    client->connect_timeout_count = 0;
 }
 
 /* ---- the server's identity ---- */
@@ -448,21 +466,27 @@ static bool is_pod_of(const char *stateful_set, const json_t *version)
     return matches;
 }
 
-/* Returns true if the connection may carry calls. Otherwise asks the server who it is, with a stream that has no call. */
+/* Sends GET /version, once, on a stream that has no call. It carries no credentials. */
+static void request_identity(struct endpoint_connection *connection)
+{
+    if (connection->identity != IDENTITY_UNKNOWN) return;
+    const struct bytes none = {0};
+    http2_client_request(connection->http2, "GET", bytes_of_string("/version"), NULL, 0, none, NULL);
+    connection->identity = IDENTITY_REQUESTED;
+}
+
+/* Returns true if the connection may carry calls. Otherwise asks the server who it is. */
 static bool check_identity(struct endpoint_connection *connection)
 {
     if (connection->client->stateful_set == NULL || connection->identity == IDENTITY_EXPECTED) return true;
-    if (connection->identity == IDENTITY_UNKNOWN) {
-        const struct bytes none = {0};
-        http2_client_request(connection->http2, "GET", bytes_of_string("/version"), NULL, 0, none, NULL);
-        connection->identity = IDENTITY_REQUESTED;
-    }
+    request_identity(connection);
     return false;
 }
 
 static void receive_identity(struct endpoint_connection *connection, const struct http2_client_outcome *response)
 {
     struct client *client = connection->client;
+    if (client->stateful_set == NULL) return; /* the request has only woken the server */
     struct arena arena = {0};
     bool is_expected =
         response->http_status == 200 && is_pod_of(client->stateful_set, json_parse(response->text, &arena, NULL));
@@ -507,7 +531,7 @@ static struct client_outcome attempt_outcome(const struct endpoint_connection *c
         .text = http2->text,
         .endpoint = &connection->client->endpoints.list[connection->endpoint],
     };
-    if (http2->unprocessed || !connection->got_preface) {
+    if (http2->unprocessed) {
         outcome.error = ERR_NETWORK;
     } else if (http2->http_status == 0) {
         outcome.error = client_call_error(http2->status, http2->text);
@@ -570,16 +594,19 @@ static void client_stream_received(void *user, struct bytes bytes)
 {
     struct endpoint_connection *connection = user;
     /* Detect other protocols: an HTTP/2 server begins with a SETTINGS frame, whose type is 4 (RFC 9113 §3.4, §4.1). */
-    if (!connection->got_preface && bytes.size > 3 && bytes.data[3] != 4) {
-        record_endpoint_failure(connection, client_failure_of_bytes(bytes));
-        client_close_connection(connection);
+    enum { TYPE_OFFSET = 3, TYPE_SETTINGS = 4 };
+    if (!connection->got_preface && connection->early_bytes + bytes.size <= TYPE_OFFSET) {
+        connection->early_bytes += bytes.size;
+        http2_feed(connection->http2, bytes, UINT64_MAX, 0);
         return;
     }
-    if (!connection->got_preface) {
-        record_endpoint_failure(connection, CLIENT_UNTRIED);
-        connection->client->connect_timeout_count = 0;
+    if (!connection->got_preface && bytes.data[TYPE_OFFSET - connection->early_bytes] != TYPE_SETTINGS) {
+        record_endpoint_failure(connection, client_failure_of_bytes(bytes));
+        client_fail_connection(connection);
+        return;
     }
-    connection->got_preface = connection->client->endpoints.responded = true;
+
+    if (!connection->got_preface) client_adopt_connection(connection);
     connection->client->untrusted_until = 0;
     connection->last_received_at = loop_now(connection->client->loop);
     connection->pinged_at = 0;
@@ -589,11 +616,16 @@ static void client_stream_received(void *user, struct bytes bytes)
 static void client_stream_closed(void *user, enum net_close_reason reason)
 {
     struct endpoint_connection *connection = user;
-    connection->stream = NULL;
     struct client *client = connection->client;
-    if (!connection->got_preface)
+    if (!connection->connected) {
+        struct net_lookup dial = net_lookup(client->net, connection->stream);
+        dial.failure = reason;
+        client_endpoints_record_dial(&client->endpoints, connection->endpoint, &dial, client->net);
+    } else if (!connection->got_preface) {
         client_endpoints_record_close(&client->endpoints, connection->endpoint, reason, client->net);
-    client_close_connection(connection);
+    }
+    connection->stream = NULL;
+    client_fail_connection(connection);
 }
 
 /* Only notes that the connection is established. client_process sends the waiting calls at the end of the loop
@@ -618,8 +650,25 @@ static const struct net_stream_handler stream_handler = {
 
 /* ---- processing ---- */
 
-static void connect_current(struct client *client)
+/* Returns when the next endpoint is dialed, or TIME_NS_NEVER. A round dials each endpoint once. Otherwise one that
+   fails quickly would use up the round before a slow one could respond. */
+static time_ns next_dial_time(const struct client *client)
 {
+    if (client->current != NULL || TAILQ_EMPTY(&client->waiting)) return TIME_NS_NEVER;
+    if (LIST_EMPTY(&client->dialing)) return client->resume_at;
+
+    uint32_t dialing_count = 0;
+    const struct endpoint_connection *connection;
+    LIST_FOREACH (connection, &client->dialing, in_list) dialing_count++;
+    if (dialing_count >= client_endpoints_left_in_round(&client->endpoints)) return TIME_NS_NEVER;
+    return MAX(client->next_dial_at, client->resume_at);
+}
+
+static void dial_next_endpoint(struct client *client)
+{
+    if (!LIST_EMPTY(&client->dialing)) client_endpoints_next(&client->endpoints);
+    client->next_dial_at = loop_now(client->loop) + CLIENT_DIAL_DELAY;
+
     const struct client_endpoint *endpoint = &client->endpoints.list[client->endpoints.current];
     char authority[CLIENT_ENDPOINT_TEXT_BYTES];
     client_endpoint_authority(endpoint, authority);
@@ -629,7 +678,7 @@ static void connect_current(struct client *client)
     connection->last_received_at = loop_now(client->loop);
     connection->http2 =
         http2_client_new(authority, client->net->secured, CLIENT_MESSAGE_BYTES_MAX, &http2_handler, connection);
-    client->current = connection;
+    LIST_INSERT_HEAD(&client->dialing, connection, in_list);
     client->connection_number++;
     if (client->source != NULL) client->source->before_connect(client->source_user);
     connection->stream = net_connect(client->net, endpoint->host, endpoint->port, &stream_handler, connection);
@@ -640,14 +689,13 @@ static void send_call(struct client_call *call, struct endpoint_connection *conn
     struct client *client = call->client;
     struct reader messages = reader_of(buffer_bytes(&call->messages));
     TAILQ_REMOVE(&client->waiting, call, in_waiting);
-    call->connection = connection;
     call->last_endpoint = &client->endpoints.list[connection->endpoint];
     struct http2_field metadata[3];
     size_t count = 0;
     if (call->method != NULL) {
         struct bytes body = {0};
         reload_password(client);
-        struct bytes authorization = buffer_bytes(&client->authorization);
+        struct bytes authorization = buffer_bytes(&client->login.authorization);
         if (authorization.size > 0)
             metadata[count++] = (struct http2_field){bytes_of_string("authorization"), authorization, false};
         if (call->accept != NULL)
@@ -663,8 +711,8 @@ static void send_call(struct client_call *call, struct endpoint_connection *conn
     if (call->has_leader) {
         metadata[count++] = (struct http2_field){bytes_of_string("hasleader"), bytes_of_string("true"), true};
     }
-    if (client->token.size > 0) {
-        metadata[count++] = (struct http2_field){bytes_of_string("token"), buffer_bytes(&client->token), false};
+    if (client->login.token.size > 0) {
+        metadata[count++] = (struct http2_field){bytes_of_string("token"), buffer_bytes(&client->login.token), false};
     }
     time_ns timeout = call->deadline;
     if (timeout != TIME_NS_NEVER) timeout -= loop_now(client->loop);
@@ -678,15 +726,25 @@ static void send_call(struct client_call *call, struct endpoint_connection *conn
     if (call->ended) http2_finish(call->http2, NULL, 0);
 }
 
-/* Returns true if the call can be sent now. Calls normally wait for the server's HTTP/2 preface. However, a node that
-   is still waiting for its peers sends the preface only after it receives a REST request. A GET changes nothing, so it
-   may be sent before the preface. */
-static bool may_send_call(const struct client_call *call, const struct endpoint_connection *connection)
+/* A node that is still waiting for its peers sends its preface only after a REST request, so that gRPC clients move on.
+   It does respond to many a GET, which is how `coracle status` learns why it waits. */
+static void wake_dialed_servers(struct client *client)
+{
+    const struct client_call *call = TAILQ_FIRST(&client->waiting);
+    while (call != NULL && (call->method == NULL || strcmp(call->method, "GET") != 0))
+        call = TAILQ_NEXT(call, in_waiting);
+    if (call == NULL) return;
+
+    struct endpoint_connection *connection;
+    LIST_FOREACH (connection, &client->dialing, in_list) {
+        if (connection->connected) request_identity(connection);
+    }
+}
+
+static bool may_send_call(const struct client_call *call)
 {
     const struct client *client = call->client;
-    bool changes_nothing = call->method != NULL && strcmp(call->method, "GET") == 0;
-    if (call->method != NULL) return connection->got_preface || (connection->connected && changes_nothing);
-    return connection->got_preface && (client->token_state == TOKEN_VALID || call == client->token_call);
+    return call->method != NULL || client->token_state == TOKEN_VALID || call == client->token_call;
 }
 
 static void send_waiting_calls(struct client *client)
@@ -697,12 +755,16 @@ static void send_waiting_calls(struct client *client)
         fail_endpoint(client);
     }
     if (loop_now(client->loop) < client->resume_at) return;
-    if (client->current == NULL) connect_current(client);
+    if (loop_now(client->loop) >= next_dial_time(client)) dial_next_endpoint(client);
+    if (client->current == NULL) {
+        wake_dialed_servers(client);
+        return;
+    }
+
     for (struct client_call *call = TAILQ_FIRST(&client->waiting), *next; call != NULL; call = next) {
-        bool needs_token = call->method == NULL && client->token_state == TOKEN_NEEDED;
-        if (needs_token && client->current->got_preface) request_auth_token(client);
+        if (call->method == NULL && client->token_state == TOKEN_NEEDED) request_auth_token(client);
         next = TAILQ_NEXT(call, in_waiting);
-        if (may_send_call(call, client->current) && check_identity(client->current)) send_call(call, client->current);
+        if (may_send_call(call) && check_identity(client->current)) send_call(call, client->current);
     }
 }
 
@@ -743,12 +805,13 @@ static bool service_connection(struct endpoint_connection *connection)
 {
     struct client *client = connection->client;
     flush_client_connection(connection);
-    bool draining = connection != client->current && http2_stream_count(connection->http2) == 0;
+    bool draining =
+        connection->got_preface && connection != client->current && http2_stream_count(connection->http2) == 0;
     if (draining || connection->identity == IDENTITY_WRONG || http2_client_done(connection->http2)) return false;
     time_ns now = loop_now(client->loop);
     if (now < connection_deadline(connection)) return true;
     if (!connection->got_preface) {
-        record_endpoint_failure(connection, connection->connected ? CLIENT_SILENT : CLIENT_UNREACHABLE);
+        record_silence(connection);
         client->connect_timeout_count++;
     }
     if (!connection->got_preface || connection->pinged_at != 0) return false;
@@ -758,6 +821,22 @@ static bool service_connection(struct endpoint_connection *connection)
     return true;
 }
 
+static void service_connections(struct connection_list *list)
+{
+    for (struct endpoint_connection *connection = LIST_FIRST(list), *next; connection != NULL; connection = next) {
+        next = LIST_NEXT(connection, in_list);
+        if (!service_connection(connection)) client_fail_connection(connection);
+    }
+}
+
+static time_ns earliest_deadline(const struct connection_list *list)
+{
+    time_ns deadline = TIME_NS_NEVER;
+    const struct endpoint_connection *connection;
+    LIST_FOREACH (connection, list, in_list) deadline = MIN(deadline, connection_deadline(connection));
+    return deadline;
+}
+
 time_ns client_process(struct client *client)
 {
     do {
@@ -765,11 +844,8 @@ time_ns client_process(struct client *client)
         time_out_calls(client);
         send_waiting_calls(client);
         if (client->current != NULL && !service_connection(client->current)) client_close_connection(client->current);
-        for (struct endpoint_connection *connection = LIST_FIRST(&client->draining), *next; connection != NULL;
-             connection = next) {
-            next = LIST_NEXT(connection, in_draining);
-            if (!service_connection(connection)) client_close_connection(connection);
-        }
+        service_connections(&client->dialing);
+        service_connections(&client->draining);
     } while (client->due);
 
     time_ns deadline = !TAILQ_EMPTY(&client->timed) ? TAILQ_FIRST(&client->timed)->deadline : TIME_NS_NEVER;
@@ -777,11 +853,9 @@ time_ns client_process(struct client *client)
         deadline = MIN(deadline, client->resume_at);
     }
     if (client->current != NULL) deadline = MIN(deadline, connection_deadline(client->current));
-    const struct endpoint_connection *connection;
-    LIST_FOREACH (connection, &client->draining, in_draining) {
-        deadline = MIN(deadline, connection_deadline(connection));
-    }
-    return deadline;
+    deadline = MIN(deadline, next_dial_time(client));
+    deadline = MIN(deadline, earliest_deadline(&client->dialing));
+    return MIN(deadline, earliest_deadline(&client->draining));
 }
 
 /* ---- the public interface ---- */
@@ -805,29 +879,16 @@ void client_free(struct client *client)
     while (!TAILQ_EMPTY(&client->timed)) client_cancel(TAILQ_FIRST(&client->timed));
     while (!TAILQ_EMPTY(&client->untimed)) client_cancel(TAILQ_FIRST(&client->untimed));
     if (client->current != NULL) client_close_connection(client->current);
+    while (!LIST_EMPTY(&client->dialing)) client_close_connection(LIST_FIRST(&client->dialing));
     while (!LIST_EMPTY(&client->draining)) client_close_connection(LIST_FIRST(&client->draining));
     buffer_free(&client->out);
-    mem_free(client->user_name);
-    buffer_free(&client->login);
-    buffer_free(&client->token);
-    buffer_free(&client->authorization);
+    client_login_free(&client->login);
     mem_free(client);
-}
-
-void client_write_basic(const char *name, const char *password, struct buffer *out)
-{
-    struct buffer both = {0};
-    buffer_append_format(&both, "%s:%s", name, password);
-    buffer_append_string(out, "Basic ");
-    base64_encode(buffer_bytes(&both), out);
-    buffer_free(&both);
 }
 
 void client_set_user(struct client *client, const char *name, const char *password)
 {
-    mem_free(client->user_name);
-    client->user_name = mem_copy_string(name);
-    client_store_password(client, password);
+    client_login_set_user(&client->login, name, password);
     client->token_state = TOKEN_NEEDED;
 }
 
@@ -844,23 +905,18 @@ void client_set_credential_source(struct client *client, const struct client_cre
 
 void client_set_auth_token(struct client *client, const char *token)
 {
-    mem_free(client->user_name);
-    client->user_name = NULL;
-    buffer_clear(&client->login);
-    buffer_set(&client->token, bytes_of_string(token));
+    client_login_set_token(&client->login, token);
     client->token_state = TOKEN_VALID;
-    buffer_clear(&client->authorization);
-    buffer_append_format(&client->authorization, "Bearer %s", token);
 }
 
 struct bytes client_auth_token(const struct client *client)
 {
-    return buffer_bytes(&client->token);
+    return buffer_bytes(&client->login.token);
 }
 
 void client_renew_auth_token(struct client *client)
 {
-    if (client->login.size > 0 && client->token_state == TOKEN_VALID) client->token_state = TOKEN_NEEDED;
+    if (client->login.user != NULL && client->token_state == TOKEN_VALID) client->token_state = TOKEN_NEEDED;
     client->due = true;
 }
 
@@ -871,7 +927,7 @@ uint64_t client_connection_number(const struct client *client)
 
 void client_next_endpoint(struct client *client)
 {
-    fail_endpoint(client);
+    if (LIST_EMPTY(&client->dialing)) fail_endpoint(client); /* otherwise it is failing over already */
     client->due = true;
 }
 
@@ -887,8 +943,9 @@ void client_pause(struct client *client, bool paused)
 {
     client->paused = paused;
     if (client->current != NULL) apply_pause(client->current);
-    struct endpoint_connection *draining;
-    LIST_FOREACH (draining, &client->draining, in_draining) apply_pause(draining);
+    struct endpoint_connection *connection;
+    LIST_FOREACH (connection, &client->dialing, in_list) apply_pause(connection);
+    LIST_FOREACH (connection, &client->draining, in_list) apply_pause(connection);
 }
 
 struct client_call *client_open(struct client *client, const struct client_request *request)

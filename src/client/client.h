@@ -19,9 +19,12 @@
  * The owner receives the result and endpoint of the last attempt. If an earlier attempt might have been executed, the
  * outcome is reported as unknown.
  *
- * An endpoint that sends GOAWAY or reports that it is unavailable gets no new calls, but its open calls continue. A
- * hung server still accepts connections and data, so calls other than a GET wait for the server's HTTP/2 preface, and
- * silent connections are pinged.
+ * If an endpoint is slow to connect, the next ones are dialed beside it, and the first that sends its HTTP/2 preface
+ * wins. No call is sent before that. A hung server still accepts connections and data, and a TLS port that is dialed
+ * without TLS would get the password in clear text.
+ *
+ * An endpoint that sends GOAWAY or reports that it is unavailable gets no new calls, but its open calls continue.
+ * Silent connections are pinged.
  *
  * If there are several endpoints, each gRPC call says so. A slow member then rejects it, and ends the watches and
  * keep-alive streams, so that the client moves on.
@@ -35,6 +38,7 @@
 
 #include "base/error.h"
 #include "client/endpoints.h"
+#include "client/login.h"
 #include "http/grpc.h"
 #include "http/http1.h"
 #include "port/loop.h"
@@ -137,8 +141,6 @@ struct client_credential_source {
 /* `source` isn't copied, and must have static lifetime. */
 void client_set_credential_source(struct client *client, const struct client_credential_source *source, void *user);
 
-/* Appends the value of a Basic Authorization header (RFC 7617). */
-void client_write_basic(const char *name, const char *password, struct buffer *out);
 /* Uses an existing auth token, which is copied. The client can't renew it. */
 void client_set_auth_token(struct client *client, const char *token);
 /* Returns the current auth token, or an empty view. The view is valid until the next loop iteration. */

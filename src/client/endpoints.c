@@ -116,6 +116,11 @@ bool client_endpoints_count_failure(struct client_endpoints *endpoints)
     return ++endpoints->failures % endpoints->count == 0;
 }
 
+uint32_t client_endpoints_left_in_round(const struct client_endpoints *endpoints)
+{
+    return endpoints->count - endpoints->failures % endpoints->count;
+}
+
 bool client_endpoints_never_trusted(const struct client_endpoints *endpoints)
 {
     bool never_trusted = !endpoints->responded;
@@ -161,6 +166,7 @@ void client_endpoints_record_failure(struct client_endpoints *endpoints, uint32_
     bool is_silence = failure == CLIENT_UNREACHABLE || failure == CLIENT_SILENT;
     if (is_silence && endpoints->last_failures[number] >= CLIENT_UNSECURED) return;
     endpoints->last_failures[number] = failure;
+    endpoints->tried[number][0] = '\0';
 }
 
 void client_endpoints_record_close(struct client_endpoints *endpoints, uint32_t number, enum net_close_reason reason,
@@ -171,6 +177,13 @@ void client_endpoints_record_close(struct client_endpoints *endpoints, uint32_t 
     size_t size = strnlen(net->error_text, CLIENT_UNTRUSTED_BYTES - 1);
     memcpy(endpoints->untrusted[number], net->error_text, size);
     endpoints->untrusted[number][size] = '\0';
+}
+
+void client_endpoints_record_dial(struct client_endpoints *endpoints, uint32_t number, const struct net_lookup *dial,
+                                  const struct net *net)
+{
+    client_endpoints_record_close(endpoints, number, dial->failure, net);
+    memcpy(endpoints->tried[number], dial->tried, sizeof dial->tried);
 }
 
 /* Returns true if a server's first bytes show that it expects TLS. A TLS port responds to plaintext with an alert (RFC
@@ -212,6 +225,7 @@ void client_endpoints_explain(const struct client_endpoints *endpoints, struct b
         bool untrusted = endpoints->last_failures[i] >= CLIENT_UNSECURED;
         buffer_append_format(out, "%s%s: %s", separator, address,
                              untrusted ? endpoints->untrusted[i] : texts[endpoints->last_failures[i]]);
+        if (endpoints->tried[i][0] != '\0') buffer_append_format(out, " (tried %s)", endpoints->tried[i]);
         separator = " | ";
     }
 }

@@ -16,9 +16,11 @@
    to reduce the load on a struggling cluster. */
 #define CLIENT_RETRY_PAUSE_MAX (500 * TIME_NS_PER_MS)
 #define CLIENT_UNTRUSTED_BYTES 400u /* buffer size for a TLS error message */
-/* If there are several endpoints, the client fails over unless an endpoint accepts the connection and sends its HTTP/2
-   preface within this time. That includes DNS and TLS, which may be slow for all endpoints. So the time doubles after
-   each round of timeouts, up to CLIENT_CONNECT_DOUBLINGS_MAX times. */
+/* An endpoint's head start, after which the next one is dialed beside it (RFC 8305 §5). It includes DNS, TLS and the
+   HTTP/2 preface, and is long enough for a name's second address to connect. */
+#define CLIENT_DIAL_DELAY (250 * TIME_NS_PER_MS)
+/* If there are several endpoints, one has failed unless it sends its HTTP/2 preface within this time. DNS and TLS may
+   be slow for all endpoints. So the time doubles after each round of timeouts, up to CLIENT_CONNECT_DOUBLINGS_MAX times. */
 #define CLIENT_CONNECT_TIMEOUT (1 * TIME_NS_PER_S)
 #define CLIENT_CONNECT_DOUBLINGS_MAX 6u
 
@@ -80,10 +82,11 @@ uint32_t client_endpoints_parse(const char *text, uint16_t default_port, struct 
 struct client_endpoints {
     struct client_endpoint list[CLIENT_ENDPOINTS_MAX];
     uint32_t count;
-    uint32_t current;
+    uint32_t current;  /* the one in use, or else the one that was dialed last, or is dialed next */
     uint32_t failures; /* consecutive failures; the caller resets this on success */
     enum client_failure last_failures[CLIENT_ENDPOINTS_MAX]; /* per endpoint; recorded by the caller */
     char untrusted[CLIENT_ENDPOINTS_MAX][CLIENT_UNTRUSTED_BYTES];
+    char tried[CLIENT_ENDPOINTS_MAX][NET_TRIED_TEXT_BYTES]; /* the addresses of its name, if it wasn't connected */
     bool responded; /* some endpoint has responded at least once; set by the caller */
 };
 
@@ -93,6 +96,8 @@ void client_endpoints_next(struct client_endpoints *endpoints);
 /* Counts a failure of the current endpoint. Returns true if this completes a round, in which every endpoint has failed
    once. The caller then backs off or aborts. */
 bool client_endpoints_count_failure(struct client_endpoints *endpoints);
+/* Returns how many endpoints haven't failed in this round. */
+uint32_t client_endpoints_left_in_round(const struct client_endpoints *endpoints);
 /* Returns true if retrying is useless: certificate verification failed at every endpoint, and none has ever responded.
    A client that has connected before keeps retrying, since its certificate might be accepted again. */
 bool client_endpoints_never_trusted(const struct client_endpoints *endpoints);
@@ -111,6 +116,9 @@ void client_endpoints_record_failure(struct client_endpoints *endpoints, uint32_
    copies net->error_text. */
 void client_endpoints_record_close(struct client_endpoints *endpoints, uint32_t number, enum net_close_reason reason,
                                    const struct net *net);
+/* Records why a connection to endpoint `number` has failed, or hasn't succeeded so far, given its stream's net_lookup. */
+void client_endpoints_record_dial(struct client_endpoints *endpoints, uint32_t number, const struct net_lookup *dial,
+                                  const struct net *net);
 /* Classifies a server that doesn't speak HTTP/2 by the first bytes that it sent. */
 enum client_failure client_failure_of_bytes(struct bytes first);
 /* Appends a human-readable cause and remedy for each failed endpoint. */

@@ -3,6 +3,7 @@ client_sources = files(
     'endpoints.c',
     'generator_calls.c',
     'generator_http1.c',
+    'login.c',
     'methods.c',
     'response_error.c',
     'response_text.c',

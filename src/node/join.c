@@ -114,11 +114,16 @@ static bool choose_own_address(const struct configuration *members, char out[sta
     return good;
 }
 
+static bool is_wildcard(const char *host)
+{
+    return strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
+}
+
 /* Returns the setting listen_host, or NULL if it is unset or a wildcard address. */
 static const char *specific_listen_host(const struct config *config)
 {
     const char *host = config->listen_host;
-    return host != NULL && strcmp(host, "0.0.0.0") != 0 && strcmp(host, "::") != 0 ? host : NULL;
+    return host != NULL && !is_wildcard(host) ? host : NULL;
 }
 
 static void describe_own_member(const struct config *config, const char *host, struct configured_member *self)
@@ -229,6 +234,22 @@ static const char *listen_failure_reason(const char *host)
     return strerror(number);
 }
 
+/* Returns the wildcard that covers all addresses of this host. "::" includes IPv4, but needs IPv6 sockets. */
+static const char *every_address(void)
+{
+    return listen_failure_reason("::") == NULL ? "::" : "0.0.0.0";
+}
+
+void join_widen_wildcards(struct join_listen *listen)
+{
+    struct member_urls *lists[] = {&listen->peers, &listen->clients, &listen->metrics};
+    for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
+        for (struct member_url *url = lists[i]->items; url < lists[i]->items + lists[i]->count; url++) {
+            if (is_wildcard(url->host)) snprintf(url->host, sizeof url->host, "%s", every_address());
+        }
+    }
+}
+
 void join_check_listen_host(const struct config *config, struct buffer *problems)
 {
     const char *host = config->listen_host;
@@ -269,7 +290,7 @@ static void choose_listen_host(const struct config *config, const struct configu
     } else {
         /* This node's URLs have a host name or several addresses, which don't identify one local interface. So listen
            on all interfaces; "::" also accepts IPv4. */
-        snprintf(listen_host, capacity, "%s", listen_failure_reason("::") == NULL ? "::" : "0.0.0.0");
+        snprintf(listen_host, capacity, "%s", every_address());
     }
 }
 

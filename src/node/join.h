@@ -27,6 +27,9 @@ struct join_listen {
     struct member_urls peers, clients;
     struct member_urls metrics; /* additional listeners that serve only health checks and metrics */
 };
+/* Makes both 0.0.0.0 and :: stand for all addresses of this host, with IPv6 or without, as they do in Go programs. */
+void join_widen_wildcards(struct join_listen *listen);
+
 /* Returns the addresses to listen on: `listen_host` with the client port and with the peer port, plus
    listen_metrics_urls. */
 struct join_listen join_listen_on(const struct config *config, const char *listen_host);

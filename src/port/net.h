@@ -17,6 +17,7 @@
 
 #define NET_EXPORTER_BYTES 32u
 #define NET_IP_TEXT_BYTES 80u
+#define NET_TRIED_TEXT_BYTES 1024u
 /* The connect timeout per address. Linux sends SYNs at 0, 1 and 3 s, and this timeout leaves time for a response to the
    third. */
 #define NET_CONNECT_MS 3500
@@ -45,7 +46,7 @@ static inline bool net_close_has_error_text(enum net_close_reason reason)
     return reason >= NET_TLS_FAILED;
 }
 
-/* What has become of the host name of an outgoing stream. */
+/* What has become of the host name of an outgoing stream, and of its addresses. */
 struct net_lookup {
     enum net_lookup_state {
         NET_LOOKUP_NOT_NEEDED,
@@ -54,7 +55,10 @@ struct net_lookup {
         NET_LOOKUP_FAILED,    /* the resolver can't tell */
         NET_LOOKUP_PENDING,
     } state;
-    char address[NET_IP_TEXT_BYTES]; /* if FOUND: the IP address that was dialed last */
+    char address[NET_IP_TEXT_BYTES]; /* if FOUND and connected: the IP address that has responded */
+    /* The rest is for a stream that isn't connected. */
+    enum net_close_reason failure;    /* why it would be closed if it gave up now; sets net.error_text likewise */
+    char tried[NET_TRIED_TEXT_BYTES]; /* if FOUND, such as "[fd00::1]: no response, 10.0.0.1: connection refused" */
 };
 
 struct net_stream_handler {
@@ -103,9 +107,9 @@ struct net_operations {
                          void *user, struct net_listener **out);
     uint16_t (*listener_port)(struct net_listener *listener);
     void (*stop_listening)(struct net_listener *listener);
-    /* Always returns a stream. If connecting fails, `closed` is called later, after every address of the host was
-       tried. An attempt times out a few seconds after name resolution has finished. If `address` isn't NULL, it is
-       dialed instead, and `host` only serves to check the certificate. */
+    /* Always returns a stream. The host's addresses are tried side by side. If all fail, `closed` is called later. An
+       attempt times out a few seconds after name resolution has finished. If `address` isn't NULL, it is dialed
+       instead, and `host` only serves to check the certificate. */
     struct net_stream *(*connect)(struct net *net, const char *host, const char *address, uint16_t port,
                                   const struct net_stream_handler *handler, void *user);
     /* Call it only until the callback that ends the attempt, `connected` or `closed`, has returned. */

@@ -7,6 +7,7 @@
 import ctypes
 import errno
 import os
+import socket
 import struct
 import sys
 
@@ -27,10 +28,12 @@ NUMBERS = {
     "prlimit64": 302,
     "pwritev2": 328,
     "seccomp": 317,
+    "socket_inet6": 41,  # only with AF_INET6
     "statfs": 137,
 }
 PR_SET_NO_NEW_PRIVS, PR_SET_SECCOMP, SECCOMP_MODE_FILTER = 38, 22, 2
 LOAD_NUMBER, IF_EQUAL, RETURN = 0x20, 0x15, 0x06  # instructions of BPF
+FIRST_ARGUMENT = 16  # its offset in struct seccomp_data
 ALLOW, DENY, KILL = 0x7FFF0000, 0x00050000, 0x80000000
 
 
@@ -38,8 +41,12 @@ def instructions(denials):
     yield LOAD_NUMBER, 0, 0, 0
     for denial in denials:
         call, _, reason = denial.partition("=")
-        yield IF_EQUAL, 0, 1, NUMBERS[call]
+        if call == "socket_inet6":
+            yield IF_EQUAL, 0, 3, NUMBERS[call]
+            yield LOAD_NUMBER, 0, 0, FIRST_ARGUMENT
+        yield IF_EQUAL, 0, 1, socket.AF_INET6 if call == "socket_inet6" else NUMBERS[call]
         yield RETURN, 0, 0, KILL if reason == "KILL" else DENY | getattr(errno, reason)
+        yield LOAD_NUMBER, 0, 0, 0
     yield RETURN, 0, 0, ALLOW
 
 

@@ -148,17 +148,15 @@ class WipedFirstMemberTest(e2e.TestCase):
     def test_it_rejoins_with_kubeadms_certificates_although_there_are_users(self):
         self.assert_rejoins(*self.grow_and_wipe(self.new_ca(), has_users=True))
 
-    def test_it_listens_until_the_others_have_tried_each_of_its_addresses(self):
+    def test_the_others_find_it_in_time_although_some_of_its_addresses_are_silent(self):
         first, second = self.grow_and_wipe(unreachable_urls=[f"http://{SILENT_HOST}:1", f"http://{SILENT_HOST}:2"])
         e2e.wait_until(lambda: "a member is unreachable" in second.log(), "the others dial it only now and then")
         first.start()
         self.assert_is_in_cluster(first, second)
-        self.assertRegex(first.log(), f"{LISTENS}.*20")
         self.assertNotIn(BOOTSTRAPS, first.log())
 
     def test_an_interrupted_wait_leaves_no_existing_cluster(self):
         member = self.member("cp-1", HOSTS["cp-1"])
-        member.unreachable_urls = [f"http://192.0.2.1:{port}" for port in (1, 2, 3)]  # for a long wait
         member.start()
         e2e.wait_until(lambda: LISTENS in member.log(), "it listens")
         member.kill()

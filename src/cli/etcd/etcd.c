@@ -847,6 +847,7 @@ static int etcd_run_or_restore(struct etcd_given *given, const struct etcdutl_re
     } else if (backup != NULL) {
         exit_code = restore_etcd_member(backup, &config, &members);
     } else {
+        join_widen_wildcards(&listen);
         exit_code = serve_run(&config, &members, &listen, false); /* a removed etcd exits */
     }
     buffer_free(&problems);

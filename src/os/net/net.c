@@ -12,9 +12,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "os/net/resolver.h"
-#include "os/net/tls_handshakes.h"
-#include "os/thread.h"
+#include "os/net/dial.h"
 
 #define READS_PER_EVENT 4            /* full buffers read per event before yielding to other streams */
 #define READS_TO_END 256             /* maximum reads when draining a broken stream; enough for any socket buffer */
@@ -23,9 +21,7 @@
 /*
  * The states of a stream:
  *
- *                    +--- next address ---+
- *                    v                    |
- *   net_connect -> CONNECTING ------------+--> closed      (on a secured port, a TLS handshake follows)
+ *   net_connect -> CONNECTING --> closed, if the dial fails (dial.h)
  *                    |
  *   accepted -----> OPEN --> net_close: flushes the queue --> ENDED: waits for the peer's EOF --> GONE
  *                    |
@@ -34,20 +30,6 @@
  * A GONE stream is freed once nothing refers to it; see free_stream_if_unused.
  */
 enum stream_state { CONNECTING, OPEN, ENDED, GONE };
-
-/* The state that a stream needs only until it is connected. */
-struct connect_attempt {
-    struct name_query query;
-    enum net_lookup_state lookup;
-    char *host;
-    uint16_t port;
-    size_t next; /* index of the next address to try */
-    enum net_close_reason failure;
-    struct handshakes *handshakes;   /* schedules the TLS handshake; NULL for a plaintext connection */
-    struct tls_handshake *handshake; /* owns the socket during the TLS handshake */
-    bool secures; /* TCP is connected; the TLS handshake starts once libuv has closed the poll handle */
-    struct os_addresses addresses;
-};
 
 struct net_stream {
     struct os_net *net;
@@ -62,14 +44,13 @@ struct net_stream {
     enum stream_state state;
     int watched;      /* events that libuv watches for us */
     bool poll_exists; /* `poll` is in use: from uv_poll_init until its close callback */
-    bool resolving;
     bool paused;
     bool partitioned; /* a simulated partition began; the stream's deferred task will reset it */
     bool closing;     /* the user has closed the stream; queued bytes are still sent */
     bool broken;      /* the socket has failed; data that is still unread is delivered before the `closed` callback */
     bool reset;       /* a send has reported a TCP reset; recv won't report it again, and returns EOF instead */
     bool peer_ended;  /* EOF was received */
-    uint64_t deadline_ms; /* when closing, or the current connect attempt, times out; 0 if there is no deadline */
+    uint64_t deadline_ms; /* when closing times out; 0 if there is no deadline */
     size_t dropped_bytes; /* bytes that arrived after net_close */
     uint64_t ended_ms;    /* when we shut down the sending direction */
 
@@ -78,7 +59,7 @@ struct net_stream {
 
     uv_poll_t poll;
     struct os_task task;
-    struct connect_attempt *connect_attempt;
+    struct dial *dial; /* until the callback that ends the attempt has returned */
 };
 
 struct net_listener {
@@ -114,8 +95,6 @@ struct os_net {
 };
 
 static void stream_ready(uv_poll_t *poll, int status, int events);
-static void try_next_address(struct net_stream *stream);
-static void begin_tls_handshake(struct net_stream *stream);
 
 static void net_unref(struct os_net *net)
 {
@@ -148,16 +127,10 @@ static struct net_stream *net_stream_new(struct os_port *port, enum stream_state
     return stream;
 }
 
-static void attempt_free(struct connect_attempt *connect_attempt)
-{
-    if (connect_attempt != NULL) mem_free(connect_attempt->host);
-    mem_free(connect_attempt);
-}
-
 static void free_stream_if_unused(struct net_stream *stream)
 {
     if (stream->state != GONE || stream->poll_exists || stream->task.queued) return;
-    attempt_free(stream->connect_attempt);
+    dial_free(stream->dial);
     net_unref(stream->net);
     mem_free(stream);
 }
@@ -166,22 +139,13 @@ static void stream_poll_closed(uv_handle_t *handle)
 {
     struct net_stream *stream = handle->data;
     stream->poll_exists = false;
-    if (stream->state == CONNECTING) {
-        os_loop_note_event(stream->net->loop);
-        if (stream->connect_attempt->secures) {
-            begin_tls_handshake(stream);
-        } else {
-            try_next_address(stream);
-        }
-    } else {
-        free_stream_if_unused(stream);
-    }
+    free_stream_if_unused(stream);
 }
 
 static void close_socket(struct net_stream *stream)
 {
     if (stream->connection.fd < 0) return;
-    if (!uv_is_closing((uv_handle_t *)&stream->poll)) uv_close((uv_handle_t *)&stream->poll, stream_poll_closed);
+    uv_close((uv_handle_t *)&stream->poll, stream_poll_closed);
     stream->connection.operations->close(&stream->connection);
     stream->watched = 0;
 }
@@ -202,12 +166,9 @@ static void stream_teardown(struct net_stream *stream)
     stream->net->stream_count--;
     buffer_free(&stream->queue);
     stream->queue_sent = 0;
-    if (stream->resolving) resolver_cancel(&stream->connect_attempt->query);
-    if (stream->connect_attempt != NULL && stream->connect_attempt->handshake != NULL)
-        handshake_cancel(stream->connect_attempt->handshake);
+    if (stream->dial != NULL) dial_cancel(stream->dial);
     close_socket(stream);
-    /* Closing the poll handle normally frees the stream. If there is no poll handle, as during a TLS handshake, a
-       deferred task frees it. */
+    /* Closing the poll handle normally frees the stream. If there is none yet, a deferred task frees it. */
     if (!stream->poll_exists) os_loop_defer(stream->net->loop, &stream->task);
 }
 
@@ -253,13 +214,9 @@ static size_t queued_bytes(const struct net_stream *stream)
 static void update_stream_poll(struct net_stream *stream)
 {
     if (stream->connection.fd < 0) return;
-    if (uv_is_closing((uv_handle_t *)&stream->poll)) return; /* the socket is being passed to a TLS handshake */
     int events = 0;
     bool reads = !stream->peer_ended && (stream->closing || (stream->handler != NULL && !stream->paused));
     switch (stream->state) {
-    case CONNECTING:
-        events = UV_WRITABLE;
-        break;
     case OPEN:
         if (stream->broken) break;
         if (reads && !stream->closing && stream->connection.operations->pending(&stream->connection)) {
@@ -271,6 +228,7 @@ static void update_stream_poll(struct net_stream *stream)
     case ENDED:
         events = UV_READABLE;
         break;
+    case CONNECTING:
     case GONE:
         break;
     }
@@ -290,12 +248,7 @@ static void expire_stream_deadlines(uv_timer_t *timer)
     for (struct net_stream *stream = LIST_FIRST(&net->streams), *next; stream != NULL; stream = next) {
         next = LIST_NEXT(stream, in_net);
         if (stream->deadline_ms == 0) continue;
-        if (stream->deadline_ms <= now_ms && stream->state == CONNECTING && !stream->closing) {
-            stream->deadline_ms = 0;
-            /* After a pause of this process, the timeout may fire before libuv delivers the result, so ask the socket.
-               Closing it makes stream_poll_closed try the next address. */
-            if (!socket_connect_is_done(stream->connection.fd)) close_socket(stream);
-        } else if (stream->deadline_ms <= now_ms) {
+        if (stream->deadline_ms <= now_ms) {
             stream_reset(stream);
             free_stream_if_unused(stream);
         } else if (next_ms == 0 || stream->deadline_ms < next_ms) {
@@ -572,156 +525,50 @@ static bool adopt_connection(struct net_stream *stream, struct os_connection con
     return true;
 }
 
-/* Records why connecting to one of the host's addresses failed, unless a more informative failure is already recorded.
-   A TLS handshake error ranks highest, then ECONNREFUSED, then any other errno. */
-static void record_connect_failure(struct connect_attempt *connect_attempt, int number)
-{
-    if (connect_attempt->failure == NET_CONNECTION_REFUSED || net_close_has_error_text(connect_attempt->failure))
-        return;
-    connect_attempt->failure = number == ECONNREFUSED ? NET_CONNECTION_REFUSED : NET_CONNECT_FAILED;
-}
-
-static bool try_address(struct net_stream *stream, const struct sockaddr_storage *address)
-{
-    int fd = socket_connect(address);
-    if (fd < 0) {
-        record_connect_failure(stream->connect_attempt, errno);
-        return false;
-    }
-    record_connect_failure(stream->connect_attempt, ETIMEDOUT); /* recorded in advance, in case the attempt times out */
-    return adopt_connection(stream, connection_plain(fd));
-}
-
-static void try_next_address(struct net_stream *stream)
-{
-    struct connect_attempt *connect_attempt = stream->connect_attempt;
-    while (connect_attempt->next < connect_attempt->addresses.count) {
-        if (try_address(stream, &connect_attempt->addresses.at[connect_attempt->next++])) {
-            if (!stream->closing) set_stream_deadline(stream, NET_CONNECT_MS);
-            update_stream_poll(stream);
-            return;
-        }
-    }
-    os_loop_defer(stream->net->loop, &stream->task);
-}
-
-static void host_resolved(void *user, int status, const struct addrinfo *found)
-{
-    struct net_stream *stream = user;
-    stream->resolving = false;
-    os_loop_note_event(stream->net->loop);
-    if (status == 0) os_addresses_resolved(found, stream->connect_attempt->port, &stream->connect_attempt->addresses);
-    bool has_no_record = status == EAI_NONAME || status == EAI_NODATA;
-    stream->connect_attempt->lookup = has_no_record ? NET_LOOKUP_NO_RECORD : NET_LOOKUP_FAILED;
-    if (stream->connect_attempt->addresses.count > 0) stream->connect_attempt->lookup = NET_LOOKUP_FOUND;
-    try_next_address(stream);
-}
-
 static struct net_lookup net_port_lookup(const struct net_stream *stream)
 {
-    const struct connect_attempt *attempt = stream->connect_attempt;
-    struct net_lookup lookup = {.state = stream->resolving ? NET_LOOKUP_PENDING : attempt->lookup};
-    if (lookup.state != NET_LOOKUP_FOUND) return lookup;
-    os_address_format(&attempt->addresses.at[attempt->next - 1], lookup.address);
-    *strrchr(lookup.address, ':') = 0; /* without the port */
-    return lookup;
+    if (stream->dial == NULL) return (struct net_lookup){.failure = NET_CONNECT_FAILED}; /* a simulated partition */
+    return dial_report(stream->dial, stream->port->error_text);
+}
+
+static void stream_dialed(void *user, struct os_connection connection)
+{
+    struct net_stream *stream = user;
+    if (connection.fd < 0 || !adopt_connection(stream, connection)) {
+        report_stream_closed(stream, net_port_lookup(stream).failure);
+        return;
+    }
+
+    /* Bytes queued while connecting needn't be sent here: the socket is writable, so libuv reports that at once, and
+       write_ready sends them. */
+    stream->state = OPEN;
+    update_stream_poll(stream);
+    if (!stream->closing && stream->handler->connected != NULL) stream->handler->connected(stream->user);
+    dial_free(stream->dial);
+    stream->dial = NULL;
 }
 
 static struct net_stream *net_port_connect(struct net *port, const char *host, const char *address, uint16_t tcp_port,
                                            const struct net_stream_handler *handler, void *user)
 {
     struct os_port *own = CONTAINER_OF(port, struct os_port, port);
-    struct os_net *net = own->net;
     struct net_stream *stream = net_stream_new(own, CONNECTING);
     stream->handler = handler;
     stream->user = user;
-    struct connect_attempt *connect_attempt = stream->connect_attempt = mem_alloc_zero(sizeof *connect_attempt);
-    connect_attempt->handshakes = own->dialed;
-    connect_attempt->host = mem_copy_string(host);
-    connect_attempt->port = tcp_port;
-    connect_attempt->failure = NET_NO_ADDRESS;
     if (own->partitioned) {
         partition_stream(stream);
         return stream;
     }
-    bool is_numeric = os_addresses_numeric(address != NULL ? address : host, tcp_port, &connect_attempt->addresses);
-    if ((!is_numeric || port->secured) && !os_thread_start_pool(os_loop_uv(net->loop))) {
-        connect_attempt->failure = NET_TLS_FAILED;
-        snprintf(port->error_text, sizeof port->error_text, "%s", OS_THREAD_START_FAILED);
-        os_loop_defer(net->loop, &stream->task);
-        return stream;
-    }
-    if (is_numeric || address != NULL) {
-        try_next_address(stream);
-        return stream;
-    }
-    stream->resolving = true;
-    connect_attempt->query = (struct name_query){.done = host_resolved, .user = stream};
-    resolver_submit(&net->resolver, os_loop_uv(net->loop), host, &connect_attempt->query);
+
+    stream->dial = dial_start(&(struct dial_request){.loop = own->net->loop,
+                                                     .resolver = &own->net->resolver,
+                                                     .handshakes = own->dialed,
+                                                     .host = host,
+                                                     .address = address,
+                                                     .port = tcp_port,
+                                                     .done = stream_dialed,
+                                                     .user = stream});
     return stream;
-}
-
-static void stream_connected(struct net_stream *stream);
-
-static void dialed_handshake_done(void *user, const struct handshake_outcome *outcome)
-{
-    struct net_stream *stream = user;
-    struct connect_attempt *connect_attempt = stream->connect_attempt;
-    connect_attempt->handshake = NULL;
-    if (outcome->step == CONNECTION_READY) {
-        if (adopt_connection(stream, outcome->connection)) {
-            stream_connected(stream);
-        } else {
-            try_next_address(stream);
-        }
-        return;
-    }
-    connect_attempt->failure = outcome->step == CONNECTION_FAILED ? NET_UNTRUSTED : NET_TLS_FAILED;
-    snprintf(stream->port->error_text, sizeof stream->port->error_text, "%s",
-             outcome->why != NULL ? outcome->why : "the connection was closed during the TLS handshake");
-    try_next_address(stream);
-}
-
-static void begin_tls_handshake(struct net_stream *stream)
-{
-    struct connect_attempt *connect_attempt = stream->connect_attempt;
-    char peer[NET_ADDRESS_TEXT_BYTES];
-    os_address_format(&connect_attempt->addresses.at[connect_attempt->next - 1], peer);
-    int fd = stream->connection.fd;
-    stream->connection.fd = -1;
-    connect_attempt->secures = false;
-    connect_attempt->handshake =
-        handshakes_begin(connect_attempt->handshakes, fd, connect_attempt->host, peer, dialed_handshake_done, stream);
-    if (connect_attempt->handshake == NULL) try_next_address(stream);
-}
-
-static void connect_ready(struct net_stream *stream)
-{
-    int number = socket_connect_error(stream->connection.fd);
-    if (number != 0) {
-        record_connect_failure(stream->connect_attempt, number);
-        close_socket(stream); /* stream_poll_closed tries the next address */
-        return;
-    }
-    if (!stream->closing) stream->deadline_ms = 0;
-    if (stream->connect_attempt->handshakes != NULL) {
-        stream->connect_attempt->secures = true;
-        stream->watched = 0;
-        uv_close((uv_handle_t *)&stream->poll, stream_poll_closed);
-        return;
-    }
-    stream_connected(stream);
-}
-
-static void stream_connected(struct net_stream *stream)
-{
-    stream->state = OPEN;
-    update_stream_poll(stream);
-    if (!stream->closing && stream->handler->connected != NULL) stream->handler->connected(stream->user);
-    attempt_free(stream->connect_attempt);
-    stream->connect_attempt = NULL;
-    /* Bytes queued while connecting needn't be sent here: the socket is writable, so libuv reports that at once, and
-       write_ready sends them. */
 }
 
 /* The stream's deferred task. Reports failures and buffered input that couldn't be reported when they were detected,
@@ -732,8 +579,6 @@ static void net_run_stream_task(struct os_task *task)
     if (stream->partitioned && stream->state != GONE) {
         if (stream->connection.fd >= 0) connection_reset_when_closed(stream->connection.fd);
         report_stream_closed(stream, stream->state == CONNECTING ? NET_CONNECT_FAILED : NET_RESET);
-    } else if (stream->state == CONNECTING) {
-        report_stream_closed(stream, stream->connect_attempt->failure);
     } else if (stream->state == OPEN && stream->broken) {
         read_to_end(stream);
     } else if (stream_is_live(stream) && stream->handler != NULL && !stream->paused && !stream->peer_ended) {
@@ -748,9 +593,7 @@ static void stream_ready(uv_poll_t *poll, int status, int events)
     os_loop_note_event(stream->net->loop);
     /* After a poll error, libuv stops watching the socket. The next recv or send returns the actual error. */
     if (status < 0) stream->watched = 0;
-    if (stream->state == CONNECTING) {
-        connect_ready(stream);
-    } else if (stream->closing) {
+    if (stream->closing) {
         closing_ready(stream, status, events);
     } else if (status < 0) {
         read_to_end(stream);

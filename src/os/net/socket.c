@@ -50,8 +50,7 @@ static void connection_set_options(int fd)
     set_socket_option(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_PROBES);
 }
 
-/* The number of SYN retransmissions. It limits a connect attempt to about 7 s. This matters for a stream that is closed
-   while connecting, since NET_CONNECT_MS no longer applies to it. */
+/* The number of SYN retransmissions. It limits a connect attempt to about 7 s, for callers without a timer. */
 #define CONNECT_RETRIES 2
 
 int socket_connect(const struct sockaddr_storage *address)

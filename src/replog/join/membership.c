@@ -125,13 +125,6 @@ void membership_notice_caller(struct membership *membership, const struct admiss
     logger_warn(membership->ports->logger, "a running cluster lists this node, so it won't create a new one", "");
 }
 
-/* Peers dial a member's addresses in turn. Each one that they can't reach may cost them a timeout, and a pause. */
-static time_ns lone_start_listen_time(const struct member_config *config)
-{
-    uint32_t other_count = MAX(config->members.items[0].peer_urls.count, 1u) - 1;
-    return MEMBERSHIP_LISTEN_TIME + other_count * (NET_CONNECT_MS * TIME_NS_PER_MS + PEERS_REDIAL_MAX);
-}
-
 /* Returns true if this node may enter the cluster of this decision. */
 static bool lone_start_allows(struct membership *membership, struct bootstrap_decision decision)
 {
@@ -140,10 +133,9 @@ static bool lone_start_allows(struct membership *membership, struct bootstrap_de
 
     time_ns now = loop_now(membership->ports->loop);
     if (!membership->listening.is_set) {
-        time_ns duration = lone_start_listen_time(membership->config);
-        timer_set(&membership->listening, now + duration);
+        timer_set(&membership->listening, now + MEMBERSHIP_LISTEN_TIME);
         logger_info(membership->ports->logger, "listening for an existing cluster before creating a new one",
-                    "seconds=%d", (int)(duration / TIME_NS_PER_S));
+                    "seconds=%d", (int)(MEMBERSHIP_LISTEN_TIME / TIME_NS_PER_S));
     }
     return timer_has_expired(membership->listening, now);
 }

@@ -56,7 +56,8 @@ enum membership_phase {
     MEMBERSHIP_HAS_LOG,       /* the log defines the members */
 };
 
-/* Within this time, each peer has dialed one address, and has had PEERS_BACKOFF_MAX to connect and authenticate. */
+/* Within this time, each peer has dialed, and has had PEERS_BACKOFF_MAX to find an address that works, and to
+   authenticate. */
 #define MEMBERSHIP_LISTEN_TIME (PEERS_REDIAL_MAX + PEERS_BACKOFF_MAX)
 _Static_assert(MEMBERSHIP_LISTEN_TIME <= 5 * TIME_NS_PER_S, "every first start on a network takes this long");
 

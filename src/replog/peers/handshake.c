@@ -618,7 +618,7 @@ static void receive_first_hello(struct peer_connection *connection, const struct
         connection->peer = NULL;
         dialed->connection = NULL;
         dialed->last_dial = DIAL_FOUND_PEER;
-        peer_record_failure(peers, dialed, true);
+        peer_record_failure(connection, dialed, true);
     }
 
     peer_connection_set_state(connection, HANDSHAKE_LOCATING);

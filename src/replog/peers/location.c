@@ -75,7 +75,7 @@ struct member_urls location_addresses_of_key(const struct peers *peers, const st
 
 /* ---- finding a peer ---- */
 
-static bool is_being_dialed(const struct peers *peers, const struct member_url *url)
+bool location_is_being_dialed(const struct peers *peers, const struct member_url *url)
 {
     const struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
@@ -90,7 +90,7 @@ static void dial_back(struct peers *peers, const struct member_url *url, time_ns
 {
     struct dial_record *record = dial_record_of(peers, url);
     if (record->found_at > unless_found_since) return;
-    if (timer_is_running(record->backoff, peers_now(peers)) || is_being_dialed(peers, url)) return;
+    if (timer_is_running(record->backoff, peers_now(peers)) || location_is_being_dialed(peers, url)) return;
     record->dialed_at = peers_now(peers);
     timer_set(&record->backoff, record->dialed_at + PEERS_DIAL_BACK_INTERVAL);
     peer_connection_dial(peers, url);

@@ -113,10 +113,14 @@ void peer_schedule_retry(struct peers *peers, struct peer *peer)
     timer_set(&peer->retry, peers_now(peers) + backoff / 2 + jitter);
 }
 
-void peer_record_failure(struct peers *peers, struct peer *peer, bool responded)
+void peer_record_failure(const struct peer_connection *failed, struct peer *peer, bool responded)
 {
+    struct peers *peers = failed->peers;
     peer->failures++;
     peer_schedule_retry(peers, peer);
+    /* An address that drops packets may have used up the pause already. */
+    if (peer->retry.is_set) timer_set_earliest(&peer->retry, MAX(peers_now(peers), peer->dialed_at + PEERS_REDIAL_MAX));
+
     /* Normally, warn after connect_attempts_max failures. If the peer is responsible for dialing, warn after the first
        failure: this node dials such a peer only after it has already waited for a while. */
     bool missed = peer->failures >= peers->config->connect_attempts_max || peer_should_dial_us(peers, peer);
@@ -125,9 +129,14 @@ void peer_record_failure(struct peers *peers, struct peer *peer, bool responded)
     char address[ADDRESS_TEXT_BYTES];
     const struct member_url *url = &peer->member.peer_urls.items[0];
     address_format(address, sizeof address, url->host, url->port);
+    char cause[sizeof "tried=\"\" " + NET_TRIED_TEXT_BYTES] = "";
+    if (peer_name_state(peers, peer) != NAME_RESOLVES) {
+        snprintf(cause, sizeof cause, " cause=\"DNS doesn't resolve its name\"");
+    } else if (failed->lookup.tried[0] != '\0') {
+        snprintf(cause, sizeof cause, " tried=\"%s\"", failed->lookup.tried);
+    }
     logger_warn(peers->ports->logger, "a member is unreachable", "node=%s address=%s attempts=%u%s",
-                peer->member.node_id, address, peer->failures,
-                peer_name_state(peers, peer) != NAME_RESOLVES ? " cause=\"DNS doesn't resolve its name\"" : "");
+                peer->member.node_id, address, peer->failures, cause);
 }
 
 void peer_connection_reset(struct peer_connection *connection, bool crashed)
@@ -143,7 +152,7 @@ void peer_connection_reset(struct peer_connection *connection, bool crashed)
     peer->connection = NULL;
     peer->second_process_logged = false;
     if (!connection->reported) {
-        peer_record_failure(peers, peer, responded);
+        peer_record_failure(connection, peer, responded);
         return;
     }
     peer_schedule_retry(peers, peer);

@@ -237,7 +237,7 @@ static void peers_on_accepted(void *user, struct net_stream *stream, const char 
 static const struct net_listener_handler listener_handler = {.accepted = peers_on_accepted,
                                                              .reserved_fds = DISK_FILES_COUNT};
 
-/* Each attempt dials the next of the member's listed addresses. */
+/* The member's listed addresses take turns at being the first, since one of them may lead to something else. */
 static void dial_peer(struct peers *peers, struct peer *peer)
 {
     const struct member_urls *urls = &peer->member.peer_urls;
@@ -245,6 +245,20 @@ static void dial_peer(struct peers *peers, struct peer *peer)
     timer_stop(&peer->retry);
     peer->connection = peer_connection_dial(peers, &urls->items[peer->failures % urls->count]);
     peer->connection->peer = peer;
+    if (urls->count > 1) timer_set_earliest(&peer->head_start, peer->dialed_at + PEERS_HEAD_START);
+}
+
+/* Dials all of a member's addresses side by side, since the first hasn't responded. The handshake adopts the connection
+   that finds the member, and closes the others. */
+static void dial_other_addresses(struct peers *peers, struct peer *peer)
+{
+    timer_stop(&peer->head_start);
+    if (peer->connection != NULL && peer->connection->state > HANDSHAKE_CONNECTING) return;
+
+    const struct member_urls *urls = &peer->member.peer_urls;
+    for (uint32_t i = 0; i < urls->count; i++) {
+        if (!location_is_being_dialed(peers, &urls->items[i])) peer_connection_dial(peers, &urls->items[i]);
+    }
 }
 
 /* While a lookup hangs, keeps dialing the cached address on other connections. The lookup continues, because it may only
@@ -486,6 +500,7 @@ void peers_tick(struct peers *peers, time_ns now)
     for (uint32_t i = 0; i < peers->count; i++) {
         struct peer *peer = peers->peers[i];
         if (timer_has_expired(peer->retry, now)) dial_peer(peers, peer);
+        if (timer_has_expired(peer->head_start, now)) dial_other_addresses(peers, peer);
     }
     if (timer_has_expired(peers->dial_expected, now)) dial_expected_nodes(peers);
     if (timer_has_expired(peers->deferred.delay, now)) peers_log_deferred_rejection(peers);
@@ -499,7 +514,10 @@ time_ns peers_deadline(const struct peers *peers)
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         next = time_earlier(next, time_earlier(peer_connection_deadline(connection), next_tick_time(connection)));
     }
-    for (uint32_t i = 0; i < peers->count; i++) next = time_earlier(next, timer_deadline(peers->peers[i]->retry));
+    for (uint32_t i = 0; i < peers->count; i++) {
+        const struct peer *peer = peers->peers[i];
+        next = time_earlier(next, time_earlier(timer_deadline(peer->retry), timer_deadline(peer->head_start)));
+    }
     return next;
 }
 

@@ -33,9 +33,12 @@
 
 #define PEERS_BACKOFF_MIN (10 * TIME_NS_PER_MS)
 #define PEERS_BACKOFF_MAX (1000 * TIME_NS_PER_MS)
-/* The longest pause before a member dials the next address of a peer to which it has no connection, whichever side is
+/* The longest time between the beginnings of two dials of a peer to which a member has no connection, whichever side is
    responsible for dialing. A wiped first member relies on that (join/membership.h). */
 #define PEERS_REDIAL_MAX (4 * PEERS_BACKOFF_MAX)
+_Static_assert(NET_CONNECT_MS *TIME_NS_PER_MS < PEERS_REDIAL_MAX, "a dial ends before the next is due");
+/* If a member has several addresses, how long the first may take before the others are dialed beside it. */
+#define PEERS_HEAD_START (250 * TIME_NS_PER_MS)
 /* Every running peer is heard from within this time, also one that keeps being rejected. So what a handshake has shown
    counts for this long, and a peer that is silent for longer is down or cut off. */
 #define PEERS_RECONNECT_TIME(rpc_timeout)                                                                              \

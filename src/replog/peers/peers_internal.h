@@ -95,6 +95,7 @@ struct peer {
     struct peer_status status;        /* the last status received from this member */
     uint32_t failures;                /* consecutive failed connection attempts */
     struct timer retry;               /* until the next dial; stopped while there is a connection */
+    struct timer head_start;          /* until the member's other addresses are dialed, too */
     time_ns dialed_at;
     enum dial_result last_dial;
     struct timer dns_rejection;   /* runs after either side has rejected the other because its name doesn't resolve */
@@ -171,6 +172,7 @@ void location_record_copy(struct copy_sighting *sighting, const struct peer_conn
 void location_record_own_dial(struct peers *peers, const uint8_t exporter[static NET_EXPORTER_BYTES]);
 /* Closes a connection whose other end has this node's own key. That is this node, or a copy of it. */
 void location_receive_own_key(struct peer_connection *accepted);
+bool location_is_being_dialed(const struct peers *peers, const struct member_url *url);
 /* Dials each of these nodes that isn't this one, isn't at a member's address, and isn't being dialed. */
 void location_dial_unlisted(struct peers *peers, const struct configuration *nodes);
 
@@ -213,7 +215,7 @@ bool peer_should_dial_us(const struct peers *peers, const struct peer *peer);
 void peer_schedule_retry(struct peers *peers, struct peer *peer);
 /* Counts a failed connection attempt, and schedules the next one. `responded` is true if some node responded at the
    peer's address and was admitted. */
-void peer_record_failure(struct peers *peers, struct peer *peer, bool responded);
+void peer_record_failure(const struct peer_connection *failed, struct peer *peer, bool responded);
 /* Aborts a connection. `crashed` is true if the peer is assumed to have crashed. */
 void peer_connection_reset(struct peer_connection *connection, bool crashed);
 /* Sends the buffered output, then closes the connection gracefully. */

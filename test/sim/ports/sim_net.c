@@ -8,7 +8,7 @@
 #define FIRST_FREE_PORT 40000u
 /* The SYN retransmission interval, and the maximum connect timeout. */
 #define SYN_RETRY_NS (1 * TIME_NS_PER_S)
-#define CONNECT_NS_MAX (5 * TIME_NS_PER_S)
+#define CONNECT_NS_MAX (NET_CONNECT_MS * TIME_NS_PER_MS)
 /* The maximum retransmission delay after a link heals. */
 #define RESEND_NS_MAX (300 * TIME_NS_PER_MS)
 /* One in SPIKE_ONE_IN deliveries takes up to SPIKE_NS_MAX. */
@@ -496,7 +496,9 @@ static struct net_lookup operation_lookup(const struct net_stream *stream)
 {
     const struct sim_connection *connection = stream->connection;
     bool is_pending = connection->network->world->now < connection->looked_up_at;
-    return is_pending ? (struct net_lookup){.state = NET_LOOKUP_PENDING} : connection->lookup;
+    struct net_lookup lookup = is_pending ? (struct net_lookup){.state = NET_LOOKUP_PENDING} : connection->lookup;
+    lookup.failure = lookup.state > NET_LOOKUP_FOUND ? NET_NO_ADDRESS : NET_CONNECT_FAILED;
+    return lookup;
 }
 
 static struct net_stream *operation_connect(struct net *net, const char *name, const char *address, uint16_t port,

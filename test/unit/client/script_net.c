@@ -14,9 +14,15 @@ static struct net_stream *script_connect(struct net *net, const char *host, cons
     struct net_stream *stream = &script->streams[script->stream_count];
     *stream = (struct net_stream){
         .script = script, .number = script->stream_count++, .handler = handler, .user = user, .open = true};
+    stream->lookup.failure = NET_CONNECT_FAILED;
     snprintf(stream->host, sizeof stream->host, "%s", host);
     buffer_append_format(&script->trace, "connect %u %s:%u\n", stream->number, host, port);
     return stream;
+}
+
+static struct net_lookup script_lookup(const struct net_stream *stream)
+{
+    return stream->lookup;
 }
 
 static void script_write(struct net_stream *stream, const struct bytes *parts, size_t part_count)
@@ -53,6 +59,7 @@ void script_net_init(struct script_net *script,
 {
     static const struct net_operations net_operations = {
         .connect = script_connect,
+        .lookup = script_lookup,
         .write = script_write,
         .queued_bytes = script_queued_bytes,
         .pause = script_pause,

@@ -16,6 +16,7 @@ struct net_stream {
     char host[8];
     const struct net_stream_handler *handler;
     void *user;
+    struct net_lookup lookup;
     bool open;
     bool paused;
 };

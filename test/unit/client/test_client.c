@@ -82,15 +82,16 @@ TEST(the_next_endpoint_is_tried_until_the_time_is_up)
     write_call(fixture, 'B', "/echo");
     settle(fixture);
     expect_trace(fixture, "connect 4 b:1\n");
-    advance_time(fixture, CLIENT_CONNECT_TIMEOUT - 1);
+    advance_time(fixture, CLIENT_DIAL_DELAY - 1);
     expect_trace(fixture, "");
     advance_time(fixture, 1);
-    expect_trace(fixture, "abort 4\nconnect 5 a:1\n");
+    expect_trace(fixture, "connect 5 a:1\n");
     close_connection(fixture, "a", NET_CONNECTION_REFUSED);
     advance_time(fixture, 5 * TIME_NS_PER_S);
     expect_trace(fixture,
-                 "B: network from b, a:1: connection refused; check that a node is running there, and that this is its "
-                 "client port | b:1: unreachable; the host is down, or a firewall or route blocks the connection\n");
+                 "B: network from a, a:1: connection refused; check that a node is running there, and that this is its "
+                 "client port | b:1: unreachable; the host is down, or a firewall or route blocks the connection\n"
+                 "abort 4\n");
     client_fixture_free(fixture);
 }
 
@@ -118,21 +119,57 @@ TEST(the_connect_timeout_grows_until_a_connection_succeeds)
     struct client_fixture *fixture = client_fixture_new(2);
     open_call(fixture, 'A', "/echo", TIME_NS_NEVER, true);
     settle(fixture);
-    advance_time(fixture, CLIENT_CONNECT_TIMEOUT);
+    advance_time(fixture, CLIENT_DIAL_DELAY);
     advance_time(fixture, CLIENT_CONNECT_TIMEOUT);
     advance_time(fixture, CLIENT_RETRY_PAUSE);
-    expect_trace(fixture, "connect 0 a:1\nabort 0\nconnect 1 b:1\nabort 1\nconnect 2 a:1\n");
+    expect_trace(fixture, "connect 0 a:1\nconnect 1 b:1\nabort 1\nabort 0\nconnect 2 a:1\n");
     advance_time(fixture, 2 * CLIENT_CONNECT_TIMEOUT - 1);
-    expect_trace(fixture, "");
+    expect_trace(fixture, "connect 3 b:1\n");
     accept_connection(fixture, "a");
-    expect_trace(fixture, "write\n  a: /echo A\n" RESPONSE("a", "A"));
+    expect_trace(fixture, "abort 3\nwrite\n  a: /echo A\n" RESPONSE("a", "A"));
 
     /* After that, failover is as quick as at first. */
     close_connection(fixture, "a", NET_CLOSED_BY_PEER);
     write_call(fixture, 'B', "/echo");
     settle(fixture);
     advance_time(fixture, CLIENT_CONNECT_TIMEOUT);
-    expect_trace(fixture, "connect 3 a:1\nabort 3\nconnect 4 b:1\n");
+    expect_trace(fixture, "connect 4 a:1\nconnect 5 b:1\nabort 4\n");
+    client_fixture_free(fixture);
+}
+
+TEST(endpoints_are_dialed_side_by_side_and_only_the_winner_gets_the_call)
+{
+    for (int is_first_only_slow = 0; is_first_only_slow < 2; is_first_only_slow++) {
+        struct client_fixture *fixture = client_fixture_new(3);
+        open_call(fixture, 'A', "/echo", TIME_NS_NEVER, false);
+        settle(fixture);
+        assert_true(fixture->wanted == fixture->script.now + CLIENT_DIAL_DELAY);
+        advance_time(fixture, CLIENT_DIAL_DELAY);
+
+        /* A paused node's kernel still accepts connections. */
+        server_at(fixture, "b")->hangs = true;
+        accept_connection(fixture, "b");
+        advance_time(fixture, CLIENT_DIAL_DELAY);
+        expect_trace(fixture, "connect 0 a:1\nconnect 1 b:1\nconnect 2 c:1\n");
+
+        accept_connection(fixture, is_first_only_slow ? "a" : "c");
+        expect_trace(fixture, is_first_only_slow ? "abort 2\nabort 1\nwrite\n  a: /echo A\n" RESPONSE("a", "A")
+                                                 : "abort 1\nabort 0\nwrite\n  c: /echo A\n" RESPONSE("c", "A"));
+        client_fixture_free(fixture);
+    }
+}
+
+TEST(endpoints_that_fail_quickly_do_not_use_up_the_turn_of_a_slow_one)
+{
+    struct client_fixture *fixture = client_fixture_new(3);
+    plain_request(fixture, 'A', "POST", "/v1/a", true);
+    advance_time(fixture, CLIENT_DIAL_DELAY);
+    close_connection(fixture, "b", NET_CONNECTION_REFUSED);
+    close_connection(fixture, "c", NET_CONNECTION_REFUSED);
+    advance_time(fixture, CLIENT_DIAL_DELAY);
+    accept_connection(fixture, "a");
+    expect_trace(fixture, "connect 0 a:1\nconnect 1 b:1\nconnect 2 c:1\n"
+                          "write\n  a: POST /v1/a {}\nA: \"a\"\nA: ok from a\n");
     client_fixture_free(fixture);
 }
 
@@ -201,8 +238,9 @@ TEST(a_request_can_be_limited_to_one_attempt_per_endpoint)
     fixture->rejections['b'] = fixture->rejections['a'];
     plain_request(fixture, 'C', "GET", "/v1/c", true);
     accept_connection(fixture, "a");
-    expect_trace(fixture, "write\n  b: GET /v1/c \nconnect 4 a:1\nabort 3\nwrite\n  a: GET /v1/c \n"
-                          "C: not_ready from a, it waits\nwrite\nabort 4\n");
+    expect_trace(fixture,
+                 "write\n  b: GET /v1/c \nconnect 4 a:1\nabort 3\nwrite\n  a: GET /version \nwrite\n  a: GET /v1/c \n"
+                 "C: not_ready from a, it waits\nabort 4\n");
     /* If the connection breaks, a write isn't sent again, since its outcome is unknown. */
     advance_time(fixture, CLIENT_RETRY_PAUSE);
     plain_request(fixture, 'D', "POST", "/wait", true);
@@ -222,7 +260,7 @@ TEST(a_request_can_be_limited_to_one_attempt_per_endpoint)
 }
 
 /* A node that waits for the other members sends its preface only after it has received a plain request. */
-TEST(a_read_is_sent_before_the_servers_preface)
+TEST(a_read_wakes_the_server)
 {
     size_t sent[2];
     for (int i = 0; i < 2; i++) {
@@ -239,6 +277,17 @@ TEST(a_read_is_sent_before_the_servers_preface)
         client_fixture_free(fixture);
     }
     assert_true(sent[1] > sent[0]);
+}
+
+TEST(credentials_wait_for_the_servers_preface)
+{
+    struct client_fixture *fixture = client_fixture_new(1);
+    client_set_auth_token(fixture->client, "T0");
+    plain_request(fixture, 'A', "GET", "/v1/a", true);
+    accept_connection(fixture, "a");
+    expect_trace(fixture, "connect 0 a:1\nwrite\n  a: GET /version \n"
+                          "write\n  a: GET /v1/a Bearer T0\nA: \"a\"\nA: ok from a\n");
+    client_fixture_free(fixture);
 }
 
 TEST(an_unknown_outcome_is_sent_again_only_for_reads)

@@ -103,43 +103,37 @@ TEST_WITH(every_address_is_tried, net_test_begin, net_test_finish)
     assert_false(client->closed);
 }
 
-/* Listens on a port of ::1 with a full queue, so that the kernel drops connection attempts. Returns -1 if there is no
-   IPv6. */
+/* Listens on a port of 127.0.0.1 with a full queue, so that the kernel drops connection attempts. */
 static int listen_in_silence(uint16_t port, int *fillers, size_t count)
 {
-    struct sockaddr_in6 address = {
-        .sin6_family = AF_INET6, .sin6_port = htons(port), .sin6_addr = IN6ADDR_LOOPBACK_INIT};
-    int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd < 0) return -1;
-    if (bind(fd, (struct sockaddr *)&address, sizeof address) != 0) {
-        close(fd);
-        return -1;
-    }
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    assert_int_equal(bind(fd, (struct sockaddr *)&address, sizeof address), 0);
     assert_int_equal(listen(fd, 0), 0);
     for (size_t i = 0; i < count; i++) {
-        fillers[i] = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+        fillers[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
         assert_true(connect(fillers[i], (struct sockaddr *)&address, sizeof address) == 0 || errno == EINPROGRESS);
     }
     return fd;
 }
 
-TEST_WITH(an_unresponsive_address_falls_back_to_the_next, net_test_begin, net_test_finish)
+TEST_WITH(the_next_address_is_tried_beside_an_unresponsive_one, net_test_begin, net_test_finish)
 {
     int fillers[4];
-    int silent = listen_in_silence(test.port, fillers, ARRAY_COUNT(fillers));
-    if (silent < 0) return;
-    time_ns before = loop_now(os_loop_port(test.loop));
-    connect_to("localhost", test.port); /* ::1 comes first (RFC 6724 §2.1) */
-    run_events_until(pair_is_up);
-    time_ns took = loop_now(os_loop_port(test.loop)) - before;
-    assert_in_range(took, 0, 2 * NET_CONNECT_MS * TIME_NS_PER_MS);
+    uint16_t port = unused_port();
+    int silent = listen_in_silence(port, fillers, ARRAY_COUNT(fillers));
+    struct end *alone = connect_to("127.0.0.1", port);
 
-    /* If there is no other address, the connection fails after the same time. */
-    struct end *client = connect_to("::1", test.port);
-    while (!client->closed) run_iterations(1);
-    assert_int_equal(client->reason, NET_CONNECT_FAILED);
-    took = loop_now(os_loop_port(test.loop)) - before;
-    assert_in_range(took, NET_CONNECT_MS * TIME_NS_PER_MS / 2, 4 * NET_CONNECT_MS * TIME_NS_PER_MS);
+    /* 127.0.0.1 comes first. The connection to ::1 is made while the earlier attempt still waits for its timeout. */
+    struct net_listener *v6;
+    if (net_listen(test.net, "::1", port, &listener_handler, &test, &v6) == ERR_OK) {
+        struct end *raced = connect_to("localhost", port);
+        while (!raced->connected) run_iterations(1);
+        assert_false(alone->closed);
+    }
+
+    while (!alone->closed) run_iterations(1);
+    assert_int_equal(alone->reason, NET_CONNECT_FAILED);
     for (size_t i = 0; i < ARRAY_COUNT(fillers); i++) close(fillers[i]);
     close(silent);
 }

@@ -488,6 +488,27 @@ TEST(all_addresses_of_a_member_are_tried)
     peer_fixture_free(&fixture);
 }
 
+/* A wiped first member relies on this. Its peers have tried for a while, and it returns at any point of their cycle. */
+TEST(addresses_that_drop_packets_do_not_delay_a_dial)
+{
+    for (time_ns down = 20 * TIME_NS_PER_S; down < 30 * TIME_NS_PER_S; down += TIME_NS_PER_S / 3) {
+        for (int dials = 0; dials < 2; dials++) {
+            begin(dials);
+            struct member_urls *urls = &fixture.members.items[HOST_OTHER].peer_urls;
+            urls->items[urls->count++] = urls->items[0];
+            urls->items[0] = fixture.members.items[HOST_THIRD].peer_urls.items[0];
+            sim_net_block(&fixture.network, HOST_SELF, HOST_THIRD, true);
+            peer_fixture_start(&fixture);
+            peer_fixture_run(&fixture, down);
+
+            fake_listen(&fixture, &member);
+            peer_fixture_run(&fixture, PEERS_REDIAL_MAX + PEERS_BACKOFF_MAX);
+            assert_true(fixture.connected_count > 0);
+            peer_fixture_free(&fixture);
+        }
+    }
+}
+
 TEST(dialing_backs_off_and_never_stops)
 {
     begin(true);

@@ -43,29 +43,41 @@ uint64_t os_raise_open_files_limit(void)
     return limit.rlim_cur == RLIM_INFINITY ? OS_NO_LIMIT : (uint64_t)limit.rlim_cur;
 }
 
-/* Reads the first line of the file into `line`. Returns false if there is none. */
-static bool read_first_line(const char *directory, const char *name, char *line, size_t capacity)
+/* Reads the first line of the file that begins with `label` into `line`. Returns false if there is none. */
+static bool read_line(const char *directory, const char *name, const char *label, char *line, size_t capacity)
 {
     char path[PATH_BYTES];
     int size = snprintf(path, sizeof path, "%s/%s", directory, name);
     if (size < 0 || (size_t)size >= sizeof path) return false;
     FILE *file = fopen(path, "re");
     if (file == NULL) return false;
-    bool good = fgets(line, (int)capacity, file) != NULL;
+    bool good = false;
+    while (!good && fgets(line, (int)capacity, file) != NULL) good = strncmp(line, label, strlen(label)) == 0;
     fclose(file);
     return good;
 }
 
-/* Returns the number in the file, or OS_NO_LIMIT if there is no such file or if it says "max". */
-static uint64_t read_cgroup_limit(const char *directory, const char *name)
+/* Returns the number, or OS_NO_LIMIT if the text is none, such as "max". */
+static uint64_t parse_cgroup_limit(const char *text)
 {
-    char text[32];
-    if (!read_first_line(directory, name, text, sizeof text)) return OS_NO_LIMIT;
     char *end;
     errno = 0;
     unsigned long long number = strtoull(text, &end, 10);
     if (end == text || errno != 0 || number >= UNLIMITED_BYTES) return OS_NO_LIMIT;
     return number;
+}
+
+/* Returns the limit in the first line that begins with `label`, or OS_NO_LIMIT if there is no such file or line. */
+static uint64_t read_labeled_limit(const char *directory, const char *name, const char *label)
+{
+    char line[64];
+    return read_line(directory, name, label, line, sizeof line) ? parse_cgroup_limit(line + strlen(label))
+                                                                : OS_NO_LIMIT;
+}
+
+static uint64_t read_cgroup_limit(const char *directory, const char *name)
+{
+    return read_labeled_limit(directory, name, "");
 }
 
 /* memory.high counts as a limit too: without swap, the kernel throttles a process above it almost to a halt. */
@@ -74,9 +86,11 @@ static uint64_t read_memory_v2(const char *directory)
     return min_u64(read_cgroup_limit(directory, "memory.max"), read_cgroup_limit(directory, "memory.high"));
 }
 
+/* A container sees only its own cgroup, but memory.stat has the lowest limit of the ancestors, such as a pod's. */
 static uint64_t read_memory_v1(const char *directory)
 {
-    return read_cgroup_limit(directory, "memory.limit_in_bytes");
+    return min_u64(read_cgroup_limit(directory, "memory.limit_in_bytes"),
+                   read_labeled_limit(directory, "memory.stat", "hierarchical_memory_limit "));
 }
 
 /* Returns how many more threads a cgroup allows. cgroup v1 and v2 use the same file names for this limit. */
@@ -437,7 +451,7 @@ void os_keep_heap_small(void)
 static uintptr_t heap_start(void)
 {
     char line[STAT_LINE_BYTES];
-    if (!read_first_line("/proc/self", "stat", line, sizeof line)) return 0;
+    if (!read_line("/proc/self", "stat", "", line, sizeof line)) return 0;
     const char *at = strrchr(line, ')'); /* the end of field 2, which may contain spaces */
     for (unsigned field = 2; at != NULL && field < STAT_FIELD_START_BRK; field++) at = strchr(at + 1, ' ');
     return at != NULL ? (uintptr_t)strtoull(at, NULL, 10) : 0;

@@ -99,6 +99,14 @@ TEST(version_1_reads_the_memory_hierarchy)
     assert_int_equal(limit_of("v1", "4:memory:/docker/1\n0::/docker/1\n"), 1);
 }
 
+TEST(a_container_of_version_1_finds_the_limit_of_a_parent_that_it_cannot_see)
+{
+    make_file("pod/memory/memory.limit_in_bytes", "9223372036854771712\n");
+    make_file("pod/memory/memory.stat", "cache 4096\nrss 8192\nhierarchical_memory_limit 536870912\n"
+                                        "hierarchical_memsw_limit 9223372036854771712\ntotal_cache 4096\n");
+    assert_int_equal(limit_of("pod", "4:memory:/kubepods/pod1/container\n"), 536870912);
+}
+
 TEST(invalid_files_mean_no_limit)
 {
     make_file("none/memory.max", "max\n");

@@ -71,6 +71,7 @@ if unit_tests
             'cert',
             'charts',
             'cli',
+            'client_habits',
             'closed',
             'compare',
             'compatibility',

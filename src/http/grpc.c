@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/utf8.h"
 #include "base/work.h"
+#include "http/gzip.h"
 #include "http/http1.h"
 #include "http/http2_internal.h"
 
@@ -41,13 +42,12 @@ enum grpc_frame_result grpc_frame_next(struct grpc_frame *frame, struct bytes *i
             frame->length = (uint32_t)(size - GRPC_PREFIX_BYTES);
             if (frame->flag > 1) return GRPC_FRAME_MALFORMED;
             if (frame->length > message_bytes_max) return GRPC_FRAME_TOO_LARGE;
-            if (frame->flag == 1) return GRPC_FRAME_COMPRESSED;
         }
         if (known.size >= size) {
             *message = bytes_of(known.data + GRPC_PREFIX_BYTES, frame->length);
             if (!is_buffered) *input = http_skip(*input, size);
             frame->delivered = is_buffered;
-            return GRPC_FRAME_MESSAGE;
+            return frame->flag == 1 ? GRPC_FRAME_COMPRESSED : GRPC_FRAME_MESSAGE;
         }
 
         size_t count = size - frame->partial.size < input->size ? size - frame->partial.size : input->size;
@@ -128,6 +128,7 @@ struct grpc_call {
     struct buffer paused; /* data received while the call was paused */
     bool delivering;      /* deliver_grpc_messages is running; grpc_resume must not reenter it */
     bool half_closed_due; /* the client half-closed while the call was paused */
+    bool is_gzip;         /* grpc-encoding allows compressed messages */
     bool is_announced;    /* the handler knows the stream, so it must be told when it closes */
     enum error rejection; /* see grpc_rejection */
     struct http2_field trailers[HTTP2_TRAILERS_MAX];
@@ -269,22 +270,49 @@ static void fail_unparsable_call(struct grpc_call *call, enum grpc_status status
     }
 }
 
+/* `error` is ERR_TOO_LARGE or ERR_BAD_REQUEST. Frees `text`. */
+static void reject_grpc_message(struct grpc_call *call, enum error error, char *text)
+{
+    call->rejection = error;
+    fail_unparsable_call(call, error == ERR_TOO_LARGE ? GRPC_RESOURCE_EXHAUSTED : GRPC_INTERNAL, bytes_of_string(text));
+    mem_free(text);
+}
+
 static void reject_grpc_frame(struct grpc_call *call, enum grpc_frame_result result)
 {
-    struct buffer text = {0};
-    enum grpc_status status = GRPC_INTERNAL;
     if (result == GRPC_FRAME_TOO_LARGE) {
-        status = GRPC_RESOURCE_EXHAUSTED;
-        buffer_append_format(&text, "grpc: received message larger than max (%u vs. %zu)", call->frame.length,
-                             call->stream->http2->limits.message_bytes_max);
+        reject_grpc_message(call, ERR_TOO_LARGE,
+                            mem_format("grpc: received message larger than max (%u vs. %zu)", call->frame.length,
+                                       call->stream->http2->limits.message_bytes_max));
     } else if (result == GRPC_FRAME_COMPRESSED) {
-        buffer_append_string(&text, "grpc: compressed flag set with identity or empty encoding");
+        reject_grpc_message(call, ERR_BAD_REQUEST,
+                            mem_copy_string("grpc: compressed flag set with identity or empty encoding"));
     } else {
-        buffer_append_format(&text, "grpc: received unexpected payload format %u", call->frame.flag);
+        reject_grpc_message(call, ERR_BAD_REQUEST,
+                            mem_format("grpc: received unexpected payload format %u", call->frame.flag));
     }
-    call->rejection = result == GRPC_FRAME_TOO_LARGE ? ERR_TOO_LARGE : ERR_BAD_REQUEST;
-    fail_unparsable_call(call, status, buffer_bytes(&text));
-    buffer_free(&text);
+}
+
+static void deliver_gzip_message(struct grpc_call *call, struct bytes compressed)
+{
+    const struct http2 *http2 = call->stream->http2;
+    const struct grpc_handler *handler = http2->grpc_handler;
+    size_t size = gzip_declared_bytes(compressed);
+    if (size > http2->limits.message_bytes_max) {
+        reject_grpc_message(call, ERR_TOO_LARGE,
+                            mem_format("grpc: received message after decompression larger than max (%zu vs. %zu)", size,
+                                       http2->limits.message_bytes_max));
+        return;
+    }
+    if (handler->compressed_message != NULL && !handler->compressed_message(http2->user, call->stream, size)) return;
+
+    struct buffer message = {0};
+    if (gzip_decompress(compressed, &message)) {
+        handler->message(http2->user, call->stream, buffer_bytes(&message));
+    } else {
+        reject_grpc_message(call, ERR_BAD_REQUEST, mem_copy_string("grpc: failed to decompress the received message"));
+    }
+    buffer_free(&message);
 }
 
 static void expect_rest_of_message(struct grpc_call *call, size_t missing_bytes)
@@ -308,14 +336,19 @@ static void deliver_grpc_messages(struct grpc_call *call, struct bytes bytes)
         struct bytes message;
         enum grpc_frame_result result =
             grpc_frame_next(&call->frame, &bytes, http2->limits.message_bytes_max, &message);
-        if (result != GRPC_FRAME_MESSAGE) {
+        bool is_gzip = result == GRPC_FRAME_COMPRESSED && call->is_gzip;
+        if (result != GRPC_FRAME_MESSAGE && !is_gzip) {
             if (result != GRPC_FRAME_MORE) reject_grpc_frame(call, result);
             break;
         }
         if (stream->grant_state != GRANT_NONE) http2_stream_expect(stream, 0);
         http2_stream_consume(stream, GRPC_PREFIX_BYTES + message.size);
         work_add(WORK_HTTP2_FRAME); /* one frame can have thousands of empty messages */
-        http2->grpc_handler->message(http2->user, stream, message);
+        if (is_gzip) {
+            deliver_gzip_message(call, message);
+        } else {
+            http2->grpc_handler->message(http2->user, stream, message);
+        }
     }
     call->delivering = false;
 
@@ -496,7 +529,8 @@ static void grpc_call_setup(struct grpc_call *call, const struct http2_request *
                          " which should be POST");
         return;
     }
-    if (headers->encoding.size > 0 && !BYTES_ARE(headers->encoding, "identity")) {
+    call->is_gzip = BYTES_ARE(headers->encoding, "gzip");
+    if (headers->encoding.size > 0 && !call->is_gzip && !BYTES_ARE(headers->encoding, "identity")) {
         reject_grpc_call(call, 200, GRPC_UNIMPLEMENTED, "grpc: Decompressor is not installed for grpc-encoding ",
                          headers->encoding, "");
         return;

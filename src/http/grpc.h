@@ -7,10 +7,11 @@
  * doc/PROTOCOL-HTTP2.md. Where that leaves a choice, this layer follows grpc-go's server.
  *
  * This layer rejects a method other than POST (405), an invalid gRPC content-type (415), a malformed timeout (400), an
- * encoding other than identity (UNIMPLEMENTED), a compressed or malformed frame (INTERNAL), an oversized message
- * (RESOURCE_EXHAUSTED), and a body that ends mid-message (INTERNAL). The owner does the routing.
+ * encoding other than identity and gzip (UNIMPLEMENTED), a malformed frame (INTERNAL), a message that is too large
+ * before or after decompression (RESOURCE_EXHAUSTED), and a body that ends mid-message (INTERNAL). The owner does the
+ * routing. Responses are never compressed.
  *
- * Not handled here: compression, deadlines (the owner has the clock), authentication.
+ * Not handled here: deadlines (the owner has the clock), authentication.
  */
 #ifndef CORACLE_HTTP_GRPC_H
 #define CORACLE_HTTP_GRPC_H
@@ -65,6 +66,9 @@ struct grpc_handler {
        the call, or calls http2_stream_grant, now or later. A client whose window is still HTTP/2's default of 64 KiB may
        complete the message without that. */
     void (*large_message)(void *user, struct http2_stream *stream, size_t size_bytes);
+    /* A compressed message has arrived, and will have `size_bytes`. Returns false to skip it, which costs nothing. If this
+       is NULL, all are decompressed. */
+    bool (*compressed_message)(void *user, struct http2_stream *stream, size_t size_bytes);
     /* The client has finished sending. Not called if the server has already finished the RPC. The server may respond to
        a unary RPC as soon as its message arrives, without waiting for this callback. */
     void (*half_closed)(void *user, struct http2_stream *stream);
@@ -151,7 +155,7 @@ enum grpc_frame_result {
     GRPC_FRAME_MORE,       /* all input was consumed, and more is needed */
     GRPC_FRAME_MESSAGE,    /* *message is complete */
     GRPC_FRAME_TOO_LARGE,  /* the message's size is in grpc_frame.length */
-    GRPC_FRAME_COMPRESSED, /* compressed messages aren't supported */
+    GRPC_FRAME_COMPRESSED, /* *message is complete, but compressed */
     GRPC_FRAME_MALFORMED,  /* the first byte (grpc_frame.flag) is neither 0 nor 1 */
 };
 

@@ -651,12 +651,13 @@ static void http2_on_admitted(struct upload *upload)
     connection_mark_dirty(call->client); /* the flush sends the credit */
 }
 
-/* The call is authenticated by now, because its messages are paused until then. */
-static void http2_on_large_message(void *user, struct http2_stream *http, size_t size_bytes)
+/* Returns true if the call wants a message of this size. It is authenticated by now, because its messages are paused
+   until then. */
+static bool http2_accepts_message(void *user, struct http2_stream *http, size_t size_bytes)
 {
     struct client_connection *client = user;
     struct http2_call *call = http2_stream_user(http);
-    if (call->state == CALL_AWAITS_RESULT) return; /* a unary call has only one message */
+    if (call->state == CALL_AWAITS_RESULT) return false; /* a unary call has only one message */
     enum error error = api_check_request_size(client->clients->api, &call->caller, size_bytes);
     if (error == ERR_TOO_LARGE) api_count_rejection(client->clients->api, &call->load, LIMIT_REQUEST_SIZE);
 
@@ -664,10 +665,16 @@ static void http2_on_large_message(void *user, struct http2_stream *http, size_t
         etcd_stream_fail(call->stream, etcd_error_of(error));
     } else if (error != ERR_OK) {
         fail_grpc_call(call, etcd_error_of(error));
-    } else {
-        update_call_owner(call);
-        upload_begin(&call->upload, client, size_bytes, http2_on_admitted);
     }
+    return error == ERR_OK;
+}
+
+static void http2_on_large_message(void *user, struct http2_stream *http, size_t size_bytes)
+{
+    if (!http2_accepts_message(user, http, size_bytes)) return;
+    struct http2_call *call = http2_stream_user(http);
+    update_call_owner(call);
+    upload_begin(&call->upload, user, size_bytes, http2_on_admitted);
 }
 
 static void http2_on_message(void *user, struct http2_stream *http, struct bytes message)
@@ -907,6 +914,7 @@ static void http2_on_rejected(void *user, enum error error)
 const struct grpc_handler http2_calls_handler = {.call = http2_on_call,
                                                  .message = http2_on_message,
                                                  .large_message = http2_on_large_message,
+                                                 .compressed_message = http2_accepts_message,
                                                  .half_closed = http2_on_half_closed,
                                                  .drained = http2_on_drained,
                                                  .closed = http2_on_closed,

@@ -153,6 +153,7 @@ class LearnerTest(e2e.TestCase):
         machines.join(another, "node-3", [one], "--learner")
         e2e.wait_until(lambda: "waiting to be added to the cluster" in another.log(), "it has to wait")
         self.assertEqual(len(members(one)), 2)  # --max-learners is 1
+        e2e.wait_until(lambda: e2e.coracle("etcdctl", "defrag", "--cluster", f"--endpoints={one.endpoint()}").stdout.count("Finished") == 2, "both defragment")
         # The learner has no vote, so the cluster continues without it.
         learner.kill()
         e2e.wait_until_writable(one)

@@ -16,6 +16,7 @@ fuzz_targets = {
     'etcd_replay': [backup_dep],
     'etcd_wal': [etcd_files_dep],
     'generator_http1': [client_dep],
+    'gzip': [http_dep],
     'history_page': [api_dep],
     'http1': [http_dep],
     'http2': [http_dep],

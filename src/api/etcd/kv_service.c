@@ -33,6 +33,7 @@ static bool is_too_large(const struct etcd_call *call, const struct command *com
     const struct api_host *host = call->api->host;
     if (command_bytes(command) > api_command_bytes_max(host)) return true;
     if (call->received.size <= host->value_bytes_max) return false;
+    if (command->kind == COMMAND_PUT) return command->put.value.size > host->value_bytes_max; /* as over REST */
     return command->kind != COMMAND_TXN ||
            !is_conditional_write(&command->txn, call->received.size, host->value_bytes_max);
 }

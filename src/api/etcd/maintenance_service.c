@@ -487,7 +487,7 @@ static const struct etcd_method methods[] = {
     {ETCD_METHOD(etcdserverpb, "Maintenance/Status", "maintenance/status", status), .callers = ETCD_FOR_USERS,
      .for_learners = true, .for_witnesses = true, .needs = API_NEEDS_LOG, .begin = status_begin},
     {ETCD_METHOD(etcdserverpb, "Maintenance/Defragment", "maintenance/defragment", defragment),
-     .callers = ETCD_FOR_ROOT, .begin = defragment_begin},
+     .callers = ETCD_FOR_ROOT, .for_learners = true, .begin = defragment_begin},
     {ETCD_METHOD(etcdserverpb, "Maintenance/Hash", "maintenance/hash", hash), .callers = ETCD_FOR_READERS_OF_ALL,
      .stream = &etcd_hash, .one_request = true, .one_response = true},
     {.path = "/etcdserverpb.Maintenance/HashKV",

@@ -68,14 +68,27 @@ static const struct etcd_method *find_etcd_method(bool (*is_meant)(const struct 
 static const struct {
     const char *path, *meant;
 } json_aliases[] = {
-    {"/v3/kv/lease/revoke", "/v3/lease/revoke"},
-    {"/v3/kv/lease/timetolive", "/v3/lease/timetolive"},
-    {"/v3/kv/lease/leases", "/v3/lease/leases"},
+    {"kv/lease/revoke", "lease/revoke"},
+    {"kv/lease/timetolive", "lease/timetolive"},
+    {"kv/lease/leases", "lease/leases"},
 };
+
+/* Removes the gateway's prefix. etcd still serves that of its version 3.3, which some clients use by default. */
+static bool skip_json_root(struct bytes *path)
+{
+    static const char *const roots[] = {ETCD_JSON_ROOT, "/v3beta/"};
+    for (size_t i = 0; i < ARRAY_COUNT(roots); i++) {
+        struct bytes root = bytes_of_string(roots[i]);
+        if (!bytes_has_prefix(*path, root)) continue;
+        *path = bytes_of(path->data + root.size, path->size - root.size);
+        return true;
+    }
+    return false;
+}
 
 bool etcd_is_json_path(struct bytes path)
 {
-    return bytes_has_prefix(path, bytes_of_string(ETCD_JSON_ROOT));
+    return skip_json_root(&path);
 }
 
 static bool has_path(const struct etcd_method *method, struct bytes path)
@@ -88,13 +101,15 @@ const struct etcd_method *etcd_method_of(struct bytes path)
     return find_etcd_method(has_path, path);
 }
 
-static bool has_json_path(const struct etcd_method *method, struct bytes path)
+static bool has_json_path(const struct etcd_method *method, struct bytes below_root)
 {
-    return method->json_path != NULL && bytes_equal(path, bytes_of_string(method->json_path));
+    return method->json_path != NULL &&
+           bytes_equal(below_root, bytes_of_string(method->json_path + strlen(ETCD_JSON_ROOT)));
 }
 
 const struct etcd_method *etcd_method_of_json(struct bytes path)
 {
+    if (!skip_json_root(&path)) return NULL;
     for (size_t i = 0; i < ARRAY_COUNT(json_aliases); i++) {
         if (bytes_equal(path, bytes_of_string(json_aliases[i].path))) path = bytes_of_string(json_aliases[i].meant);
     }

@@ -121,8 +121,14 @@ func TestUnary(t *testing.T) {
 	wantStatus(t, err, codes.NotFound, "no: 100% über")
 	_, err = unary(context.Background(), connection, "Nowhere", []byte("x"))
 	wantStatus(t, err, codes.Unimplemented, "unknown method")
-	_, err = unary(context.Background(), connection, "Unary", []byte("x"), grpc.UseCompressor("gzip"))
-	wantStatus(t, err, codes.Unimplemented, `grpc: Decompressor is not installed for grpc-encoding "gzip"`)
+	for _, size := range []int{0, 1, 2 << 20} {
+		sent := bytes.Repeat([]byte("x"), size)
+		if got, err := unary(context.Background(), connection, "Unary", sent, grpc.UseCompressor("gzip")); err != nil || !bytes.Equal(got, sent) {
+			t.Fatalf("%d bytes with gzip: %v", size, err)
+		}
+	}
+	_, err = unary(context.Background(), connection, "Unary", make([]byte, 2<<20+1), grpc.UseCompressor("gzip"))
+	wantStatus(t, err, codes.ResourceExhausted, "grpc: received message after decompression larger than max (2097153 vs. 2097152)")
 }
 
 func TestManyAtOnce(t *testing.T) {

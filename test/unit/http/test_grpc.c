@@ -243,9 +243,9 @@ TEST(test_rejected_headers)
     expect_rejected(
         "grpc-timeout: -5S",
         ":status=400 content-type=application/grpc grpc-status=13 grpc-message=malformed grpc-timeout: \"-5S\"");
-    expect_rejected("grpc-encoding: gzip",
+    expect_rejected("grpc-encoding: snappy",
                     OK_HEADERS " grpc-status=12 grpc-message=grpc: Decompressor is not installed for "
-                               "grpc-encoding \"gzip\"");
+                               "grpc-encoding \"snappy\"");
 }
 
 TEST(test_rejected_methods_and_types)

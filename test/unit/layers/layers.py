@@ -94,7 +94,7 @@ LIBRARY_HEADERS = {
     re.compile(r"^curl/"): {"backup"},
     re.compile(r"^expat\.h$"): {"backup"},
     re.compile(r"^lz4\.h$"): {"replog", "store"},
-    re.compile(r"^zlib\.h$"): {"console", "undo"},
+    re.compile(r"^zlib\.h$"): {"console", "http", "undo"},
     re.compile(r"^zstd(_errors)?\.h$"): {"backup"},
     re.compile(r"^openssl/(core_names|crypto)\.h$"): {"base", "os"},
     re.compile(r"^openssl/evp\.h$"): {"base", "codec", "os"},
@@ -255,6 +255,7 @@ ALLOWED_SYMBOLS = re.compile(
 # among them.
 LIBRARY_SYMBOLS = [
     (re.compile(r"^nghttp2_\w+$"), {"http"}),  # its clock only feeds rate limiters, which http2.c disables
+    (re.compile(r"^inflate(Init2_|End)?$"), {"http"}),
     (re.compile(r"^LZ4_\w+$"), {"replog", "store"}),
     (re.compile(r"^protobuf_c_\w+$"), {"codec", "api", "proto", "replog", "peer_proto"}),
     (re.compile(r"^EVP_(?:En|De)codeBlock$"), {"codec"}),

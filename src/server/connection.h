@@ -489,10 +489,18 @@ bool host_check_is_loopback_listener(const struct client_listener *listener, con
 bool host_check_allows(const struct client_connection *client, const struct http1_request *request);
 
 /* ---- remote_clients.c ---- */
+enum request_source {
+    REQUEST_LOCAL,     /* from a client on the node's own host */
+    REQUEST_REMOTE,    /* from a client on another host, over its own connection */
+    REQUEST_FORWARDED, /* from a proxy, on behalf of a client that may be on another host */
+};
+/* Returns where a request with these headers comes from. */
+enum request_source remote_client_source(const struct client_connection *client, const struct http1_header *headers,
+                                         size_t count);
 /* Returns caller.needs_login for a request on this connection. */
-bool remote_client_needs_login(const struct client_connection *client, const struct forwarded_client *forwarded);
+bool remote_client_needs_login(const struct client_connection *client, enum request_source source);
 /* Like connection_common_name, but returns NULL if the certificate isn't that of the request's sender. */
-const char *remote_client_common_name(const struct client_connection *client, const struct forwarded_client *forwarded);
+const char *remote_client_common_name(const struct client_connection *client, enum request_source source);
 
 /* ---- http_call.c ---- */
 /* Begins a call. `request` is borrowed until the function returns. It may be only the head of a request with a large body. */

@@ -58,6 +58,7 @@ struct http2_call {
     struct buffer token;            /* the auth token, kept until the call is authenticated */
     struct login login;
     struct forwarded_client forwarded;
+    enum request_source source;
     struct caller caller;
     client_traits traits;
     struct call_failover failover;
@@ -500,7 +501,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     struct awaited_request request = {.wait = API_DONE};
     struct load_step step = load_step_begin(client->clients->api->load);
     bool is_known = authenticator_identify(client->clients->authenticator, &credentials,
-                                           remote_client_common_name(client, &call->forwarded), result, &call->login,
+                                           remote_client_common_name(client, call->source), result, &call->login,
                                            &call->caller, &request);
     load_step_end(&call->load, step);
     if (!is_known) {
@@ -512,7 +513,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     }
     begin_audit(call, token);
     call->caller.load = &call->load;
-    call->caller.needs_login = !etcd_is_check(call->method) && remote_client_needs_login(client, &call->forwarded);
+    call->caller.needs_login = !etcd_is_check(call->method) && remote_client_needs_login(client, call->source);
     known_client_describe(call->traits, &call->caller);
     connection_identify_user(client, &call->load, call->caller.user);
     enum error problem = call->caller.problem;
@@ -576,6 +577,7 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
     call->http = http;
     call->deadline = request->timeout > TIMEOUT_MAX ? TIME_NS_NEVER : call->began + request->timeout;
     call->forwarded = connection_forwarded_client(client, request->http->headers, request->http->header_count);
+    call->source = remote_client_source(client, request->http->headers, request->http->header_count);
     load_call_begin(
         &call->load, clients->api->load,
         connection_identify_program(client, &call->forwarded, request->http->headers, request->http->header_count),

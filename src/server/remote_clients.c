@@ -5,28 +5,30 @@
  * client, a certificate is enough if the port requires one. Every other client must log in, and is rejected while
  * authentication is off (caller.needs_login).
  *
- * A client that a trusted proxy forwards gets nothing from the proxy's connection. Otherwise a proxy on this host, or one
- * with a certificate, would open the cluster to everybody who reaches that proxy. A request counts as forwarded if it has
- * either kind of forwarding header. Without one, it is that of a program on the proxy's host, such as the operator's.
+ * A client that a proxy forwards gets nothing from the proxy's connection. Otherwise a proxy on this host, or one with a
+ * certificate, would open the cluster to everybody who reaches that proxy. The proxy needn't be a trusted one: most
+ * operators who put an nginx in front of a node have never heard of that setting. Each request is judged by its own
+ * headers, because a proxy sends the requests of many clients over one connection. A request without a forwarding header
+ * is that of a program on the proxy's host, such as the operator's.
  */
 #include "server/connection.h"
 
-/* Returns true if a closed node got the request from a proxy, on behalf of a client that may be on another host. */
-static bool is_forwarded_from_network(const struct client_connection *client, const struct forwarded_client *forwarded)
+enum request_source remote_client_source(const struct client_connection *client, const struct http1_header *headers,
+                                         size_t count)
 {
-    if (!forwarded->has_header || !client->clients->config->is_closed) return false;
-    /* A proxy that writes only the other header passes on whatever the client has put into the configured one. */
-    return !client->is_on_this_host || forwarded->has_other_header || !address_is_loopback(forwarded->address);
+    enum forwarding forwarding = forwarding_of(client->address, headers, count);
+    if (client->is_on_this_host) return forwarding == FORWARDING_ELSEWHERE ? REQUEST_FORWARDED : REQUEST_LOCAL;
+    return forwarding == FORWARDING_NONE ? REQUEST_REMOTE : REQUEST_FORWARDED;
 }
 
-bool remote_client_needs_login(const struct client_connection *client, const struct forwarded_client *forwarded)
+bool remote_client_needs_login(const struct client_connection *client, enum request_source source)
 {
     const struct server_config *config = client->clients->config;
-    if (is_forwarded_from_network(client, forwarded)) return true;
-    return config->is_closed && !client->is_on_this_host && !config->requires_certificates;
+    if (!config->is_closed) return false;
+    return source == REQUEST_FORWARDED || (source == REQUEST_REMOTE && !config->requires_certificates);
 }
 
-const char *remote_client_common_name(const struct client_connection *client, const struct forwarded_client *forwarded)
+const char *remote_client_common_name(const struct client_connection *client, enum request_source source)
 {
-    return is_forwarded_from_network(client, forwarded) ? NULL : connection_common_name(client);
+    return source == REQUEST_FORWARDED && client->clients->config->is_closed ? NULL : connection_common_name(client);
 }

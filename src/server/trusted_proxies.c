@@ -144,6 +144,13 @@ static bool is_header_of_kind(const struct http1_header *header, enum proxy_head
     return http1_equals(header->name, kind == PROXY_HEADER_FORWARDED ? "forwarded" : "x-forwarded-for");
 }
 
+/* Removes the last entry from the value of a header, and reads its address. Returns false if it has none. */
+static bool take_last_hop(struct bytes *list, bool is_rfc7239, struct ip_address *out)
+{
+    struct bytes item = take_last_item(list, ',');
+    return is_rfc7239 ? parse_forwarded_element(item, out) : ip_address_parse_with_port(item, out);
+}
+
 /* Returns a zeroed address if the headers name none. Several header lines form one list (RFC 9110 §5.3). */
 static struct ip_address find_rightmost_untrusted(const struct trusted_proxies *proxies,
                                                   const struct http1_header *headers, size_t header_count)
@@ -157,10 +164,8 @@ static struct ip_address find_rightmost_untrusted(const struct trusted_proxies *
         if (headers[i].value.size == 0) return last;
 
         for (struct bytes list = headers[i].value; list.size > 0;) {
-            struct bytes item = take_last_item(&list, ',');
             struct ip_address hop;
-            if (!(is_rfc7239 ? parse_forwarded_element(item, &hop) : ip_address_parse_with_port(item, &hop)))
-                return last;
+            if (!take_last_hop(&list, is_rfc7239, &hop)) return last;
             last = hop;
             if (!is_trusted_address(proxies, hop) || ++hop_count == FORWARDED_HOPS_MAX) return last;
         }
@@ -172,13 +177,6 @@ struct forwarded_client trusted_proxies_find_client(const struct trusted_proxies
                                                     const struct http1_header *headers, size_t header_count)
 {
     struct forwarded_client client = {0};
-    for (size_t i = 0; i < header_count; i++) {
-        bool is_forwarding = is_header_of_kind(&headers[i], PROXY_HEADER_X_FORWARDED_FOR) ||
-                             is_header_of_kind(&headers[i], PROXY_HEADER_FORWARDED);
-        client.has_header |= is_forwarding;
-        client.has_other_header |= is_forwarding && !is_header_of_kind(&headers[i], proxies->header);
-    }
-
     struct ip_address address = find_rightmost_untrusted(proxies, headers, header_count);
     if (address.size_bytes == 0) return client;
 
@@ -187,4 +185,37 @@ struct forwarded_client trusted_proxies_find_client(const struct trusted_proxies
     address_format(with_port, sizeof with_port, client.address, 0);
     client.origin = address_origin(with_port);
     return client;
+}
+
+/* ---- whether a request was forwarded ---- */
+
+static bool is_on_host_of_peer(struct ip_address address, const char *peer_address)
+{
+    static const struct ip_range loopback_v4 = {{4, {127}}, 8}, loopback_v6 = {{16, {[15] = 1}}, 128};
+    if (ip_range_contains(&loopback_v4, address) || ip_range_contains(&loopback_v6, address)) return true;
+
+    struct ip_address peer;
+    return ip_address_parse_with_port(bytes_of_string(peer_address), &peer) &&
+           memcmp(&address, &peer, sizeof address) == 0;
+}
+
+enum forwarding forwarding_of(const char *peer_address, const struct http1_header *headers, size_t header_count)
+{
+    enum forwarding forwarding = FORWARDING_NONE;
+    for (size_t i = 0; i < header_count; i++) {
+        const struct http1_header *header = &headers[i];
+        bool is_rfc7239 = is_header_of_kind(header, PROXY_HEADER_FORWARDED);
+        if (!is_rfc7239 && !is_header_of_kind(header, PROXY_HEADER_X_FORWARDED_FOR) &&
+            !http1_equals(header->name, "x-real-ip"))
+            continue;
+
+        forwarding = FORWARDING_OWN_HOST;
+        struct bytes list = header->value;
+        do {
+            struct ip_address hop;
+            if (!take_last_hop(&list, is_rfc7239, &hop) || !is_on_host_of_peer(hop, peer_address))
+                return FORWARDING_ELSEWHERE;
+        } while (list.size > 0);
+    }
+    return forwarding;
 }

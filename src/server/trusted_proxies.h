@@ -6,6 +6,9 @@
  * proxy. Nothing to the left of it is parsed.
  *
  * Only one kind of header is read, because a proxy that maintains one passes the other on as the client wrote it.
+ *
+ * Whether a request was forwarded at all is a separate question (forwarding_of). Its answer can only take privileges
+ * away, so a forged header gains nothing. It therefore needs no trusted proxy, and reads all entries of all headers.
  */
 #ifndef CORACLE_SERVER_TRUSTED_PROXIES_H
 #define CORACLE_SERVER_TRUSTED_PROXIES_H
@@ -48,8 +51,6 @@ bool trusted_proxies_contain(const struct trusted_proxies *proxies, const char *
 
 /* The client that a proxy has named. If it has named none, `origin` and `address` are zero. */
 struct forwarded_client {
-    bool has_header;                /* of either kind, even without a valid address: the request was forwarded */
-    bool has_other_header;          /* of the kind that isn't configured, so the client may have written `address` */
     uint64_t origin;                /* as from address_origin, for a direct connection of that client */
     char address[INET6_ADDRSTRLEN]; /* canonical, without a port */
 };
@@ -58,5 +59,15 @@ struct forwarded_client {
    aren't addresses before a client is found, returns the last proxy that was read, if any. */
 struct forwarded_client trusted_proxies_find_client(const struct trusted_proxies *proxies,
                                                     const struct http1_header *headers, size_t header_count);
+
+/* What the headers Forwarded, X-Forwarded-For and X-Real-IP of a request say. */
+enum forwarding {
+    FORWARDING_NONE,      /* there is no such header */
+    FORWARDING_OWN_HOST,  /* each entry is a loopback address, or that of the connection's peer */
+    FORWARDING_ELSEWHERE, /* some entry isn't: it has another address, or hides it, or is empty or malformed */
+};
+
+/* `peer_address` is as for trusted_proxies_contain. */
+enum forwarding forwarding_of(const char *peer_address, const struct http1_header *headers, size_t header_count);
 
 #endif

@@ -222,7 +222,14 @@ class NetworkTest(e2e.TestCase):
             self.assert_json_error(self.node.request("GET", "/v1/data/a"), 503, "closed")
 
     def test_the_certificate_of_a_proxy_is_no_credential_for_its_clients(self):
-        self.begin(1, "--trusted-ca-file={certs}/ca.crt", "--client-cert-auth", "--trusted-proxies=198.19.0.0/16")
+        self.check_clients_of_a_proxy_with_a_certificate("--trusted-proxies=198.19.0.0/16")
+        self.assertIn("would reject their remote clients", self.command("auth", "disable").stderr)
+
+    def test_nor_is_the_certificate_of_an_unlisted_proxy(self):
+        self.check_clients_of_a_proxy_with_a_certificate()
+
+    def check_clients_of_a_proxy_with_a_certificate(self, *flags):
+        self.begin(1, "--trusted-ca-file={certs}/ca.crt", "--client-cert-auth", *flags)
         self.wait_until_ready(self.node)
         self.must("put", "a", "1")
         for client in "192.0.2.1", "127.0.0.1", "unknown", "":
@@ -236,7 +243,6 @@ class NetworkTest(e2e.TestCase):
         self.assertIn("user name is empty", self.grpc_error("/etcdserverpb.KV/Range", b"\n\1a", forwarded))
         self.node.user = f"root:{self.password.read_text().strip()}"
         self.assertEqual(self.node.request("GET", "/v1/data/a", headers=forwarded).status, 200)
-        self.assertIn("would reject their remote clients", self.command("auth", "disable").stderr)
 
     def test_go_clients_are_sent_to_members_that_still_serve(self):
         self.begin(3, environment=TRUSTED)
@@ -304,6 +310,34 @@ class NetworkTest(e2e.TestCase):
 
 
 class LocalProxyTest(e2e.TestCase):
+    FORWARDED = ({"x-forwarded-for": "127.0.0.1, 192.0.2.1"}, {"x-real-ip": "192.0.2.1"}, {"forwarded": "for=unknown", "x-real-ip": "::1"})
+
+    def test_each_forwarded_request_is_remote_although_no_proxy_is_listed(self):
+        node = self.cluster(1).start().nodes[0]
+        e2e.wait_until_writable(node)
+        with node.client() as proxy:
+            for headers in self.FORWARDED:
+                self.assertEqual(proxy.request("PUT", "/v1/data/a", b"1", {"X-Forwarded-For": "127.0.0.1"}).status, 200)
+                rejected = proxy.request("GET", "/v1/data/a", headers=headers)
+                self.assert_json_error(rejected, 503, "closed")
+                self.assertRegex(rejected.body.decode(), "auth enable.*--trusted-network.*read and change all data")
+                self.assertIn(SAYS_WHY.encode(), proxy.request("POST", "/v3/kv/range", {"key": "YQ=="}, headers).body)
+                self.assertEqual(proxy.request("GET", "/livez", headers=headers).status, 200)
+                self.assertEqual(proxy.request("GET", "/v1/data/a").status, 200)
+
+        for headers in self.FORWARDED:
+            with http2.Connection(socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S)) as proxy:
+                proxy.send_call("/etcdserverpb.KV/Range", b"\n\1a", headers)
+                while not (frame := proxy.next_frame()).ends_stream():
+                    self.assertNotEqual(frame.kind, http2.DATA)
+                self.assertIn(SAYS_WHY.encode(), header_blocks.decoded(frame.payload))
+
+    def test_a_trusted_network_serves_forwarded_requests(self):
+        node = self.cluster(1, {"trusted-network": "true"}).start().nodes[0]
+        e2e.wait_until_writable(node)
+        for headers in self.FORWARDED:
+            self.assertEqual(node.request("PUT", "/v1/data/a", b"1", headers).status, 200)
+
     def test_a_proxy_on_loopback_forwards_only_clients_that_log_in(self):
         password = e2e.write_secret(self.directory() / "password")
         node = self.cluster(1, {"trusted-proxies": "127.0.0.1", "bcrypt-cost": 4}).start().nodes[0]

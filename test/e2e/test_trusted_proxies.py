@@ -71,7 +71,7 @@ class TrustedProxiesTest(Audited):
 
     def test_others_can_name_no_client(self):
         for settings in ({}, {"trusted-proxies": "127.0.0.2,192.0.2.0/24"}):
-            self.begin(1, **SETTINGS, **settings)
+            self.begin(1, **SETTINGS, **settings, **OPEN)
             http1, _ = self.connect()
             self.assertEqual(self.fill_share_of_leases(http1, "192.0.2.1"), LEASES)
             self.assertEqual(self.fill_share_of_leases(http1, "192.0.2.2"), 0)

@@ -1,6 +1,6 @@
 /*
  * The input is a list of trusted proxies, a header, and what an attacker sends through an honest proxy: in the header,
- * and as the Host that the proxy quotes. The attacker must be found whatever it sends.
+ * and as the Host that the proxy quotes. The attacker must be found whatever it sends, and is never local.
  */
 #include "base/check.h"
 #include "server/trusted_proxies.h"
@@ -18,6 +18,11 @@ static struct forwarded_client find_client(enum proxy_header kind, struct bytes 
     return trusted_proxies_find_client(&proxies, &header, 1);
 }
 
+static enum forwarding forwarding_with(const char *name, struct bytes value)
+{
+    return forwarding_of("127.0.0.1:4711", &(struct http1_header){bytes_of_string(name), value}, 1);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct buffer text = {0};
@@ -25,6 +30,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     buffer_append(&text, data, size);
     CHECK((trusted_proxies_parse(buffer_string(&text), &proxies) == NULL) == (proxies.count > 0));
     trusted_proxies_contain(&proxies, buffer_string(&text));
+
+    CHECK(forwarding_with("Forwarded", bytes_of(data, size)) != FORWARDING_NONE);
+    CHECK(forwarding_with("X-Real-IP", bytes_of(data, size)) != FORWARDING_NONE);
 
     /* The result is canonical: it parses to itself. */
     for (enum proxy_header kind = PROXY_HEADER_X_FORWARDED_FOR; kind <= PROXY_HEADER_FORWARDED; kind++) {
@@ -37,6 +45,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     buffer_append(&text, data, size);
     buffer_append_string(&text, ", " ATTACKER ", 10.0.0.1");
     CHECK(strcmp(find_client(PROXY_HEADER_X_FORWARDED_FOR, buffer_bytes(&text)).address, ATTACKER) == 0);
+    text.size -= strlen(", 10.0.0.1");
+    CHECK(forwarding_with("X-Forwarded-For", buffer_bytes(&text)) == FORWARDING_ELSEWHERE);
 
     buffer_clear(&text);
     buffer_append(&text, data, size);
@@ -45,7 +55,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         if (data[i] == '"' || data[i] == '\\') buffer_append_byte(&text, '\\');
         buffer_append_byte(&text, data[i]);
     }
-    buffer_append_string(&text, "\", for=\"[fd00::1]\"");
+    buffer_append_byte(&text, '"');
+    CHECK(forwarding_with("Forwarded", buffer_bytes(&text)) == FORWARDING_ELSEWHERE);
+    buffer_append_string(&text, ", for=\"[fd00::1]\"");
     CHECK(strcmp(find_client(PROXY_HEADER_FORWARDED, buffer_bytes(&text)).address, ATTACKER) == 0);
     buffer_free(&text);
     return 0;

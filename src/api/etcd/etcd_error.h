@@ -76,7 +76,10 @@
     X(BAD_DOWNGRADE_TARGET, 3, "etcdserver: invalid downgrade target version")                                         \
     X(ELSEWHERE, 14, "there is no connection available")                                                               \
     X(AWAITS_AUTH, 14, "coracle: the node serves no data until authentication is on; retry")                           \
-    X(CLOSED, 14, "coracle: this node rejects remote clients until authentication is enabled on its host")             \
+    X(CLOSED, 14,                                                                                                      \
+      "coracle: this node rejects remote clients, also through a proxy, until authentication is enabled on its host "  \
+      "(`coracle auth enable`); or restart it with --trusted-network, which lets everybody who reaches the node or "   \
+      "its proxy read and change all data")                                                                            \
     X(PREFIX_QUOTA, 8, "coracle: prefix quota exceeded")                                                               \
     X(NO_MEMORY, 8, "coracle: the cluster's memory is full; delete keys, or give the members more memory")             \
     X(FILES_DELETED, 14, "coracle: a member's files were deleted; writes are rejected")                                \

@@ -2,6 +2,7 @@
  * Which addresses are trusted, and which client the headers of a trusted proxy name, and that its requests count toward it.
  */
 #include "../http/http2_frames.h"
+#include "base/mem.h"
 #include "base/types.h"
 #include "clients_fixture.h"
 #include "server/trusted_proxies.h"
@@ -39,6 +40,59 @@ static void assert_clients(enum proxy_header kind, const char *const cases[][2],
         struct forwarded_client client = client_of(kind, cases[i][0]);
         assert_string_equal(client.address, cases[i][1]);
     }
+}
+
+static enum forwarding forwarding_with(const char *name, const char *value)
+{
+    struct http1_header headers[] = {{bytes_of_string("X-Forwarded-For"), bytes_of_string("127.0.0.1")},
+                                     {bytes_of_string(name), bytes_of_string(value)},
+                                     {bytes_of_string("Forwarded"), bytes_of_string("for=127.0.0.1")}};
+    enum forwarding alone = forwarding_of("10.0.0.7:4711", &headers[1], 1);
+
+    /* A client can't make up for the proxy's header with headers of its own. */
+    assert_int_equal(forwarding_of("10.0.0.7:4711", headers, ARRAY_COUNT(headers)),
+                     alone == FORWARDING_NONE ? FORWARDING_OWN_HOST : alone);
+    return alone;
+}
+
+TEST(test_a_request_is_from_the_host_of_its_proxy_only_if_every_entry_says_so)
+{
+    static const char *const own[] = {"127.0.0.1",        "127.9.9.9:80", "::1",      "[::1]:80",
+                                      "::ffff:127.0.0.1", "0:0::0:1",     "10.0.0.7", "[::ffff:a00:7]:1"};
+    static const char *const others[] = {"192.0.2.1",
+                                         "192.0.2.1:80",
+                                         "::ffff:192.0.2.1",
+                                         "[2001:db8::1]:80",
+                                         "10.0.0.8",
+                                         "7f00::1",
+                                         "::127.0.0.1",
+                                         "0.0.0.0",
+                                         "127.example.org",
+                                         "localhost",
+                                         "unknown",
+                                         "_hidden",
+                                         "unix:",
+                                         "127.0.0.1 192.0.2.1",
+                                         ""};
+    static const char *const forms[][3] = {{"X-Forwarded-For", "", ""},
+                                           {"x-forwarded-for", "::1, ", ",127.0.0.1"},
+                                           {"X-Real-IP", "", ""},
+                                           {"x-real-ip", "127.0.0.1, ", ""},
+                                           {"Forwarded", "for=\"", "\";by=_me"},
+                                           {"FORWARDED", "for=127.0.0.1, proto=http;For=\"", "\", for=127.0.0.1"}};
+
+    for (size_t i = 0; i < ARRAY_COUNT(forms); i++) {
+        for (size_t j = 0; j < ARRAY_COUNT(own) + ARRAY_COUNT(others); j++) {
+            bool is_own = j < ARRAY_COUNT(own);
+            char *value =
+                mem_format("%s%s%s", forms[i][1], is_own ? own[j] : others[j - ARRAY_COUNT(own)], forms[i][2]);
+            assert_int_equal(forwarding_with(forms[i][0], value), is_own ? FORWARDING_OWN_HOST : FORWARDING_ELSEWHERE);
+            mem_free(value);
+        }
+    }
+    assert_int_equal(forwarding_with("Forwarded", "proto=https"), FORWARDING_ELSEWHERE);
+    assert_int_equal(forwarding_with("Forwarded", "for=192.0.2.1;for=127.0.0.1"), FORWARDING_ELSEWHERE);
+    assert_int_equal(forwarding_with("X-Forwarded-Proto", "https"), FORWARDING_NONE);
 }
 
 TEST(test_ranges)

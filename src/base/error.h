@@ -128,7 +128,9 @@
     /* deleted files */ \
     X(ERR_FILES_DELETED,          "files_deleted",           "a member's files were deleted; writes are rejected",                  503, 14, true,  SCOPE_REQUEST) \
     /* locks */ \
-    X(ERR_LOCK_HELD,              "lock_held",               "another lease holds the lock",                                        409, 10, false, SCOPE_REQUEST)
+    X(ERR_LOCK_HELD,              "lock_held",               "another lease holds the lock",                                        409, 10, false, SCOPE_REQUEST) \
+    /* empty passwords */ \
+    X(ERR_EMPTY_PASSWORD,         "empty_password",          "an empty password works only on a node's own host, and not through a proxy; set a password there, with `coracle user passwd`", 401,  3, false, SCOPE_REQUEST)
 /* clang-format on */
 
 enum error_scope { SCOPE_REQUEST, SCOPE_CONNECTION, SCOPE_NODE };

@@ -47,6 +47,9 @@ static const struct {
     {"etcdserver: invalid auth token", ERR_BAD_AUTH_TOKEN},
     {"etcdserver: revision of auth store is old", ERR_STALE_AUTH_TOKEN},
     {"etcdserver: authentication failed, invalid user ID or password", ERR_BAD_PASSWORD},
+    {"coracle: an empty password works only on a node's own host, and not through a proxy; set a password there, with "
+     "`coracle user passwd`",
+     ERR_EMPTY_PASSWORD},
     {"etcdserver: permission denied", ERR_DENIED},
     {"auth: permission denied", ERR_DENIED}, /* etcd 3.4 sends this text when it denies a Snapshot RPC */
     {"etcdserver: authentication is not enabled", ERR_AUTH_DISABLED},

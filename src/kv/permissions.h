@@ -36,6 +36,7 @@ struct caller {
        ERR_NOT_READY, so that the client retries. */
     bool unchecked;
     bool needs_login; /* the client gets nothing while authentication is disabled (server/remote_clients.c) */
+    bool is_remote;   /* the client is on another host, or a proxy has forwarded it from there */
     /* How to treat the client; see server/known_clients.h. */
     bool waits_for_ready;    /* an unavailable member keeps its streams open, and lets its requests wait */
     bool takes_progress;     /* a watch that is ended gets a progress notification first */

@@ -323,6 +323,21 @@ static bool decode_password(struct authenticator *authenticator, struct bytes te
     return true;
 }
 
+/* Returns true, and sets *out, if the client may not use this password. Call it before the cache is asked, since a local
+   client may have put the password there. */
+static bool reject_empty_password(struct authenticator *authenticator, const struct credentials *credentials,
+                                  struct caller *out)
+{
+    const struct user *user;
+    struct bytes password;
+    if (!decode_password(authenticator, credentials->text, &user, &password)) return false;
+    if (credentials_permit_password(password, credentials->is_remote)) return false;
+
+    authenticator->api->host->logins_failed++;
+    *out = (struct caller){.problem = ERR_EMPTY_PASSWORD};
+    return true;
+}
+
 /* Prepares a request to verify the password against the named user's hash. Returns false if the credentials are
    malformed. */
 static bool begin_password_check(struct authenticator *authenticator, struct bytes text, struct login *login,
@@ -389,6 +404,7 @@ static bool authenticate_password(struct authenticator *authenticator, const str
 {
     *out = (struct caller){.problem = ERR_BAD_PASSWORD};
     if (login->step == LOGIN_BEGINS) {
+        if (reject_empty_password(authenticator, credentials, out)) return true;
         uint64_t user = find_cached_password(authenticator, credentials, login);
         if (user != 0) {
             *out = (struct caller){.user = user};
@@ -422,6 +438,7 @@ static bool authenticate_password_locally(struct authenticator *authenticator, c
 {
     uint64_t user;
     if (result == NULL) {
+        if (reject_empty_password(authenticator, credentials, out)) return true;
         *login = (struct login){.step = LOGIN_AWAITS_LOCAL_HASH};
         user = find_cached_password(authenticator, credentials, login);
     } else {
@@ -492,8 +509,9 @@ static bool is_status_without_quorum(const struct api *api, const struct http1_r
 }
 
 bool authenticator_identify_http(struct authenticator *authenticator, const struct http1_request *request,
-                                 const char *common_name, struct flow *flow, const struct kv_result *result,
-                                 struct login *login, struct caller *out, struct awaited_request *awaited_request)
+                                 const char *common_name, bool is_remote, struct flow *flow,
+                                 const struct kv_result *result, struct login *login, struct caller *out,
+                                 struct awaited_request *awaited_request)
 {
     if (api_is_check(request->path) && !api_wants_prefix_metrics(request)) {
         *out = (struct caller){.user = 0};
@@ -509,6 +527,7 @@ bool authenticator_identify_http(struct authenticator *authenticator, const stru
 
     struct credentials credentials = credentials_of(http1_request_header(request, "authorization"));
     credentials.connection_password = &flow->password;
+    credentials.is_remote = is_remote;
     if (credentials.kind == CREDENTIALS_PASSWORD &&
         (result == NULL ? is_status_without_quorum(api, request) : login->step == LOGIN_AWAITS_LOCAL_HASH)) {
         return authenticate_password_locally(authenticator, &credentials, result, login, out, awaited_request);

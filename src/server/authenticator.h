@@ -65,10 +65,12 @@ bool authenticator_identify(struct authenticator *authenticator, const struct cr
                             struct caller *out, struct awaited_request *awaited_request);
 
 /* Like authenticator_identify, for an HTTP request. Health checks (api_is_check) aren't authenticated. If there is no
-   leader, the password of a status request (api_is_status) is verified without a read barrier. */
+   leader, the password of a status request (api_is_status) is verified without a read barrier. `is_remote` is as in
+   struct caller. */
 bool authenticator_identify_http(struct authenticator *authenticator, const struct http1_request *request,
-                                 const char *common_name, struct flow *flow, const struct kv_result *result,
-                                 struct login *login, struct caller *out, struct awaited_request *awaited_request);
+                                 const char *common_name, bool is_remote, struct flow *flow,
+                                 const struct kv_result *result, struct login *login, struct caller *out,
+                                 struct awaited_request *awaited_request);
 /* Sets flow->owner, which says whose share of the CPU time the connection uses: the caller's user, or the
    client's host if there is no user. Does nothing if authentication is on and the caller has no valid credentials. */
 void authenticator_set_owner(const struct authenticator *authenticator, const struct caller *caller, struct flow *flow);

@@ -498,6 +498,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     struct client_connection *client = call->client;
     struct credentials credentials = credentials_of(token);
     credentials.connection_password = &client->flow.password;
+    credentials.is_remote = call->source != REQUEST_LOCAL;
     struct awaited_request request = {.wait = API_DONE};
     struct load_step step = load_step_begin(client->clients->api->load);
     bool is_known = authenticator_identify(client->clients->authenticator, &credentials,
@@ -513,6 +514,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     }
     begin_audit(call, token);
     call->caller.load = &call->load;
+    call->caller.is_remote = credentials.is_remote;
     call->caller.needs_login = !etcd_is_check(call->method) && remote_client_needs_login(client, call->source);
     known_client_describe(call->traits, &call->caller);
     connection_identify_user(client, &call->load, call->caller.user);

@@ -48,12 +48,13 @@ static bool authenticate_http_call(struct http_call *call, const struct http1_re
     struct caller *caller = &call->api.awaited_request.caller;
     struct forwarded_client forwarded = connection_forwarded_client(client, request->headers, request->header_count);
     enum request_source source = remote_client_source(client, request->headers, request->header_count);
+    bool is_remote = source != REQUEST_LOCAL;
     uint64_t origin = connection_origin(client, &forwarded);
     struct awaited_request awaited_request = {.wait = API_DONE, .caller = {.origin = origin, .load = &call->load}};
     struct load_step step = load_step_begin(clients->api->load);
     bool is_known =
         authenticator_identify_http(clients->authenticator, request, remote_client_common_name(client, source),
-                                    &client->flow, result, &call->login, caller, &awaited_request);
+                                    is_remote, &client->flow, result, &call->login, caller, &awaited_request);
     load_step_end(&call->load, step);
     if (!is_known) {
         connection_identify_user(client, &call->load, 0);
@@ -63,6 +64,7 @@ static bool authenticate_http_call(struct http_call *call, const struct http1_re
     }
 
     caller->origin = origin;
+    caller->is_remote = is_remote;
     caller->needs_login = remote_client_needs_login(client, source);
     if (etcd_is_json_path(request->path) || bytes_equal(request->path, bytes_of_string("/v1/watch")))
         known_client_describe(known_client_traits(request->headers, request->header_count), caller);

@@ -2,6 +2,7 @@
 
 # suite: ci
 
+import base64
 import http.client
 import json
 import re
@@ -210,6 +211,31 @@ class NetworkTest(e2e.TestCase):
         self.must("put", "a", "1", *self.login())
         self.assertNotIn(SAYS_WHY, self.node.log())
 
+    def test_an_empty_password_works_only_on_the_host_of_a_node(self):
+        self.begin(1, environment=TRUSTED)
+        self.wait_until_ready(self.node)
+        root = {"name": "root", "password": ""}
+        for path, body in ("user/add", root), ("user/grant", {"user": "root", "role": "root"}), ("enable", {}):
+            self.assertEqual(self.node.request("POST", f"/v3/auth/{path}", body).status, 200)
+        self.must("status", "--user=root:", on=self.node)  # puts the password into the node's caches
+        self.must("put", "a", "1", "--user=root:", on=self.node)
+
+        why = "an empty password works only on a node's own host"
+        basic = {"authorization": "Basic " + base64.b64encode(b"root:").decode()}
+        self.assert_json_error(self.node.request("GET", "/v1/data/a", headers=basic), 401, "empty_password")
+        self.assertIn(why, self.grpc_error("/etcdserverpb.KV/Range", b"\n\1a", basic))
+        self.assertIn(why, self.grpc_error("/etcdserverpb.Auth/Authenticate", b"\n\4root"))
+        for login in root, {"name": "root"}, {"name": "nobody"}:
+            self.assertIn(why.encode(), self.node.request("POST", "/v3/auth/authenticate", login).body)
+        for login in {**root, "password": "\0"}, {**root, "password": "\0x"}:  # bcrypt would stop at the zero byte
+            self.assertNotEqual(self.node.request("POST", "/v3/auth/authenticate", login).status, 200)
+        for command in ("get", "a"), ("status",):
+            rejected = self.command(*command, "--user=root:")
+            self.assertIn(why, rejected.stdout + rejected.stderr)
+
+        self.must("user", "passwd", "root", f"--new-user-password-file={self.password}", "--user=root:", on=self.node)
+        self.assertEqual(self.must("get", "a", *self.login()), "1\n")
+
     def test_a_client_on_the_host_of_a_node_may_use_its_network_address(self):
         self.begin(1)
         flags = f"--endpoints=https://{self.node.endpoint()}", f"--cacert={self.certs}/ca.crt"
@@ -331,6 +357,26 @@ class LocalProxyTest(e2e.TestCase):
                 while not (frame := proxy.next_frame()).ends_stream():
                     self.assertNotEqual(frame.kind, http2.DATA)
                 self.assertIn(SAYS_WHY.encode(), header_blocks.decoded(frame.payload))
+
+    def test_a_forwarded_client_cannot_use_an_empty_password_even_without_a_leader(self):
+        cluster = self.cluster(3, {**FAST, "bcrypt-cost": 4, "trusted-network": "true"}).start()
+        cluster.wait_until_writable()
+        node, *others = cluster.nodes
+        for path, body in ("user/add", {"name": "root"}), ("user/grant", {"user": "root", "role": "root"}), ("enable", {}):
+            self.assertEqual(node.request("POST", f"/v3/auth/{path}", body).status, 200)
+        node.user = "root:"
+
+        def check():
+            with node.client() as proxy:
+                for headers in self.FORWARDED:
+                    self.assertEqual(proxy.request("GET", "/v1/cluster").status, 200)
+                    self.assert_json_error(proxy.request("GET", "/v1/cluster", headers=headers), 401, "empty_password")
+
+        check()
+        for other in others:
+            other.kill()
+        e2e.wait_until(lambda: b"\netcd_server_has_leader 0" in node.request("GET", "/metrics").body, "the node has no leader")
+        check()
 
     def test_a_trusted_network_serves_forwarded_requests(self):
         node = self.cluster(1, {"trusted-network": "true"}).start().nodes[0]

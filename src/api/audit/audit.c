@@ -438,6 +438,7 @@ void audit_rejected_grpc(struct audit_call *call, enum grpc_status status, struc
         ERR_TOO_LARGE,       ERR_OVERLOADED,     ERR_EMPTY_KEY,      ERR_COMPACTED,        ERR_NO_LEADER,
         ERR_SHUTTING_DOWN,   ERR_TIMEOUT,        ERR_QUOTA,          ERR_DIVERGED,         ERR_FUTURE_REVISION,
         ERR_LEASE_NOT_FOUND, ERR_USER_NOT_FOUND, ERR_ROLE_NOT_FOUND, ERR_NO_MEMORY,        ERR_FILES_DELETED,
+        ERR_EMPTY_PASSWORD,
     };
     if (call == NULL || status == GRPC_OK) return;
     for (size_t i = 0; i < ARRAY_COUNT(known); i++) {

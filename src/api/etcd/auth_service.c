@@ -4,6 +4,7 @@
  * A plaintext password never enters the log. The server hashes or verifies it first, off the core thread
  * (API_HASH_PASSWORD, API_CHECK_PASSWORD).
  */
+#include "api/credentials.h"
 #include "api/etcd/etcd.h"
 #include "api/status/cluster_status.h"
 #include "codec/protobuf_message.h"
@@ -174,13 +175,17 @@ static void check_password(struct etcd_call *call)
 
     const struct users *users = kv_users(call->api->kv);
     const struct user *user = users_find(users, bytes_of_string(request->name));
+    struct bytes password = bytes_of_string(request->password);
     if (!users->enabled) {
         etcd_fail(call, ETCD_ERROR_AUTH_NOT_ENABLED);
+    } else if (!credentials_permit_password(password, call->awaited_request.caller.is_remote)) {
+        call->api->host->logins_failed++;
+        etcd_fail(call, ETCD_ERROR_EMPTY_PASSWORD);
     } else if (user != NULL && user->no_password) {
         etcd_fail_with(call, GRPC_UNKNOWN, "auth: authentication failed, password was given for no password user");
     } else {
         call->authenticate.user_id = user != NULL ? user->id : 0;
-        call->awaited_request.check_password.password = keep_password(call, bytes_of_string(request->password));
+        call->awaited_request.check_password.password = keep_password(call, password);
         call->awaited_request.check_password.hash = user_password_hash(user);
         call->next = API_CHECK_PASSWORD;
     }

@@ -4,6 +4,7 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "base/types.h"
 
 /* ---- suggestions ---- */
@@ -56,6 +57,43 @@ void nearest_consider(struct nearest *nearest, const char *candidate, const char
     if (distance >= nearest->best_distance) return;
     nearest->best = suggestion;
     nearest->best_distance = distance;
+}
+
+/* ---- secrets on the command line ---- */
+
+#define OPTIONAL_PASSWORD "[:PASSWORD]"
+
+static struct {
+    int count;
+    char **original;
+    char **copy;   /* owns the strings; commands may change them */
+    char **handed; /* the same pointers, which commands may rearrange */
+} command_line;
+
+char **options_copy_command_line(int argument_count, char **arguments)
+{
+    size_t size = ((size_t)argument_count + 1) * sizeof *arguments;
+    command_line.count = argument_count;
+    command_line.original = arguments;
+    command_line.copy = mem_alloc_zero(size);
+    for (int i = 0; i < argument_count; i++) command_line.copy[i] = mem_copy_string(arguments[i]);
+    command_line.handed = memcpy(mem_alloc(size), command_line.copy, size);
+    return command_line.handed;
+}
+
+/* `secret` is the end of an argument. Does nothing if it isn't part of the command line, as in a line from stdin. */
+static void erase_secret(const char *secret)
+{
+    for (int i = 0; i < command_line.count; i++) {
+        size_t offset = (uintptr_t)secret - (uintptr_t)command_line.copy[i], size = strlen(command_line.copy[i]);
+        if (offset < size) memset(command_line.original[i] + offset, '*', size - offset);
+    }
+}
+
+static void erase_password_after_name(const char *text)
+{
+    const char *colon = strchr(text, ':');
+    if (colon != NULL) erase_secret(colon + 1);
 }
 
 /* ---- flags ---- */
@@ -289,6 +327,9 @@ static void parse_flag(const struct option_table *table, const struct parsed_fla
                              (int)size, name);
     } else if (row->kind == OPTION_TEXT) {
         *(const char **)row->value = value;
+        if (row->is_secret) erase_secret(value);
+        if (row->placeholder != NULL && strstr(row->placeholder, OPTIONAL_PASSWORD) != NULL)
+            erase_password_after_name(value);
     } else {
         set_number_option(row, value, problems);
     }
@@ -398,6 +439,12 @@ static struct bytes name_of_argument(const char *usage, size_t number)
     return bytes_of_string("an argument");
 }
 
+static bool argument_may_have_password(const char *usage, size_t number)
+{
+    struct bytes name = name_of_argument(usage, number);
+    return strncmp((const char *)name.data + name.size, OPTIONAL_PASSWORD, strlen(OPTIONAL_PASSWORD)) == 0;
+}
+
 static void reject_empty_argument(const char *usage, size_t number, struct buffer *problems)
 {
     struct bytes name = name_of_argument(usage, number);
@@ -433,6 +480,7 @@ enum options_outcome options_parse(const struct option_table *table, int argumen
         } else if (*positional_count < table->positional_max) {
             if (argument[0] == '\0' && table->rejects_empty)
                 reject_empty_argument(table->usage, *positional_count, problems);
+            if (argument_may_have_password(table->usage, *positional_count)) erase_password_after_name(argument);
             positional[(*positional_count)++] = argument;
         } else {
             buffer_append_format(problems, "arguments: unexpected argument \"%s\"; usage: %s\n", argument,

@@ -35,6 +35,9 @@ struct option_row {
     bool is_signed;          /* with Go's syntax, the number is an int64_t, and `low` doesn't apply */
     bool is_common;          /* the flag is shared by many subcommands, and listed on a separate help page */
     bool may_be_empty;       /* an empty value has a meaning, so option_table.rejects_empty doesn't apply */
+    /* The value is erased from the command line (options_copy_command_line). Like an argument, a flag with the
+       placeholder NAME[:PASSWORD] loses the part after the colon, and needn't set this. */
+    bool is_secret;
 };
 
 /*
@@ -95,6 +98,14 @@ enum options_outcome options_parse(const struct option_table *table, int argumen
 /* Makes options_parse read values as Go's flag packages do, for the rest of the process. A number may then be written as
    for options_parse_go_integer, and a switch's value as t, T, TRUE, True, and so on. */
 void options_use_go_syntax(void);
+
+/*
+ * Returns a copy of main's arguments, which lasts until the process exits. Call it once.
+ *
+ * Every user of the machine can read the original, in /proc/PID/cmdline. So when options_parse finds a secret in the
+ * copy, it overwrites that secret in the original with asterisks. The values that it returns stay intact.
+ */
+char **options_copy_command_line(int argument_count, char **arguments);
 
 /* Appends a paragraph for each flag, as --help shows it. */
 void options_describe(const struct option_row *rows, size_t row_count, struct buffer *out);

@@ -149,8 +149,10 @@ bool password_read_new(const char *path, struct buffer *out)
 
 void password_warn(const char *flag, const char *instead)
 {
-    fprintf(stderr, "coracle: warning: %s is visible to other users in the process list; use %s instead\n", flag,
-            instead);
+    fprintf(
+        stderr,
+        "coracle: warning: %s is visible to other users in the process list while the command starts; use %s instead\n",
+        flag, instead);
 }
 
 /* ==== choosing credentials ==== */

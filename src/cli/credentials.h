@@ -27,11 +27,12 @@ struct credentials_options {
     OPT_TEXT("user", &(options)->from[CREDENTIALS_FLAGS].user, "NAME[:PASSWORD]",                                      \
              "User name for authentication. Prompts for the password if none is given.", .is_common = true),           \
         OPT_TEXT("password", &(options)->from[CREDENTIALS_FLAGS].password, "PASSWORD",                                 \
-                 "Password for --user. It is visible to others in the process list.", .is_common = true),              \
+                 "Password for --user. Others can see it in the process list while the command starts.",               \
+                 .is_common = true, .is_secret = true),                                                                \
         OPT_TEXT("password-file", &(options)->from[CREDENTIALS_FLAGS].password_file, "FILE",                           \
                  "Read the password for --user from the first line of a file; \"-\" is stdin.", .is_common = true),    \
         OPT_TEXT("auth-jwt-token", &(options)->from[CREDENTIALS_FLAGS].token, "TOKEN",                                 \
-                 "Authenticate with this token instead of --user.", .is_common = true)
+                 "Authenticate with this token instead of --user.", .is_common = true, .is_secret = true)
 
 /* Returns the options that the environment variables set. */
 struct credentials_options credentials_options_default(void);
@@ -82,7 +83,7 @@ bool password_read_new(const char *path, struct buffer *out);
  */
 void password_read_as_etcdctl(const char *prompt, struct buffer *out);
 
-/* Warns on stderr that the value of `flag` is visible in the process list, and suggests `instead`. */
+/* Warns on stderr that the value of `flag` was visible in the process list until it was erased, and suggests `instead`. */
 void password_warn(const char *flag, const char *instead);
 
 #endif

@@ -269,7 +269,7 @@ int main(int argument_count, char **arguments)
     if (getrandom(&seed, sizeof seed, GRND_NONBLOCK) != sizeof seed) seed = 0;
     json_parse_init(seed);
     os_tls_prepare();
-    int exit_code = dispatch_arguments(argument_count, arguments);
+    int exit_code = dispatch_arguments(argument_count, options_copy_command_line(argument_count, arguments));
     if (!cli_flush() && exit_code == CLI_OK) exit_code = CLI_FAILED;
     terminal_locate_pages();
     if (os_loop_has_abandoned_work()) _exit(exit_code); /* a lookup can hang for minutes */

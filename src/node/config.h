@@ -59,7 +59,7 @@ struct setting {
     uint64_t min, max;       /* the inclusive range of a number */
     const char *choices;     /* "a|b", in the order of the destination's enum */
     const char *placeholder; /* stands for the value in --help; NULL for the usual word of the kind */
-    bool is_secret;          /* the value is kept out of the log and of support bundles */
+    bool is_secret;          /* the value is never shown: not in the log, a bundle, --print-config or `ps` */
     const char *help;
 };
 

@@ -31,12 +31,15 @@ struct flag_values {
     const char *config_file;
 };
 
+/* What is shown in place of the value of a secret setting. */
+#define SECRET_TEXT "(secret)"
+
 static void record_given_settings(struct config *config)
 {
     for (size_t i = 0; i < settings_count; i++) {
         const struct setting_value *value = &config->values[i];
         bool given = value->source != CONFIG_DEFAULT && value->source != CONFIG_DERIVED && value->text != NULL;
-        const char *text = settings_table[i].is_secret ? "(secret)" : value->text;
+        const char *text = settings_table[i].is_secret ? SECRET_TEXT : value->text;
         if (given) config_record_given(config, settings_table[i].field, text);
     }
 }
@@ -89,6 +92,7 @@ static struct option_row *build_flag_rows(struct config *config, struct flag_val
                                                       .help = setting->help,
                                                       .second_name = setting->second_flag,
                                                       .mistaken = setting->field,
+                                                      .is_secret = setting->is_secret,
                                                       .implied = setting->kind == SETTING_IS_SWITCH ? "true" : NULL};
     }
     return rows;
@@ -514,6 +518,7 @@ static void append_setting_value(const struct config *config, size_t row, struct
     const char *text = value->text;
     if (value == config_value(config, &config->log_metadata_path)) text = config->log_metadata_file;
     if (value == config_value(config, &config->raft_state_path)) text = config->raft_state_file;
+    if (text != NULL && settings_table[row].is_secret) text = SECRET_TEXT;
     enum setting_kind kind = settings_table[row].kind;
     if (text == NULL || setting_kind_is_string(kind)) {
         json_append_format(out, "%s", text);

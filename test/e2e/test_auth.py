@@ -7,6 +7,7 @@ import hmac
 import http.client
 import json
 import os
+import pathlib
 import pty
 import re
 import select
@@ -14,6 +15,7 @@ import shutil
 import signal
 import socket
 import struct
+import subprocess
 import time
 
 from support import cluster as e2e
@@ -326,6 +328,52 @@ write      keys from "x" onward
         code, shown = self.at_terminal(["user", "get", "bob", "--user=bob"], [(b"Password for bob: ", b"open sesame\n")])
         self.assertEqual(code, 0, shown)
         self.assertNotIn("sesame", shown)
+
+
+class ProcessListTest(CommandLine):
+    """Any user of the machine can read the command line of a process."""
+
+    def assert_erased(self, *arguments):
+        """The secret in the arguments is "hunter2", or a join token. Nothing else may change."""
+        process = self.launch(*arguments, stderr=subprocess.DEVNULL)
+        expected = [re.sub(r"hunter2|cjt1\w+", lambda secret: "*" * len(secret[0]), str(word)) for word in arguments]
+
+        def is_erased():
+            self.assertIsNone(process.poll(), arguments)
+            return pathlib.Path(f"/proc/{process.pid}/cmdline").read_text().split("\0")[1:-1] == expected
+
+        e2e.wait_until(is_erased, f"the secret of {arguments} is erased")
+        return process
+
+    def test_clients_erase_their_secrets(self):
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        endpoint = f"127.0.0.1:{silent.getsockname()[1]}"
+        self.environment = {"CORACLE_ENDPOINTS": endpoint, "ETCDCTL_ENDPOINTS": endpoint}
+        ours, theirs = ["--timeout=600000"], ["etcdctl", "--dial-timeout=10m", "--command-timeout=10m"]
+        logins = ["--user=a:hunter2"], ["--user", "a", "--password", "hunter2", "--password=hunter2"], ["--auth-jwt-token=hunter2"]
+        for login in logins:
+            for command in ["watch", "a:b"], ["bench"], ["archive", "run", self.directory() / "archive"]:
+                self.assert_erased(*command, *login, *ours)
+            self.assert_erased(*theirs, *login, "get", "a:b")
+        for user in ["bob:hunter2"], ["bob", "--new-user-password=hunter2"]:
+            self.assert_erased("user", "add", *user, *ours)
+            self.assert_erased(*theirs, "user", "add", *user)
+        self.assert_erased("user", "passwd", "bob", "--new-user-password", "hunter2", *ours)
+        for login in ["--dest-user=a:hunter2"], ["--dest-user=a", "--dest-password=hunter2"]:
+            self.assert_erased(*theirs, "make-mirror", endpoint, *login)
+
+    def test_nodes_erase_their_secrets(self):
+        self.begin(1)
+        node = self.nodes.nodes[0]
+        added = json.loads(self.run_ok("member", "add", "new", "127.0.0.9:1", "--learner", "--detach", "--json"))
+        node.stop()  # the others take its ports
+        ports = f"--api-port={node.api_port}", f"--rpc-port={node.rpc_port}", f"--listen-host={node.api_host}"
+        joining = self.assert_erased("serve", "--id=new", f"--data-dir={self.directory()}", *ports, "--join=127.0.0.9:2", f"--join-token={added['join_token']}")
+        self.end(joining, signal.SIGKILL)
+
+        client, peer = f"http://{node.endpoint()}", f"http://{node.rpc_host}:{node.rpc_port}"
+        urls = f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}"
+        self.assert_erased("etcd", f"--data-dir={self.directory()}", *urls, "--discovery-password=hunter2")
 
 
 class WebTokensTest(CommandLine):

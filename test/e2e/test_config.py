@@ -205,6 +205,12 @@ class SettingsTest(e2e.TestCase):
         self.assertEqual(result.returncode, 0, result)
         return json.loads(result.stdout)
 
+    def test_a_join_token_is_not_printed(self):
+        self.assertIsNone(self.settings("--id=a")["join_token"]["value"])
+        shown = self.settings("--id=a", "--join=127.0.0.1:1", environment={"CORACLE_JOIN_TOKEN": "cjt1abcdef"})
+        self.assertEqual(shown["join_token"]["value"], "(secret)")
+        self.assertNotIn("abcdef", json.dumps(shown))
+
     def test_precedence(self):
         path = self.work_dir / "config.json"
         path.write_text(json.dumps({"node_id": "from-file", "api_port": 1001, "rpc_port": 1002, "heartbeat_interval_in_millis": 51}))

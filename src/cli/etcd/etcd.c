@@ -892,7 +892,8 @@ int etcd_command(int argument_count, char **arguments)
                                  .placeholder = "VALUE",
                                  .help = shown ? etcd_flags[i].text : NULL,
                                  .implied = etcd_flags[i].is_switch ? "true" : NULL,
-                                 .may_be_empty = true};
+                                 .may_be_empty = true,
+                                 .is_secret = etcd_flags[i].is_secret};
         rows[row_count++] = row;
         row.name = etcd_flags[i].older;
         row.help = NULL;

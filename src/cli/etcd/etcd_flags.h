@@ -51,7 +51,7 @@ struct etcd_flag {
     const char *older; /* the flag's name in earlier releases of etcd, which also works; NULL if there is none */
     const char *text;
     bool is_switch;
-    bool is_secret; /* the flag's value isn't logged */
+    bool is_secret; /* the flag's value isn't logged, and is erased from the command line */
     enum etcd_flag_condition condition;
     const char *notice; /* a warning to log if this flag is given, worded like etcd's; or NULL */
 };

@@ -232,7 +232,7 @@ static const struct option_row mirror_rows[] = {
     OPT_TEXT("dest-key", &given.tls.key, "PATH", "As --key, for the destination."),
     OPT_SWITCH("dest-insecure-transport", &given.plain, "As --insecure-transport, for the destination."),
     OPT_TEXT("dest-user", &given.user, "NAME[:PASSWORD]", "As --user, for the destination."),
-    OPT_TEXT("dest-password", &given.password, "PASSWORD", "The password of --dest-user."),
+    OPT_TEXT("dest-password", &given.password, "PASSWORD", "The password of --dest-user.", .is_secret = true),
 };
 
 const struct call ctl_mirror_calls[] = {

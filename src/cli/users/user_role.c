@@ -385,7 +385,7 @@ static void print_user_list(struct call_run *run, const void *response, struct b
         "stdin.")
 #define PASSWORD_ROW                                                                                                   \
     OPT_TEXT("new-user-password", &password, "PASSWORD",                                                               \
-             "The new password. It is visible to others in the process list.")
+             "The new password. Others can see it in the process list while the command starts.", .is_secret = true)
 #define PASSWORD_FILE_ROW                                                                                              \
     OPT_TEXT("new-user-password-file", &password_file, "FILE",                                                         \
              "Read the new password from the first line of a file; \"-\" is stdin.")

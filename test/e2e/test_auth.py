@@ -3,6 +3,7 @@
 # suite: ci
 
 import base64
+import contextlib
 import hmac
 import http.client
 import json
@@ -19,6 +20,7 @@ import subprocess
 import time
 
 from support import cluster as e2e
+from support import header_blocks
 from support.command_line import CommandLine
 
 
@@ -213,6 +215,44 @@ write      keys from "x" onward
         self.run_as("root")
         # The password is hashed first, which takes long on a busy machine.
         self.assertIn("leader", self.run_ok("cluster", "status", directory, "--timeout=10000"))
+
+    def test_the_benchmark_sends_its_token_only_to_a_server_that_speaks_plain_http(self):
+        self.enable()
+        self.run_as("root")
+        node = self.nodes.nodes[0]
+        token = node.request("POST", "/v3/auth/authenticate", {"name": "root", "password": "root secret"}).json()["token"]
+        del self.environment["CORACLE_USER"], self.environment["CORACLE_PASSWORD_FILE"]
+        self.environment["CORACLE_AUTH_JWT_TOKEN"] = token
+        tls_alert, plain_rejection = b"\x15\3\3\0\2\2\x46", b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n"
+
+        for flags in ["--op=put"], ["--grpc", "--op=put"], ["--grpc", "--op=watch", "--watchers=2"]:
+            flags += ["--connections=2", "--keys=10", "--count=10", "--quiet", "--target=all", "--timeout=300"]
+            self.run_ok("bench", *flags)
+            with socket.create_server(("127.0.0.1", 0)) as port:
+                port.settimeout(e2e.WAIT_S)
+                bench = self.launch("bench", *flags, f"--endpoints={node.endpoint()},127.0.0.1:{port.getsockname()[1]}")
+                for response in (tls_alert, plain_rejection) * 3:
+                    with port.accept()[0] as connection, contextlib.suppress(ConnectionError):
+                        connection.settimeout(e2e.WAIT_S)
+                        received = connection.recv(65536)
+                        self.assert_no_call(received)
+                        connection.sendall(response)
+                        connection.shutdown(socket.SHUT_WR)
+                        while piece := connection.recv(65536):
+                            self.assert_no_call(received := received + piece)
+                self.end(bench, signal.SIGKILL)
+
+    def assert_no_call(self, received):
+        """HTTP/2 may compress the token, so this looks for a method of etcd in the decoded headers."""
+        if not received.startswith(b"PRI "):
+            self.assertNotIn(b"Bearer", received)
+            return
+        frames = received[24:]
+        while frames:
+            end = 9 + int.from_bytes(frames[:3], "big")
+            if frames[3:4] == b"\1":  # HEADERS
+                self.assertNotIn(b"/etcdserverpb.", header_blocks.decoded(frames[9:end]))
+            frames = frames[end:]
 
     def test_all_password_sources(self):
         self.enable()

@@ -350,7 +350,7 @@ static void send_requests(struct bench_generator *generator, struct bench_connec
     }
 }
 
-static void set_ready(struct bench_generator *generator, struct bench_connection *connection)
+void bench_on_ready(struct bench_generator *generator, struct bench_connection *connection)
 {
     generator->ready_count += !connection->ready;
     connection->ready = true;
@@ -391,7 +391,6 @@ static void bench_on_connected(struct bench_generator *generator, struct bench_c
     }
     if (generator->options->security != NULL && !continue_handshake(generator, connection)) return;
     connection->connecting = false;
-    if (!generator->options->protocol->server_sends_first) set_ready(generator, connection);
     set_epoll_interest(generator, connection, EPOLLIN, EPOLL_CTL_MOD);
     generator->options->protocol->open(generator, connection);
     send_requests(generator, connection);
@@ -404,9 +403,7 @@ static void bench_receive(struct bench_generator *generator, struct bench_connec
     if (got <= 0 ||
         !generator->options->protocol->receive(generator, connection, bytes_of(generator->received, (size_t)got))) {
         connection_broke(generator, connection);
-        return;
     }
-    set_ready(generator, connection); /* an HTTP/2 server sends its preface unprompted (RFC 9113 §3.4) */
 }
 
 static bool is_open(const struct bench_connection *connection)
@@ -434,7 +431,7 @@ static void start_due_requests(struct bench_generator *generator)
            (next_request_due(generator) <= generator->now || bench_is_finished(generator))) {
         struct lane *lane = generator->free_lanes;
         generator->free_lanes = lane->next_free;
-        if (!is_open(lane->connection) && !generator->ending) {
+        if (!lane->connection->ready && !generator->ending) {
             lane_back_off(generator, lane, 0);
             continue;
         }
@@ -460,7 +457,7 @@ static void resume_after_backoff(struct bench_generator *generator)
     for (uint32_t i = 0; i < generator->lane_count && generator->backoff_count > 0 && !generator->preparing; i++) {
         struct lane *lane = &generator->lanes[i];
         if (lane->state != LANE_BACKING_OFF || lane->resume_at > generator->now) continue;
-        if (!is_open(lane->connection) && !generator->ending) continue;
+        if (!lane->connection->ready && !generator->ending) continue;
         generator->backoff_count--;
         lane_start_request(generator, lane);
         send_requests(generator, lane->connection);

@@ -123,7 +123,7 @@ struct bench_connection {
     struct os_connection link;
     bool connecting; /* the TCP or TLS handshake is in progress */
     bool secured;    /* the TLS handshake has started */
-    bool ready;      /* open and, if server_sends_first, the server's preface has arrived */
+    bool ready;      /* open, and the protocol has called bench_on_ready */
     uint32_t endpoint;
     time_ns retry_at; /* when to connect again, if there is no socket */
     struct lane *lanes;
@@ -132,9 +132,9 @@ struct bench_connection {
     bool waits_to_send;
     /* For HTTP/1.1, the request template for puts, patched with each key and value; for gRPC, the value to put. */
     struct buffer put;
+    struct buffer received; /* HTTP/1.1: the response so far; gRPC: the server's first frame header */
     /* HTTP/1.1 */
     struct buffer get; /* the request template for gets */
-    struct buffer received;
     /* gRPC */
     struct bench_generator *generator;
     struct generator_calls *calls;
@@ -145,8 +145,7 @@ struct bench_connection {
 struct bench_generator;
 
 struct bench_protocol {
-    bool server_sends_first; /* the server sends a preface, which shows that the connection is ready */
-    /* Called when the socket is open. */
+    /* Called when the socket is open. Leads to bench_on_ready, at once or in `receive`. */
     void (*open)(struct bench_generator *generator, struct bench_connection *connection);
     /* Called when the connection is closed. The protocol needn't fail the requests in flight: bench_generator.c does
        that. */
@@ -160,6 +159,10 @@ struct bench_protocol {
 };
 
 const struct bench_generator_options *generator_options(const struct bench_generator *generator);
+
+/* Lets the connection's lanes send requests. Without TLS, nothing may carry the auth token before the server has shown
+   that it speaks plain HTTP: the address may come from the list of members, and be that of a TLS port. */
+void bench_on_ready(struct bench_generator *generator, struct bench_connection *connection);
 
 /* bench_on_response: the request succeeded, and the lane starts its next one. `value` is the result of a get; its data
    is NULL if the key was missing. bench_on_rejection: the request failed with `status`, and the lane backs off. */

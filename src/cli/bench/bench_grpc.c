@@ -1,6 +1,12 @@
 #include "cli/bench/bench_generator.h"
 
+#include <string.h>
+
+#include "base/types.h"
+
 #define LEASE_TTL_S 600u
+/* RFC 9113 §4.1 */
+#define FRAME_HEADER_BYTES 9u
 
 static void bench_grpc_on_request(struct bench_generator *generator, struct lane *lane)
 {
@@ -83,6 +89,10 @@ static void bench_grpc_on_open(struct bench_generator *generator, struct bench_c
     client_endpoint_authority(endpoint, host_port);
     connection->calls = generator_calls_new(host_port, generator_options(generator)->security != NULL,
                                             generator_options(generator)->token, bench_grpc_on_response, connection);
+}
+
+static void bench_grpc_create_watchers(struct bench_generator *generator, struct bench_connection *connection)
+{
     const struct bench_content *content = generator_options(generator)->content;
     for (uint64_t i = connection->first_watcher; i < connection->end_watcher; i++) {
         char key[BENCH_KEY_BYTES];
@@ -96,13 +106,28 @@ static void bench_grpc_on_close(struct bench_connection *connection)
 {
     generator_calls_free(connection->calls);
     connection->calls = NULL;
+    buffer_clear(&connection->received);
+}
+
+/* An HTTP/2 server begins with a SETTINGS frame (RFC 9113 §3.4): after the length, type 4, no flags, and stream 0. */
+static bool is_server_preface(const uint8_t header[static FRAME_HEADER_BYTES])
+{
+    return memcmp(header + 3, "\4\0\0\0\0\0", FRAME_HEADER_BYTES - 3) == 0;
 }
 
 static bool bench_grpc_on_receive(struct bench_generator *generator, struct bench_connection *connection,
                                   struct bytes bytes)
 {
-    (void)generator;
-    return generator_calls_feed(connection->calls, bytes);
+    if (!generator_calls_feed(connection->calls, bytes)) return false;
+    if (connection->ready) return true;
+
+    struct buffer *first = &connection->received;
+    buffer_append(first, bytes.data, min_u64(bytes.size, FRAME_HEADER_BYTES - first->size));
+    if (first->size < FRAME_HEADER_BYTES) return true;
+    if (!is_server_preface(first->data)) return false;
+    bench_on_ready(generator, connection);
+    bench_grpc_create_watchers(generator, connection);
+    return true;
 }
 
 static void bench_grpc_on_gather(struct bench_connection *connection)
@@ -110,8 +135,7 @@ static void bench_grpc_on_gather(struct bench_connection *connection)
     generator_calls_out(connection->calls, &connection->out);
 }
 
-const struct bench_protocol bench_grpc = {.server_sends_first = true,
-                                          .open = bench_grpc_on_open,
+const struct bench_protocol bench_grpc = {.open = bench_grpc_on_open,
                                           .close = bench_grpc_on_close,
                                           .request = bench_grpc_on_request,
                                           .receive = bench_grpc_on_receive,

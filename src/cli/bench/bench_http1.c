@@ -28,6 +28,12 @@ static void bench_http1_on_open(struct bench_generator *generator, struct bench_
     buffer_append_format(&connection->get, "GET /v1/data/%s HTTP/1.1\r\nHost: %s\r\n%s\r\n", key, host,
                          buffer_string(&authorization));
     buffer_free(&authorization);
+
+    if (token != NULL && generator_options(generator)->security == NULL) {
+        buffer_append_format(&connection->out, "GET /version HTTP/1.1\r\nHost: %s\r\n\r\n", host);
+    } else {
+        bench_on_ready(generator, connection);
+    }
 }
 
 static void bench_http1_on_close(struct bench_connection *connection)
@@ -75,7 +81,10 @@ static bool bench_http1_on_receive(struct bench_generator *generator, struct ben
     if (error != ERR_OK) return error == ERR_NOT_READY;
 
     struct lane *lane = connection->lanes;
-    if (response.status == 200) {
+    if (!connection->ready) {
+        if (response.status != 200) return false; /* the TLS ports of Go and nginx respond with a plain 400 */
+        bench_on_ready(generator, connection);
+    } else if (response.status == 200) {
         bench_on_response(generator, lane, lane->is_put ? response.body : extract_json_value(response.body));
     } else if (response.status == 404 && !lane->is_put) {
         bench_on_response(generator, lane, bytes_of(NULL, 0));

@@ -131,12 +131,30 @@ static bool ends_within_line(const char *path, off_t size)
     return is_torn;
 }
 
+/* Returns stdout or stderr if the path names it and it is a socket, as under systemd. Otherwise returns -1. */
+static int find_standard_socket(const char *path)
+{
+    struct stat named, inherited;
+    if (stat(path, &named) != 0 || !S_ISSOCK(named.st_mode)) return -1;
+    for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++) {
+        if (fstat(fd, &inherited) == 0 && inherited.st_dev == named.st_dev && inherited.st_ino == named.st_ino)
+            return fd;
+    }
+    return -1;
+}
+
 static int audit_open_file(struct audit_writer *writer)
 {
     struct stat status;
-    /* Without O_NONBLOCK, opening a FIFO would block until it has a reader. */
-    writer->fd = open(writer->path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NONBLOCK | O_NOCTTY, 0600);
-    if (writer->fd < 0 || fcntl(writer->fd, F_SETFL, O_APPEND) != 0 || fstat(writer->fd, &status) != 0) return errno;
+    int standard_socket = find_standard_socket(writer->path);
+    if (standard_socket >= 0) {
+        writer->fd = fcntl(standard_socket, F_DUPFD_CLOEXEC, 0); /* Linux can't open a socket through /proc/self/fd */
+    } else {
+        /* Without O_NONBLOCK, opening a FIFO would block until it has a reader. */
+        writer->fd = open(writer->path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NONBLOCK | O_NOCTTY, 0600);
+        if (writer->fd >= 0 && fcntl(writer->fd, F_SETFL, O_APPEND) != 0) return errno;
+    }
+    if (writer->fd < 0 || fstat(writer->fd, &status) != 0) return errno;
     writer->is_regular = S_ISREG(status.st_mode);
     writer->is_watched = writer->is_regular && status.st_nlink > 0;
     writer->moved_at = 0;

@@ -10,6 +10,7 @@ import signal
 import socket
 import stat
 import struct
+import subprocess
 
 from support import calls, http2
 from support import cluster as e2e
@@ -493,6 +494,17 @@ class WritingTest(Audited):
                 head, text = daemon.recv(65536).split(b": ", 1)
                 line = json.loads(text)
         self.assertEqual((head.decode(), line["revision"]), (f"<86>coracle-audit[{self.node.process.pid}]", revision))
+
+    def test_stdout_may_be_a_socket_as_under_systemd(self):
+        node = self.cluster(1, {"audit-log": "/dev/stdout"}).nodes[0]
+        journal, stdout = map(self.enterContext, socket.socketpair())
+        journal.settimeout(e2e.WAIT_S)
+        with node.log_file.open("ab") as log:
+            node.process = subprocess.Popen(node.command(), stdout=stdout, stderr=log, env=e2e.clean_environment())
+        e2e.wait_until_writable(node)
+        self.assertEqual(node.request("PUT", "/v1/data/a", b"1").status, 200)
+        with journal.makefile() as lines:
+            self.assertTrue(any(json.loads(line).get("key") == "a" for line in lines))
 
     def test_a_node_doesnt_start_without_its_log(self):
         node = self.cluster(1, {"audit-log": "/nonexistent/audit.log"}).nodes[0]

@@ -177,6 +177,10 @@ enum error credentials_open_jwt_signer(const char *setting, struct os_signer **o
     while (error == ERR_OK && (option = strsep(&rest, ",")) != NULL) {
         error = parse_jwt_option(option, values, text);
     }
+    /* As in etcd, an empty option is unset. Templates write "priv-key=" for a node that only verifies tokens. */
+    for (size_t i = 0; i < OPTION_COUNT; i++) {
+        if (values[i] != NULL && values[i][0] == '\0') values[i] = NULL;
+    }
     if (error == ERR_OK) error = open_jwt_signer(values, out, text);
     mem_free(copy);
     return error;

@@ -416,6 +416,15 @@ class ProcessListTest(CommandLine):
         self.assert_erased("etcd", f"--data-dir={self.directory()}", *urls, "--discovery-password=hunter2")
 
 
+class WebTokenSettingsTest(e2e.TestCase):
+    def test_an_empty_option_is_unset(self):
+        secret = e2e.write_secret(self.directory() / "secret")
+        self.cluster(1, {"auth-token": f"jwt,sign-method=HS256,priv-key={secret},pub-key=,ttl="}).start().wait_until_writable()
+
+        keyless = self.cluster(1, {"auth-token": "jwt,sign-method=RS256,priv-key=,pub-key="}).nodes[0]
+        self.assertIn("RS256 requires a key: specify priv-key=FILE", e2e.coracle(*keyless.command()[1:]).stderr)
+
+
 class WebTokensTest(CommandLine):
     """What becomes of a JSON Web Token, and of its calls, when users or roles change."""
 

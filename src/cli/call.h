@@ -109,6 +109,7 @@ struct call {
 /* Commands that `coracle` and etcdctl share. Each array ends with a zeroed entry. */
 extern const struct call get_calls[], put_calls[], del_calls[], compact_calls[], txn_calls[], watch_calls[];
 extern const struct call lease_calls[], lock_calls[], user_calls[], role_calls[], auth_calls[], alarm_calls[];
+extern const struct call own_auth_calls[];
 /* Commands that only `coracle` has. */
 extern const struct call hashkv_calls[], move_leader_calls[], member_calls[], status_calls[], doctor_calls[];
 extern const struct call compare_calls[], backup_calls[], history_calls[], undo_calls[], usage_calls[];

@@ -7,11 +7,11 @@
 #include "cli/cli.h"
 
 static const struct call *const tables[] = {
-    get_calls,       put_calls,         del_calls,    compact_calls, txn_calls,    watch_calls,
-    lease_calls,     lock_calls,        user_calls,   role_calls,    auth_calls,   alarm_calls,
-    hashkv_calls,    move_leader_calls, member_calls, status_calls,  doctor_calls, compare_calls,
-    backup_calls,    history_calls,     undo_calls,   usage_calls,   mirror_calls, quota_calls,
-    provision_calls, top_calls,         import_calls, export_calls,  env_calls,    edit_calls};
+    get_calls,         put_calls,    del_calls,    compact_calls, txn_calls,       watch_calls,  lease_calls,
+    lock_calls,        user_calls,   role_calls,   auth_calls,    own_auth_calls,  alarm_calls,  hashkv_calls,
+    move_leader_calls, member_calls, status_calls, doctor_calls,  compare_calls,   backup_calls, history_calls,
+    undo_calls,        usage_calls,  mirror_calls, quota_calls,   provision_calls, top_calls,    import_calls,
+    export_calls,      env_calls,    edit_calls};
 
 #define GROUP_CALLS_MAX 16u
 #define FLAGS_MAX 32u
@@ -38,7 +38,7 @@ static const struct call_group {
      "Members vote and store the data. A new node joins with the flags that `coracle member add` prints.\n"},
     {"upgrade", "finalize an upgrade, after which it can't be rolled back",
      "To upgrade, replace the binary on one node at a time. `coracle status` shows the progress.\n"},
-    {"auth", "enable or disable authentication, or show its status",
+    {"auth", "enable or disable authentication, show its status, or revoke auth tokens",
      "Without authentication, every client that can connect has full access. With it, every request\n"
      "needs a user: see `coracle user --help` and `coracle role --help`.\n"},
 };

@@ -84,6 +84,7 @@ enum {
       etcdserverpb__auth_role_grant_permission_response, CALL_IDEMPOTENT | CALL_NEEDS_LEADER)                          \
     X(ROLE_REVOKE_PERMISSION, "/etcdserverpb.Auth/RoleRevokePermission",                                               \
       etcdserverpb__auth_role_revoke_permission_response, CALL_NEEDS_LEADER)                                           \
+    X(REVOKE_TOKENS, "/coracle.Tokens/Revoke", etcdserverpb__auth_enable_response, CALL_NEEDS_LEADER)                  \
     X(LOCK, "/v3lockpb.Lock/Lock", v3lockpb__lock_response, CALL_IDEMPOTENT | CALL_NEEDS_LEADER)                       \
     X(CAMPAIGN, "/v3electionpb.Election/Campaign", v3electionpb__campaign_response,                                    \
       CALL_IDEMPOTENT | CALL_NEEDS_LEADER)                                                                             \

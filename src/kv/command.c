@@ -626,7 +626,7 @@ static enum error command_decode_parts(const struct command_parts *parts, struct
             (struct prefix_quota){parts->key, {get_u64(parts->value.data), get_u64(parts->value.data + 8)}};
         return corrupt_unless(prefix_quota_is_valid(&out->prefix_quota));
     case COMMAND_USERS:
-        if (parts->flags != 0 || parts->argument < USERS_ENABLE || parts->argument > USERS_ENABLE_WITH_ROOT)
+        if (parts->flags != 0 || parts->argument < USERS_ENABLE || parts->argument > USERS_REVOKE_TOKENS)
             return ERR_CORRUPT_FILE;
         out->users = (struct users_change){.kind = (enum users_change_kind)parts->argument, .name = parts->key};
         return users_change_decode(parts->value, &out->users);

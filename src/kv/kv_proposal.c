@@ -161,6 +161,9 @@ enum error kv_before_append(void *machine, const struct entry *entry, struct rep
     if (is_secret && configuration_find(members, kv->replog_config->raft.self) == NULL) return ERR_NO_LEADER;
     if (is_secret && !users_is_valid_secret(command.users.secret, members->revocation_count)) return ERR_BAD_REQUEST;
 
+    bool revokes_tokens = command.kind == COMMAND_USERS && command.users.kind == USERS_REVOKE_TOKENS;
+    if (revokes_tokens && members->release < USERS_REVOKE_TOKENS_RELEASE) return ERR_OLD_MEMBERS;
+
     if (command_kind_has(command.kind, COMMAND_CHANGES_KEYS)) log_clock_precede_change(kv, effects);
     return ERR_OK;
 }

@@ -539,6 +539,10 @@ enum error users_change(struct users *users, const struct users_change *change)
     case USERS_SECRET:
         if (!users_has_secret(users, secret_generation(change->secret))) buffer_set(&users->secret, change->secret);
         return ERR_OK;
+    case USERS_REVOKE_TOKENS:
+        buffer_clear(&users->secret);
+        error = ERR_OK;
+        break;
     case USER_ADD:
         error = users_add_user(users, change);
         break;

@@ -81,7 +81,13 @@ enum users_change_kind {
     /* If authentication is off: creates root or replaces its password, grants it the root role, and enables
        authentication. It is one change, so no client can act in between. Ignored if authentication is on. */
     USERS_ENABLE_WITH_ROOT = 13,
+    /* Discards the secret that signs auth tokens, so that the next login proposes a new one. It counts as a change of
+       users, because the member that has issued a token would otherwise still accept it (server/authenticator.h). */
+    USERS_REVOKE_TOKENS = 14,
 };
+
+/* The first release that knows USERS_REVOKE_TOKENS (base/release.h). */
+#define USERS_REVOKE_TOKENS_RELEASE 12u
 
 /* A change to users or roles. It doesn't own the bytes that it points to. */
 struct users_change {

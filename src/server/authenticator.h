@@ -3,9 +3,9 @@
  *
  * A built-in auth token contains the user's number and the time of issue, signed with a replicated secret (kv/users.h).
  * So any member can verify it locally, and no list of issued tokens exists. A token becomes invalid when the user's
- * password changes or authentication is disabled. As with etcd's simple tokens, a member also rejects a token that is
- * older than the TTL, unless the member has seen it in use within the TTL. JSON Web Tokens are verified by jwt.h
- * instead.
+ * password changes, authentication is disabled, or root revokes all tokens. As with etcd's simple tokens, a member also
+ * rejects a token that is older than the TTL, unless the member has seen it in use within the TTL. JSON Web Tokens are
+ * verified by jwt.h instead.
  *
  * Removing a member revokes the secret, and with it all signatures. Not every client logs in again by itself, so the
  * member that issued a token still accepts it, until users or roles change. That is safe because a token has a

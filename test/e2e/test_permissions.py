@@ -14,6 +14,7 @@ from support import backup_reports, calls
 from support import cluster as e2e
 from support.protobuf import varint
 from support.routes import server_methods, server_routes, sources
+from support.upgrades import THIS_RELEASE
 
 PAGE = e2e.REPOSITORY / "docs/reference/permissions.md"
 KEY, VALUE = "app/classified", "confidential"
@@ -64,6 +65,7 @@ def route_of(method, target):
 
 PROTO = re.sub(r"//.*|enum \w+ \{[^}]*\}", "", sources("proto/etcd/*.proto"))
 REQUEST_TYPES = dict(re.findall(r"rpc (\w+)\((?:stream )?(\w+)\)", PROTO)) | {"Watch": "WatchRequest", "Report": "AuthStatusRequest"}
+REQUEST_TYPES["Revoke"] = "AuthEnableRequest"
 
 
 def field_of(message, name):
@@ -246,6 +248,7 @@ class PermissionsTest(e2e.TestCase):
             "Auth/RoleDelete": lambda _: {"role": self.role()},
             "Auth/RoleGrantPermission": lambda _: {"name": self.role(), "perm": ALL},
             "Auth/RoleRevokePermission": lambda _: {"role": self.role(), **APP},
+            "Tokens/Revoke": empty,
             "Backups/Report": empty,
             "Health/Check": empty,
             "Health/List": empty,
@@ -340,9 +343,11 @@ class PermissionsTest(e2e.TestCase):
                 for secret in (KEY.encode(), VALUE.encode(), base64.b64encode(VALUE.encode())):
                     self.assertNotIn(secret, text, f"{name} shows a key or a value to {caller}")
         # A request that fails for another reason might never have reached the check. Only these can't succeed here.
-        if not re.search("romote|Downgrade", name):
+        if name == "Tokens/Revoke" and THIS_RELEASE == "0.11":
+            self.assertIn(b"coracle upgrade finish", text)
+        elif not re.search("romote|Downgrade", name):
             self.assertEqual(outcomes["root"], "ok", (name, text))
-        if re.search("AuthDisable|UserChangePassword", name):
+        if re.search("AuthDisable|UserChangePassword|Tokens/Revoke", name):
             self.log_in()
         allowed = {caller for caller in CALLERS if outcomes[caller] != "denied"}
         self.assertEqual({outcomes[caller] for caller in allowed}, {outcomes["root"]}, (name, outcomes))

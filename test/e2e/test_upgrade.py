@@ -7,7 +7,8 @@ downgraded, and upgraded for good, under load and with kills. Clients must not n
 import time
 
 from support import cluster as e2e
-from support.members import Machines, peer_address
+from support.members import FAST, Machines, peer_address, wait_until_durable
+from support.tokens import forge_tokens, is_root, log_in
 from support.upgrades import NEXT_RELEASE, THIS_RELEASE, TestCase, release_of
 
 
@@ -60,6 +61,41 @@ class UpgradeTest(TestCase):
         self.set_binary(last, new)
         e2e.wait_until_writable(last)
         e2e.wait_until(lambda: all(node.cluster()["cluster_release"] == NEXT_RELEASE for node in nodes), "the upgrade is finished")
+
+    def test_root_revokes_all_tokens_once_all_members_know_how(self):
+        machines = Machines(self, 3, {**FAST, "compression": "off", "bcrypt-cost": 4})
+        for node in machines.nodes[1:]:
+            node.binary = e2e.BINARY_CHECKED_NEXT
+        nodes = machines.bootstrap(3)
+        users = [("user/add", {"name": name, "password": "secret"}) for name in ("root", "bob")]
+        for path, body in *users, ("user/grant", {"user": "root", "role": "root"}), ("enable", {}):
+            cluster_id = int(nodes[0].request("POST", f"/v3/auth/{path}", body).json()["header"]["cluster_id"])
+        for node in nodes:
+            node.user = "root:secret"
+
+        def run(*command, user="root"):
+            return e2e.coracle(*command, f"--endpoints={nodes[1].endpoint()}", environment={"CORACLE_USER": f"{user}:secret"})
+
+        if THIS_RELEASE == "0.11":
+            self.assertIn("`coracle upgrade finish`", run("auth", "revoke-tokens").stderr)
+        self.set_binary(nodes[0], e2e.BINARY_CHECKED_NEXT)
+        e2e.wait_until(lambda: run("upgrade", "finish").returncode == 0, "the upgrade is finished")
+        e2e.wait_until(lambda: all((node.cluster() or {}).get("cluster_release") == NEXT_RELEASE for node in nodes), "all members know it")
+
+        issued = log_in(nodes[0])
+        wait_until_durable(nodes[0])
+        forged = forge_tokens(nodes[0], cluster_id)
+        self.assertIn("permission_denied", run("auth", "revoke-tokens", user="bob").stderr)
+        self.assertTrue(forged and all(is_root(node, token) for node in nodes for token in (issued, *forged)))
+
+        self.assertEqual(run("auth", "revoke-tokens").returncode, 0)
+        for _ in range(2):  # before and after a login has proposed the new secret
+            for node in nodes:
+                self.assertEqual(node.request("GET", "/v1/data/a").status, 404)  # a read barrier
+                self.assertFalse([token for token in (issued, *forged) if is_root(node, token)])
+            new_token = log_in(nodes[2])
+        self.assertTrue(all(is_root(node, new_token) for node in nodes))
+        self.assertIn("authentication is on", run("auth", "status").stdout)
 
     def test_the_wait_outlasts_restarts(self):
         """Every process is killed before the wait has elapsed."""

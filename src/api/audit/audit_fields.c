@@ -176,6 +176,7 @@ const char *audit_action_of(const struct command *command)
         [ROLE_GRANT] = "role_grant_permission",
         [ROLE_REVOKE] = "role_revoke_permission",
         [USERS_ENABLE_WITH_ROOT] = "auth_enable",
+        [USERS_REVOKE_TOKENS] = "auth_revoke_tokens",
     };
     switch (command->kind) {
     case COMMAND_PUT:

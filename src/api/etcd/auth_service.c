@@ -99,6 +99,17 @@ static enum api_wait propose_users_change(struct etcd_call *call, const struct u
     return api_propose(&call->awaited_request, &command);
 }
 
+static enum api_wait propose_revocation(struct etcd_call *call)
+{
+    /* The leader checks this too, but a leader of the previous release would only call the command malformed. */
+    if (replog_members(call->api->replog)->release < USERS_REVOKE_TOKENS_RELEASE) {
+        return etcd_fail_with(call, GRPC_FAILED_PRECONDITION,
+                              "coracle: auth tokens can't be revoked before the upgrade to 0.12 is finished; upgrade "
+                              "all members, and run `coracle upgrade finish`");
+    }
+    return propose_users_change(call, &(struct users_change){.kind = USERS_REVOKE_TOKENS});
+}
+
 /* Starts a change to users or roles. The request is in call->message. */
 static enum api_wait begin_change(struct etcd_call *call)
 {
@@ -106,6 +117,7 @@ static enum api_wait begin_change(struct etcd_call *call)
     struct users_change change;
     struct bytes password;
     if (!etcd_unpack(call, buffer_bytes(&call->message), &unpacked)) return API_DONE;
+    if (strcmp(call->method->path, "/coracle.Tokens/Revoke") == 0) return propose_revocation(call);
     if (!auth_read_change(unpacked, &change, &password)) return etcd_fail(call, ETCD_ERROR_PERMISSION_NOT_GIVEN);
     if (change.kind == USERS_DISABLE && api_any_member_requires_auth(call->api)) {
         return etcd_fail_with(call, GRPC_FAILED_PRECONDITION,
@@ -430,5 +442,11 @@ static const struct etcd_method methods[] = {
     CHANGE("RoleDelete", "role/delete", auth_role_delete),
     CHANGE("RoleGrantPermission", "role/grant", auth_role_grant_permission),
     CHANGE("RoleRevokePermission", "role/revoke", auth_role_revoke_permission),
+    /* Coracle's own method. It borrows the messages of AuthEnable: an empty request, and a response with a header. */
+    {.path = "/coracle.Tokens/Revoke",
+     ETCD_MESSAGES(etcdserverpb, auth_enable),
+     .decodes_by_hand = true,
+     .begin = change_begin,
+     .finish = change_finish},
 };
 const struct etcd_service etcd_auth_service = {methods, ARRAY_COUNT(methods), .is_sheddable = false};

@@ -1,4 +1,4 @@
-/* auth.c - `coracle auth enable`, `disable` and `status`. */
+/* auth.c - `coracle auth enable`, `disable`, `status` and `revoke-tokens`. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -96,5 +96,19 @@ const struct call auth_calls[] = {
          "to users and roles.\n",
      CALL_REQUEST(ETCD_AUTH_STATUS, etcdserverpb__auth_status_request),
      .print = print_auth_status},
+    {0},
+};
+
+/* etcdctl doesn't have these. */
+const struct call own_auth_calls[] = {
+    {.usage = "auth revoke-tokens",
+     .summary = "replace the secret that signs auth tokens",
+     .description =
+         "Replaces the secret that signs auth tokens, as after a data directory was stolen. Authentication\n"
+         "stays on, and all clients must log in again. Needs the root role. It doesn't replace the key of\n"
+         "JSON Web Tokens, or end open streams. See 'If a data directory was stolen' in docs/guides/backup.md.\n",
+     .examples = "  coracle auth revoke-tokens --user=root\n",
+     CALL_REQUEST(ETCD_REVOKE_TOKENS, etcdserverpb__auth_enable_request),
+     .done = "revoked all auth tokens, except JSON Web Tokens"},
     {0},
 };

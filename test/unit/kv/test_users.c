@@ -55,6 +55,24 @@ static struct users *with_ann(void)
     return users;
 }
 
+TEST(test_revoking_tokens_makes_way_for_a_new_secret_and_keeps_authentication_on)
+{
+    struct users *users = users_new();
+    struct users_change stolen = {USERS_SECRET, .secret = text("the thief has these 32 bytes....")}, fresh = stolen;
+    fresh.secret = text("the thief lacks these 32 bytes..");
+    assert_int_equal(users_change(users, &(struct users_change){USERS_ENABLE_WITH_ROOT, .secret = text("hash")}),
+                     ERR_OK);
+    assert_int_equal(users_change(users, &stolen), ERR_OK);
+    uint64_t revision = users->revision;
+
+    assert_int_equal(users_change(users, &(struct users_change){.kind = USERS_REVOKE_TOKENS}), ERR_OK);
+    assert_true(users->enabled && users->revision > revision);
+    assert_false(users_has_secret(users, 0));
+    assert_int_equal(users_change(users, &fresh), ERR_OK);
+    assert_true(bytes_equal(buffer_bytes(&users->secret), fresh.secret));
+    users_free(users);
+}
+
 TEST(test_one_change_enables_with_a_root_password)
 {
     struct users_change first = {USERS_ENABLE_WITH_ROOT, .secret = text("first")}, second = first;

@@ -82,7 +82,6 @@ nav:
       - Secure it:
           - guides/certificates.md
           - guides/users.md
-          - guides/provision.md
           - guides/audit-log.md
           - guides/reverse-proxy.md
       - Back up and restore:

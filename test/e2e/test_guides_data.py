@@ -31,7 +31,7 @@ class Clients(e2e.TestCase):
         return {item["k"]: item["v"] for item in self.node.request("GET", "/v1/data").json()["data"]}
 
     def test_users(self):
-        page = Page(self, "guides/users")
+        page = Page(self, "guides/users", "Manage users by hand")
         self.serve()
         for step in ("role add", "auth enable", "put shop/color"):
             self.paste(page.block(step))
@@ -43,7 +43,7 @@ class Clients(e2e.TestCase):
         self.assertEqual(self.keys(), {"shop/color": "blue"})
 
     def test_provision(self):
-        page = Page(self, "guides/provision")
+        page = Page(self, "guides/users", "Declare users and quotas in a file")
         self.host.serve(page.block("coracle serve"))
         self.assertEqual(self.node.request("GET", "/v1/data").status, 401)
         for block in page.remaining():

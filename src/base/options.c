@@ -264,10 +264,20 @@ struct parsed_flag {
     const struct option_row *row; /* NULL if the flag is unknown */
 };
 
+/* Returns what follows the dashes of a long flag, or NULL if the argument isn't one. */
+static const char *long_flag_name(const struct option_table *table, const char *argument)
+{
+    if (argument[0] != '-') return NULL;
+    if (argument[1] == '-') return argument + 2;
+    bool is_word = argument[1] >= 'a' && argument[1] <= 'z' && argument[2] != '\0';
+    return table->accepts_one_dash && is_word ? argument + 1 : NULL;
+}
+
 static bool split_flag(const struct option_table *table, const char *argument, struct parsed_flag *out)
 {
     if (argument[0] != '-') return false;
-    const struct option_row *row = find_letter(table, argument[1]);
+    const char *name = long_flag_name(table, argument);
+    const struct option_row *row = name == NULL ? find_letter(table, argument[1]) : NULL;
     if (row != NULL) {
         const char *value = argument + 2 + (argument[2] == '=');
         *out = (struct parsed_flag){row->name, strlen(row->name), *value != '\0' ? value : NULL, row};
@@ -275,9 +285,10 @@ static bool split_flag(const struct option_table *table, const char *argument, s
     }
     /* Treat "-word" as a mistyped flag. If it were parsed as a positional argument, a command such as put would
        silently use it as a key or a value. */
-    bool is_mistaken = (argument[1] >= 'a' && argument[1] <= 'z') || (argument[1] >= 'A' && argument[1] <= 'Z');
-    if (argument[1] != '-' && !is_mistaken) return false;
-    const char *name = argument + (is_mistaken ? 1 : 2);
+    bool is_letter = (argument[1] >= 'a' && argument[1] <= 'z') || (argument[1] >= 'A' && argument[1] <= 'Z');
+    bool is_mistaken = name == NULL;
+    if (is_mistaken && !is_letter) return false;
+    if (is_mistaken) name = argument + 1;
     size_t size = strcspn(name, "=");
     *out = (struct parsed_flag){name, size, name[size] == '=' ? name + size + 1 : NULL,
                                 is_mistaken ? NULL : find_option(table, name, size)};
@@ -285,10 +296,11 @@ static bool split_flag(const struct option_table *table, const char *argument, s
 }
 
 /* Returns the next argument if it is this flag's value, otherwise NULL. */
-static const char *separate_value(const struct parsed_flag *flag, int count, char **arguments, int i)
+static const char *separate_value(const struct option_table *table, const struct parsed_flag *flag, int count,
+                                  char **arguments, int i)
 {
     bool needs_one = flag->row->kind != OPTION_SWITCH && flag->row->implied == NULL && flag->value == NULL;
-    return needs_one && i + 1 < count && strncmp(arguments[i + 1], "--", 2) != 0 ? arguments[i + 1] : NULL;
+    return needs_one && i + 1 < count && long_flag_name(table, arguments[i + 1]) == NULL ? arguments[i + 1] : NULL;
 }
 
 #define IS_EMPTY_TEXT "is empty; is a shell variable unset?"
@@ -307,7 +319,7 @@ static void parse_flag(const struct option_table *table, const struct parsed_fla
         buffer_append_format(problems, "%.*s: unknown flag; ", (int)(name + size - argument), argument);
         if (nearest != NULL) {
             buffer_append_format(problems, "did you mean --%s?\n", nearest);
-        } else if (argument[1] != '-') {
+        } else if (long_flag_name(table, argument) == NULL) {
             buffer_append_string(problems, "if it is an argument, put -- before it\n");
         } else {
             buffer_append_string(problems, "see --help\n");
@@ -319,7 +331,7 @@ static void parse_flag(const struct option_table *table, const struct parsed_fla
         return;
     }
     if (value == NULL) value = row->implied;
-    if (value == NULL && (value = separate_value(flag, count, arguments, *i)) != NULL) ++*i;
+    if (value == NULL && (value = separate_value(table, flag, count, arguments, *i)) != NULL) ++*i;
     if (value == NULL) {
         buffer_append_format(problems, "--%s: missing value; use --%s=%s\n", row->name, row->name, row->placeholder);
     } else if (value[0] == '\0' && table->rejects_empty && !row->may_be_empty) {
@@ -411,7 +423,7 @@ static int count_own_arguments(const struct option_table *table, int count, char
         if (strcmp(arguments[i], "--") == 0) return i;
         if (!split_flag(table, arguments[i], &flag)) {
             if (positional_count++ == table->positional_max) return i;
-        } else if (flag.row != NULL && separate_value(&flag, count, arguments, i) != NULL) {
+        } else if (flag.row != NULL && separate_value(table, &flag, count, arguments, i) != NULL) {
             i++;
         }
     }
@@ -467,7 +479,8 @@ enum options_outcome options_parse(const struct option_table *table, int argumen
     *positional_count = 0;
     /* Handle --help first, so that it shows the defaults rather than values set by other flags. */
     for (int i = 0; i < own && strcmp(arguments[i], "--") != 0; i++) {
-        if (strcmp(arguments[i], "--help") != 0 && strcmp(arguments[i], "-h") != 0) continue;
+        const char *name = long_flag_name(table, arguments[i]);
+        if ((name == NULL || strcmp(name, "help") != 0) && strcmp(arguments[i], "-h") != 0) continue;
         append_command_help(table, help);
         return OPTIONS_HELP;
     }

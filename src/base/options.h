@@ -75,6 +75,7 @@ struct option_table {
        a path or a user it would select something else than was meant. The arguments that `usage` calls KEY and VALUE
        are data, and are left to the command. */
     bool rejects_empty;
+    bool accepts_one_dash; /* -name is the same as --name, as with Go's flag package */
 };
 
 /* Initializes `rows` and `row_count` from an array. */
@@ -103,7 +104,8 @@ void options_use_go_syntax(void);
  * Returns a copy of main's arguments, which lasts until the process exits. Call it once.
  *
  * Every user of the machine can read the original, in /proc/PID/cmdline. So when options_parse finds a secret in the
- * copy, it overwrites that secret in the original with asterisks. The values that it returns stay intact.
+ * copy, it overwrites that secret in the original with asterisks. The values that it returns stay intact. It
+ * recognizes the copy by its addresses, so pass it these strings, and not copies of them.
  */
 char **options_copy_command_line(int argument_count, char **arguments);
 

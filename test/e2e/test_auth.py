@@ -226,21 +226,29 @@ write      keys from "x" onward
         tls_alert, plain_rejection = b"\x15\3\3\0\2\2\x46", b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n"
 
         for flags in ["--op=put"], ["--grpc", "--op=put"], ["--grpc", "--op=watch", "--watchers=2"]:
-            flags += ["--connections=2", "--keys=10", "--count=10", "--quiet", "--target=all", "--timeout=300"]
+            flags += ["--connections=2", "--keys=10", "--count=10", "--quiet", "--target=all"]
             self.run_ok("bench", *flags)
-            with socket.create_server(("127.0.0.1", 0)) as port:
-                port.settimeout(e2e.WAIT_S)
+            for response in tls_alert, plain_rejection:
+                port = self.enterContext(socket.create_server(("127.0.0.1", 0)))
                 bench = self.launch("bench", *flags, f"--endpoints={node.endpoint()},127.0.0.1:{port.getsockname()[1]}")
-                for response in (tls_alert, plain_rejection) * 3:
-                    with port.accept()[0] as connection, contextlib.suppress(ConnectionError):
-                        connection.settimeout(e2e.WAIT_S)
-                        received = connection.recv(65536)
-                        self.assert_no_call(received)
-                        connection.sendall(response)
-                        connection.shutdown(socket.SHUT_WR)
-                        while piece := connection.recv(65536):
-                            self.assert_no_call(received := received + piece)
-                self.end(bench, signal.SIGKILL)
+                count = 0
+                while bench.poll() is None:  # it moves the connection to the node, unless that had watchers
+                    if select.select([port], [], [], 0.05)[0]:
+                        self.assert_no_call(self.reject_connection(port, response))
+                        count += 1
+                self.assertEqual((bench.returncode, count > 0), (int("--op=watch" in flags), True))
+
+    def reject_connection(self, port, response):
+        """Returns all that the client sends, before and after the response."""
+        received = b""
+        with port.accept()[0] as connection, contextlib.suppress(OSError):  # the client may reset it
+            connection.settimeout(e2e.WAIT_S)
+            received = connection.recv(65536)
+            connection.sendall(response)
+            connection.shutdown(socket.SHUT_WR)
+            while piece := connection.recv(65536):
+                received += piece
+        return received
 
     def assert_no_call(self, received):
         """HTTP/2 may compress the token, so this looks for a method of etcd in the decoded headers."""
@@ -392,7 +400,7 @@ class ProcessListTest(CommandLine):
         ours, theirs = ["--timeout=600000"], ["etcdctl", "--dial-timeout=10m", "--command-timeout=10m"]
         logins = ["--user=a:hunter2"], ["--user", "a", "--password", "hunter2", "--password=hunter2"], ["--auth-jwt-token=hunter2"]
         for login in logins:
-            for command in ["watch", "a:b"], ["bench"], ["archive", "run", self.directory() / "archive"]:
+            for command in ["watch", "a:b"], ["bench"], ["lock", "a:b"]:
                 self.assert_erased(*command, *login, *ours)
             self.assert_erased(*theirs, *login, "get", "a:b")
         for user in ["bob:hunter2"], ["bob", "--new-user-password=hunter2"]:
@@ -405,7 +413,7 @@ class ProcessListTest(CommandLine):
     def test_nodes_erase_their_secrets(self):
         self.begin(1)
         node = self.nodes.nodes[0]
-        added = json.loads(self.run_ok("member", "add", "new", "127.0.0.9:1", "--learner", "--detach", "--json"))
+        added = json.loads(e2e.coracle("member", "add", "127.0.0.9:1", "--learner", "--json", environment=self.environment).stdout)
         node.stop()  # the others take its ports
         ports = f"--api-port={node.api_port}", f"--rpc-port={node.rpc_port}", f"--listen-host={node.api_host}"
         joining = self.assert_erased("serve", "--id=new", f"--data-dir={self.directory()}", *ports, "--join=127.0.0.9:2", f"--join-token={added['join_token']}")
@@ -413,7 +421,7 @@ class ProcessListTest(CommandLine):
 
         client, peer = f"http://{node.endpoint()}", f"http://{node.rpc_host}:{node.rpc_port}"
         urls = f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}"
-        self.assert_erased("etcd", f"--data-dir={self.directory()}", *urls, "--discovery-password=hunter2")
+        self.assert_erased("etcd", f"--data-dir={self.directory()}", *urls, "--discovery-user", "hunter2", "-discovery-password=hunter2")
 
 
 class WebTokenSettingsTest(e2e.TestCase):

@@ -856,18 +856,6 @@ static int etcd_run_or_restore(struct etcd_given *given, const struct etcdutl_re
     return exit_code;
 }
 
-/* Returns a copy of the arguments with -name changed to --name, since Go's flag package accepts both. */
-static char **with_two_dashes(int argument_count, char **arguments)
-{
-    char **changed = mem_alloc_zero(((size_t)argument_count + 1) * sizeof *changed);
-    for (int i = 0; i < argument_count; i++) {
-        const char *argument = arguments[i];
-        bool one_dash = argument[0] == '-' && argument[1] >= 'a' && argument[1] <= 'z' && argument[2] != '\0';
-        changed[i] = mem_format("%s%s", one_dash ? "-" : "", argument);
-    }
-    return changed;
-}
-
 int etcd_command(int argument_count, char **arguments)
 {
     if (argument_count > 0 && strcmp(arguments[0], "gateway") == 0) {
@@ -906,9 +894,9 @@ int etcd_command(int argument_count, char **arguments)
                     "      --advertise-client-urls=http://10.0.0.1:2379\n"
                     "  coracle etcd --explain-flags\n",
         .rows = rows,
-        .row_count = row_count};
-    char **changed = with_two_dashes(argument_count, arguments);
-    enum options_outcome outcome = cli_read_options(&table, argument_count, changed, NULL, NULL);
+        .row_count = row_count,
+        .accepts_one_dash = true};
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
     int exit_code = cli_exit_of_options(outcome);
     if (outcome == OPTIONS_OK && version) {
         printf("etcd Version: %s\nServed by: coracle %s\n", ETCD_VERSION, version_string());
@@ -916,8 +904,6 @@ int etcd_command(int argument_count, char **arguments)
         exit_code = etcd_run_or_restore(&given, NULL);
     }
     etcd_given_free(&given);
-    for (int i = 0; i < argument_count; i++) mem_free(changed[i]);
-    mem_free(changed);
     return exit_code;
 }
 

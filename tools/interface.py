@@ -88,7 +88,9 @@ GRPC_STATUSES = """OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_F
 
 def table_rows(path, pattern):
     """Returns the rows of a table of X macros, all of which must match."""
-    return [re.match(pattern, row).groups() for row in re.findall(r"^ +X\((.*)", source(path), re.MULTILINE)]
+    text = re.sub(r'" +\\\n +"', "", source(path))  # a long text continues in the next line
+    text = re.sub(r', +\\\n +"', ', "', text)
+    return [re.match(pattern, row).groups() for row in re.findall(r"^ +X\((.*)", text, re.MULTILINE)]
 
 
 def exit_codes():

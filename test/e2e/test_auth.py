@@ -230,7 +230,7 @@ write      keys from "x" onward
             self.run_ok("bench", *flags)
             for response in tls_alert, plain_rejection:
                 port = self.enterContext(socket.create_server(("127.0.0.1", 0)))
-                bench = self.launch("bench", *flags, f"--endpoints={node.endpoint()},127.0.0.1:{port.getsockname()[1]}")
+                bench = self.launch("bench", *flags, f"--endpoints={node.endpoint()},127.0.0.1:{port.getsockname()[1]}", stderr=subprocess.DEVNULL)
                 count = 0
                 while bench.poll() is None:  # it moves the connection to the node, unless that had watchers
                     if select.select([port], [], [], 0.05)[0]:

@@ -74,7 +74,8 @@ class UpgradeTest(TestCase):
             node.user = "root:secret"
 
         def run(*command, user="root"):
-            return e2e.coracle(*command, f"--endpoints={nodes[1].endpoint()}", environment={"CORACLE_USER": f"{user}:secret"})
+            environment = {"CORACLE_USER": f"{user}:secret", "CORACLE_ENDPOINTS": nodes[1].endpoint()}
+            return e2e.coracle(*command, environment=environment, binary=e2e.BINARY_CHECKED_NEXT)
 
         if THIS_RELEASE == "0.11":
             self.assertIn("`coracle upgrade finish`", run("auth", "revoke-tokens").stderr)

@@ -109,6 +109,7 @@ const struct call own_auth_calls[] = {
          "JSON Web Tokens, or end open streams. See 'If a data directory was stolen' in docs/guides/backup.md.\n",
      .examples = "  coracle auth revoke-tokens --user=root\n",
      CALL_REQUEST(ETCD_REVOKE_TOKENS, etcdserverpb__auth_enable_request),
+     .prints_only_text = true,
      .done = "revoked all auth tokens, except JSON Web Tokens"},
     {0},
 };

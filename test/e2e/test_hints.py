@@ -21,8 +21,10 @@ OTHER_COMMAND = re.compile(r"`[^`]*`|(?:^|: )coracle .*")
 NODE_DIRECTORIES = "api", "http", "kv", "node", "os", "replog", "server", "store"
 # The flags in a node's sources that `coracle etcd` rejects, and why no operator of `coracle etcd` is told to use them there.
 EXCUSED = {
+    "api/etcd/etcd_error.h": ({"--trusted-network"}, "`coracle etcd` is never closed"),
     "api/rest/rest_history.c": ({"--rev"}, "a flag of the client"),
     "api/status/diagnostics.c": ({"--field-selector", "--replicas"}, "flags of kubectl"),
+    "base/error.h": ({"--trusted-network"}, "`coracle etcd` is never closed"),
     "kv/apply_command.c": ({"--bump-revision"}, "a flag of both `coracle restore` and `etcdutl snapshot restore`"),
     "node/config_load.c": ({"--id", "--single-node"}, "`coracle etcd` always has a name"),
     "node/join.c": ({"--join"}, "only `coracle serve` reads its members here"),

@@ -17,7 +17,8 @@ import time
 import unittest
 
 from support import cluster as e2e
-from support import peer, peer_tls, protobuf
+from support import peer
+from support import peer_tls, protobuf
 
 # The command line of the original specification. D is a directory, and three such nodes share one host.
 LAUNCH_LINE = (
@@ -207,7 +208,9 @@ class SettingsTest(e2e.TestCase):
 
     def test_a_join_token_is_not_printed(self):
         self.assertIsNone(self.settings("--id=a")["join_token"]["value"])
-        shown = self.settings("--id=a", "--join=127.0.0.1:1", environment={"CORACLE_JOIN_TOKEN": "cjt1abcdef"})
+        content = bytes.fromhex("abcdef") * 16  # a key, and one member's key ID (src/replog/join/join_token.h)
+        token = "cjt1" + (content + peer.crc32c(content).to_bytes(4, "little")).hex()
+        shown = self.settings("--id=a", "--join=127.0.0.1:1", environment={"CORACLE_JOIN_TOKEN": token})
         self.assertEqual(shown["join_token"]["value"], "(secret)")
         self.assertNotIn("abcdef", json.dumps(shown))
 

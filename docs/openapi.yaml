@@ -41,7 +41,7 @@ paths:
       parameters:
         - {name: prefix, in: query, description: Only keys with this prefix, schema: {type: string}}
         - {name: after, in: query, description: Only keys after this one, schema: {type: string}}
-        - {name: limit, in: query, description: The maximum length of a page, schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
+        - {name: limit, in: query, description: The maximum length of a page, schema: {type: integer, format: int64, minimum: 1, maximum: 10000, default: 1000}}
         - {name: keys_only, in: query, description: Without the values, schema: {type: boolean, default: false}}
         - {name: separator, in: query, description: 'Lists one level of a tree, for example with "/". Keys that have the separator after the prefix are shown as one sub-prefix (`folder`)', schema: {type: string}}
         - $ref: '#/components/parameters/revision'
@@ -110,7 +110,7 @@ paths:
                 required: [deleted, count, revision]
                 properties:
                   deleted: {type: boolean, description: True if there were any}
-                  count: {type: integer, minimum: 0, description: The number of deleted keys}
+                  count: {type: integer, format: int64, minimum: 0, description: The number of deleted keys}
                   revision: {$ref: '#/components/schemas/Revision'}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -203,8 +203,8 @@ paths:
       parameters:
         - {name: key, in: query, description: Lists the versions of this key, schema: {type: string, minLength: 1}}
         - {name: prefix, in: query, description: Lists the changes of the keys with this prefix. May be empty, schema: {type: string}}
-        - {name: limit, in: query, description: The maximum length of a page, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
-        - {name: skip, in: query, description: 'Skips this many changes, counted back from `revision` over all keys. The path in `next` uses it to continue within a revision', schema: {type: integer, minimum: 1, maximum: 9223372036854775807}}
+        - {name: limit, in: query, description: The maximum length of a page, schema: {type: integer, format: int64, minimum: 1, maximum: 10000, default: 100}}
+        - {name: skip, in: query, description: 'Skips this many changes, counted back from `revision` over all keys. The path in `next` uses it to continue within a revision', schema: {type: integer, format: int64, minimum: 1, maximum: 9223372036854775807}}
         - $ref: '#/components/parameters/revision'
         - $ref: '#/components/parameters/at'
       responses:
@@ -230,7 +230,7 @@ paths:
                         revision: {$ref: '#/components/schemas/Revision'}
                         time: {type: string, format: date-time, description: 'Missing if it isn''t known, or if the leader''s clock was wrong'}
                         op: {enum: [create, change, delete]}
-                        size: {type: integer, description: Size of the value in bytes}
+                        size: {type: integer, format: int64, description: Size of the value in bytes}
                         lease: {$ref: '#/components/schemas/LeaseId'}
                   next: {type: string, description: Path of the next page. The last page has none}
             application/x-protobuf: {schema: {type: string, format: binary}}
@@ -289,7 +289,7 @@ paths:
                       anyOf:
                         - {$ref: '#/components/schemas/Record'}
                         - {type: 'null', description: The result of a get if the key doesn't exist}
-                        - {type: object, required: [deleted], properties: {deleted: {type: boolean}, count: {type: integer, minimum: 0, description: 'The number of deleted keys, for a delete with a prefix'}}}
+                        - {type: object, required: [deleted], properties: {deleted: {type: boolean}, count: {type: integer, format: int64, minimum: 0, description: 'The number of deleted keys, for a delete with a prefix'}}}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Error'}
@@ -313,7 +313,7 @@ paths:
       parameters:
         - {name: prefix, in: query, description: Watches the keys with this prefix, schema: {type: string}}
         - {name: key, in: query, description: Watches this key instead of a prefix, schema: {type: string, minLength: 1}}
-        - {name: from_revision, in: query, description: Begins with the changes of this revision, schema: {type: integer, minimum: 0}}
+        - {name: from_revision, in: query, description: Begins with the changes of this revision, schema: {type: integer, format: int64, minimum: 0}}
         - {name: Last-Event-ID, in: header, description: Resumes after the event with this id, schema: {type: string, pattern: '^[0-9]{1,18}$'}}
       responses:
         '200': {description: The events, content: {text/event-stream: {}}}
@@ -330,7 +330,7 @@ paths:
       summary: Grants a lease, which keys can share
       description: Attach keys with the parameter `lease` of a put. If the lease isn't renewed within its TTL, it expires, and its keys are deleted.
       parameters:
-        - {name: ttl, in: query, required: true, description: Time to live in seconds, schema: {type: integer, minimum: 1, maximum: 9000000000}}
+        - {name: ttl, in: query, required: true, description: Time to live in seconds, schema: {type: integer, format: int64, minimum: 1, maximum: 9000000000}}
       responses:
         '200': {$ref: '#/components/responses/Lease'}
         '400': {$ref: '#/components/responses/Error'}
@@ -354,8 +354,8 @@ paths:
                 required: [lease, ttl, remaining]
                 properties:
                   lease: {$ref: '#/components/schemas/LeaseId'}
-                  ttl: {type: integer, description: The granted TTL in seconds}
-                  remaining: {type: integer, minimum: 0, description: 'The seconds until the lease expires, unless it is renewed'}
+                  ttl: {type: integer, format: int64, description: The granted TTL in seconds}
+                  remaining: {type: integer, format: int64, minimum: 0, description: 'The seconds until the lease expires, unless it is renewed'}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Error'}
@@ -476,7 +476,7 @@ paths:
                            last_index, last_term, snapshot_index, recovering, diverged, disk_full, unencrypted_ports, admission, members]
                 properties:
                   cluster_id: {$ref: '#/components/schemas/Id'}
-                  fork_id: {type: integer, description: 'Distinguishes the forks of a cluster (see `coracle recover`). All forks have the same `cluster_id`. 0 if the cluster was never forked'}
+                  fork_id: {type: integer, format: int64, description: 'Distinguishes the forks of a cluster (see `coracle recover`). All forks have the same `cluster_id`. 0 if the cluster was never forked'}
                   node_id: {type: string, description: This member's name}
                   member_id: {$ref: '#/components/schemas/Id'}
                   version: {type: string, description: Version of this member's binary}
@@ -484,12 +484,12 @@ paths:
                   leader: {type: [string, 'null'], description: The leader's name}
                   leader_id: {type: [string, 'null'], description: The leader's member id}
                   role: {enum: [leader, follower, candidate, pre-candidate]}
-                  term: {type: integer, description: The current Raft term}
-                  commit_index: {type: integer, description: The last log entry that this member knows to be committed}
-                  applied_index: {type: integer, description: The last log entry that this member has applied}
-                  first_index: {type: integer, description: The oldest entry of this member's log}
-                  last_index: {type: integer, description: The newest entry of this member's log}
-                  snapshot_index: {type: integer, description: The last log entry that this member's snapshot includes}
+                  term: {type: integer, format: int64, description: The current Raft term}
+                  commit_index: {type: integer, format: int64, description: The last log entry that this member knows to be committed}
+                  applied_index: {type: integer, format: int64, description: The last log entry that this member has applied}
+                  first_index: {type: integer, format: int64, description: The oldest entry of this member's log}
+                  last_index: {type: integer, format: int64, description: The newest entry of this member's log}
+                  snapshot_index: {type: integer, format: int64, description: The last log entry that this member's snapshot includes}
                   apply_hash: {type: string, description: Members with the same `applied_index` have the same hash}
                   recovering: {type: boolean, description: 'This member doesn''t count toward a quorum, because its log was corrupt or lost'}
                   diverged: {type: boolean, description: This member's data differs from the majority's}
@@ -500,7 +500,7 @@ paths:
                   unavailable: {type: boolean, enum: [true], description: 'This member rejects requests, because it has no leader or is too far behind'}
                   obstacle: {$ref: '#/components/schemas/Obstacle'}
                   memory_full: {type: boolean, enum: [true], description: This member has no memory for new data}
-                  last_term: {type: integer, description: Term of the last entry of this member's log}
+                  last_term: {type: integer, format: int64, description: Term of the last entry of this member's log}
                   revision: {$ref: '#/components/schemas/Revision'}
                   runs_as_etcd: {type: boolean, enum: [true], description: This node runs as `coracle etcd`}
                   admission: {$ref: '#/components/schemas/Admission'}
@@ -526,7 +526,7 @@ paths:
       parameters:
         - {name: prefix, in: query, description: 'By default, all keys', schema: {type: string}}
         - {name: separator, in: query, description: 'The separator that ends a sub-prefix. If it is empty, keys are not grouped', schema: {type: string, default: /}}
-        - {name: limit, in: query, description: 'The maximum number of items in `largest`. The list is shorter if its keys and prefixes together exceed 256 KiB', schema: {type: integer, minimum: 1, maximum: 1000, default: 20}}
+        - {name: limit, in: query, description: 'The maximum number of items in `largest`. The list is shorter if its keys and prefixes together exceed 256 KiB', schema: {type: integer, format: int64, minimum: 1, maximum: 1000, default: 20}}
       responses:
         '200':
           description: The stats of the entire prefix, and of its largest sub-prefixes and keys
@@ -536,8 +536,8 @@ paths:
                 allOf: [{$ref: '#/components/schemas/Usage'}]
                 required: [changes_seconds, items, largest]
                 properties:
-                  changes_seconds: {type: integer, minimum: 0, description: 'How far back `changes` reach: five minutes, or less if the history is shorter'}
-                  items: {type: integer, minimum: 0, description: 'The number of sub-prefixes and keys directly below the prefix, including deleted ones that still have history'}
+                  changes_seconds: {type: integer, format: int64, minimum: 0, description: 'How far back `changes` reach: five minutes, or less if the history is shorter'}
+                  items: {type: integer, format: int64, minimum: 0, description: 'The number of sub-prefixes and keys directly below the prefix, including deleted ones that still have history'}
                   largest:
                     description: Ordered by `bytes_with_history`
                     type: array
@@ -559,10 +559,10 @@ paths:
       description: >-
         This request needs the role root, and works without a quorum. The member collects the load from its peers, and waits at most 1 s for them. The period from `since` to `until` is rounded to a multiple of 2 s, or of 20 s if `since` exceeds 20. Names in the response are escaped to printable ASCII. Rows with little load may be merged into one row, whose name then contains a `*`.
       parameters:
-        - {name: since, in: query, description: 'The start of the period, in seconds ago', schema: {type: integer, minimum: 1, maximum: 900, default: 6}}
-        - {name: until, in: query, description: 'The end of the period, in seconds ago', schema: {type: integer, minimum: 0, maximum: 899, default: 0}}
+        - {name: since, in: query, description: 'The start of the period, in seconds ago', schema: {type: integer, format: int64, minimum: 1, maximum: 900, default: 6}}
+        - {name: until, in: query, description: 'The end of the period, in seconds ago', schema: {type: integer, format: int64, minimum: 0, maximum: 899, default: 0}}
         - {name: client, in: query, description: 'Only the load of this client id, user, host or program', schema: {type: string}}
-        - {name: limit, in: query, description: The maximum number of rows in each list, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+        - {name: limit, in: query, description: The maximum number of rows in each list, schema: {type: integer, format: int64, minimum: 1, maximum: 10000, default: 100}}
         - {name: hide_prefixes, in: query, description: Leaves out keys and prefixes, schema: {type: boolean, default: false}}
       responses:
         '200':
@@ -573,7 +573,7 @@ paths:
                 type: object
                 required: [seconds, members, total, clients, prefixes, requests, timeline, slowest]
                 properties:
-                  seconds: {type: integer, minimum: 0, description: The length of the period that the response actually covers}
+                  seconds: {type: integer, format: int64, minimum: 0, description: The length of the period that the response actually covers}
                   members:
                     type: array
                     items:
@@ -582,7 +582,7 @@ paths:
                       properties:
                         node_id: {type: string}
                         responded: {type: boolean}
-                        seconds: {type: integer, description: The period that this member covers. It is shorter if the member has restarted}
+                        seconds: {type: integer, format: int64, description: The period that this member covers. It is shorter if the member has restarted}
                         busy: {type: number, description: 'The CPU usage of the member process as a fraction of one core. It can exceed 1'}
                   total: {$ref: '#/components/schemas/Load'}
                   clients:
@@ -615,8 +615,8 @@ paths:
                     type: object
                     required: [step_seconds, end, total, clients]
                     properties:
-                      step_seconds: {type: integer}
-                      end: {type: integer, description: Unix time}
+                      step_seconds: {type: integer, format: int64}
+                      end: {type: integer, format: int64, description: Unix time}
                       total: {type: array, items: {type: number}, description: '`busy` of all members in each step, oldest first'}
                       clients:
                         description: Like `timeline.total` for each of the first six clients
@@ -633,7 +633,7 @@ paths:
                     items:
                       type: object
                       properties:
-                        time: {type: integer, description: Unix time}
+                        time: {type: integer, format: int64, description: Unix time}
                         node_id: {type: string}
                         user: {type: string}
                         host: {type: string}
@@ -641,9 +641,9 @@ paths:
                         request: {type: string}
                         key: {type: string}
                         range_end: {type: string}
-                        keys_visited: {type: integer}
-                        keys_returned: {type: integer}
-                        bytes: {type: integer}
+                        keys_visited: {type: integer, format: int64}
+                        keys_returned: {type: integer, format: int64}
+                        bytes: {type: integer, format: int64}
                         failed: {type: boolean}
                         total_ms: {type: number}
                         queue_ms: {type: number}
@@ -689,8 +689,8 @@ paths:
                             properties:
                               k: {$ref: '#/components/schemas/Key'}
                               k_base64: {$ref: '#/components/schemas/Base64Key'}
-                              keys: {type: integer, minimum: 0}
-                              bytes: {type: integer, minimum: 0}
+                              keys: {type: integer, format: int64, minimum: 0}
+                              bytes: {type: integer, format: int64, minimum: 0}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Error'}
@@ -703,8 +703,8 @@ paths:
         A write that would exceed a quota gets 507 with `prefix_quota_exceeded`.
       parameters:
         - {$ref: '#/components/parameters/quotaPrefix'}
-        - {name: keys, in: query, description: The maximum number of keys, schema: {type: integer, minimum: 1, maximum: 9007199254740992}}
-        - {name: bytes, in: query, description: 'The maximum size of the live keys and values, uncompressed', schema: {type: integer, minimum: 1, maximum: 9007199254740992}}
+        - {name: keys, in: query, description: The maximum number of keys, schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740992}}
+        - {name: bytes, in: query, description: 'The maximum size of the live keys and values, uncompressed', schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740992}}
       responses:
         '200': {$ref: '#/components/responses/QuotaChanged'}
         '400': {$ref: '#/components/responses/Error'}
@@ -937,7 +937,7 @@ paths:
                   cluster_id: {type: string}
                   node: {type: string, description: This member's name}
                   enabled: {type: boolean, description: Whether the member has an audit log}
-                  next_revision: {type: integer, description: 'If there are more: the from_revision of the next page'}
+                  next_revision: {type: integer, format: int64, description: 'If there are more: the from_revision of the next page'}
                   changes:
                     type: array
                     items:
@@ -968,7 +968,7 @@ paths:
                 type: object
                 required: [index, revision]
                 properties:
-                  index: {type: integer, description: The last log entry that the snapshot includes}
+                  index: {type: integer, format: int64, description: The last log entry that the snapshot includes}
                   revision: {$ref: '#/components/schemas/Revision'}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1052,7 +1052,7 @@ paths:
       description: |
         The document needs no credentials, and is served even if the console is off. It is compressed only if `Accept-Encoding` asks for gzip.
 
-        You can generate a client from the document. Coracle is tested with clients that openapi-python-client and openapi-typescript generate. The library openapi-fetch, which goes with openapi-typescript, encodes the body of a PUT as JSON, so the quotes become part of the stored value. To avoid that, put keys with `POST /v1/data`, or pass a `bodySerializer` that returns the value unchanged.
+        You can generate a client from the document. Coracle is tested with clients that openapi-python-client, openapi-typescript and, for Go, openapi-generator generate. The Go client of openapi-generator can't send an empty body, so give each lock a value. The library openapi-fetch, which goes with openapi-typescript, encodes the body of a PUT as JSON, so the quotes become part of the stored value. To avoid that, put keys with `POST /v1/data`, or pass a `bodySerializer` that returns the value unchanged.
       responses:
         '200': {description: 'The description, as `application/yaml`'} # openapi-python-client would warn about that type in `content`
         '400': {$ref: '#/components/responses/Error'}
@@ -1077,7 +1077,7 @@ components:
       name: revision
       in: query
       description: Reads the state at this revision, if it isn't compacted yet
-      schema: {type: integer, minimum: 1, maximum: 9223372036854775807}
+      schema: {type: integer, format: int64, minimum: 1, maximum: 9223372036854775807}
     at:
       name: at
       in: query
@@ -1097,7 +1097,7 @@ components:
       name: ttl
       in: query
       description: Time to live in seconds. After this time, the key is deleted, unless it has been put again. The key gets a lease of its own, which `POST /v1/leases/{id}/keepalive` renews. That lease can't be shared, and is revoked when the key is deleted or put again.
-      schema: {type: integer, minimum: 1, maximum: 9000000000}
+      schema: {type: integer, format: int64, minimum: 1, maximum: 9000000000}
     lease:
       name: lease
       in: query
@@ -1138,7 +1138,7 @@ components:
   schemas:
     Id: {description: 16 hexadecimal digits, type: string, pattern: '^[0-9a-f]{16}$'}
     LeaseId: {description: 'The ID of a lease, in decimal. It is negative only if an etcd client has chosen it', type: string, pattern: '^-?[1-9][0-9]{0,18}$'}
-    Revision: {description: A revision of the store, type: integer, minimum: 1}
+    Revision: {description: A revision of the store, type: integer, format: int64, minimum: 1}
     Load:
       type: object
       description: The load in one row of a `GET /v1/load` response, summed over the period whose length is in the response's field `seconds`
@@ -1146,15 +1146,15 @@ components:
       properties:
         share: {type: number, minimum: 0, maximum: 1, description: 'This row''s fraction of the CPU time of all members. The time for requests is estimated; the time for password checks and handshakes is measured'}
         estimated: {type: boolean, description: True if the counts in this row may be too low}
-        watches: {type: integer, description: The average number of open watches}
-        requests: {type: integer}
-        bytes_received: {type: integer}
-        bytes_sent: {type: integer}
-        keys_visited: {type: integer}
-        keys_returned: {type: integer}
-        events: {type: integer}
-        leases: {type: integer, description: Grants and renewals}
-        errors: {type: integer}
+        watches: {type: integer, format: int64, description: The average number of open watches}
+        requests: {type: integer, format: int64}
+        bytes_received: {type: integer, format: int64}
+        bytes_sent: {type: integer, format: int64}
+        keys_visited: {type: integer, format: int64}
+        keys_returned: {type: integer, format: int64}
+        events: {type: integer, format: int64}
+        leases: {type: integer, format: int64, description: Grants and renewals}
+        errors: {type: integer, format: int64}
     Obstacle:
       type: object
       description: Why this node doesn't take part in its cluster. Missing if it does
@@ -1207,24 +1207,24 @@ components:
         k_base64: {$ref: '#/components/schemas/Base64Key'}
         v: {type: string, description: The value}
         v_base64: {$ref: '#/components/schemas/Base64'}
-        v_bytes: {type: integer, minimum: 0, description: 'Size of the value, with `keys_only`'}
+        v_bytes: {type: integer, format: int64, minimum: 0, description: 'Size of the value, with `keys_only`'}
         lease: {$ref: '#/components/schemas/LeaseId', description: 'The ID of the key''s lease, in decimal. Missing if it has none'}
         revision: {$ref: '#/components/schemas/Revision'}
     Usage:
       type: object
       required: [keys, bytes, bytes_with_history, changes]
       properties:
-        keys: {type: integer, minimum: 0}
-        bytes: {type: integer, minimum: 0, description: Size of the keys and values}
-        bytes_with_history: {type: integer, minimum: 0, description: The size including the old versions and deletions that aren't compacted}
-        changes: {type: integer, minimum: 0, description: Puts and deletions in the last `changes_seconds`}
+        keys: {type: integer, format: int64, minimum: 0}
+        bytes: {type: integer, format: int64, minimum: 0, description: Size of the keys and values}
+        bytes_with_history: {type: integer, format: int64, minimum: 0, description: The size including the old versions and deletions that aren't compacted}
+        changes: {type: integer, format: int64, minimum: 0, description: Puts and deletions in the last `changes_seconds`}
         quota: {$ref: '#/components/schemas/Quota'}
     Quota:
       description: The limits of a prefix. If a field is missing, the prefix has no limit of that kind
       type: object
       properties:
-        keys: {type: integer, minimum: 1}
-        bytes: {type: integer, minimum: 1}
+        keys: {type: integer, format: int64, minimum: 1}
+        bytes: {type: integer, format: int64, minimum: 1}
     Folder:
       description: One entry in a list of keys that stands for all keys below a sub-prefix. It appears only if you list keys with `separator`
       type: object
@@ -1251,8 +1251,8 @@ components:
         k_base64: {$ref: '#/components/schemas/Base64Key'}
         v: {type: string, description: The value}
         v_base64: {$ref: '#/components/schemas/Base64'}
-        revision: {type: integer, minimum: 0, maximum: 9223372036854775807}
-        create_revision: {type: integer, minimum: 0, maximum: 9223372036854775807}
+        revision: {type: integer, format: int64, minimum: 0, maximum: 9223372036854775807}
+        create_revision: {type: integer, format: int64, minimum: 0, maximum: 9223372036854775807}
     Operations:
       type: array
       maxItems: 128
@@ -1327,13 +1327,13 @@ components:
           is_leader: {type: boolean, description: The responding member considers this member the leader}
           learner: {type: boolean, description: The member has no vote until it is promoted}
           serves_clients: {type: boolean, enum: [true], description: The learner was started with --serve-clients}
-          priority: {type: integer, minimum: 0, maximum: 100, description: The leader priority. The healthy voter with the highest priority should lead. Missing while the member isn't reachable}
+          priority: {type: integer, format: int64, minimum: 0, maximum: 100, description: The leader priority. The healthy voter with the highest priority should lead. Missing while the member isn't reachable}
           requires_auth: {type: boolean, description: The member was started with --root-password-file. Missing while the member isn't reachable}
           witness: {type: boolean, enum: [true], description: 'The member votes, but has no data and serves no clients'}
           joining: {type: boolean, enum: [true], description: The member gets its vote once it has caught up}
           replaces: {$ref: '#/components/schemas/Id', description: The member that leaves once this one votes}
-          round_trip_us: {type: integer, minimum: 0, description: 'The round-trip time between the leader and this voter, as the leader last reported it'}
-          entries_behind: {type: integer, minimum: 0, description: 'Committed entries that the member lacked when the leader last reported'}
+          round_trip_us: {type: integer, format: int64, minimum: 0, description: 'The round-trip time between the leader and this voter, as the leader last reported it'}
+          entries_behind: {type: integer, format: int64, minimum: 0, description: 'Committed entries that the member lacked when the leader last reported'}
           slow:
             type: object
             description: Present while the member is much slower than the others, and for ten seconds afterward
@@ -1344,14 +1344,14 @@ components:
               action: {type: string, description: A sentence that says what the cluster has done about it. The wording may change}
               lost_leadership: {type: boolean, description: 'The member led when it became slow, and no longer does'}
               sheds_clients: {type: boolean, description: The member sends away the clients that have other endpoints}
-          match_index: {type: integer, minimum: 0, description: The last log entry that the member is known to have}
-          log_sync_us: {type: integer, minimum: 0, description: How long a write of the member's log took on average in the last three minutes. 0 if there was none}
-          data_bytes: {type: integer, minimum: 0, description: 'Uncompressed size of the member''s keys, values and history'}
-          memory_used_bytes: {type: integer, minimum: 0, description: 'The size of the store after compression, in whole MiB. The member is full at three quarters of `memory_limit_bytes`'}
-          memory_overflow_bytes: {type: integer, minimum: 0, description: 'Size of the data that didn''t fit into memory, and is in a scratch file, in whole MiB'}
-          memory_limit_bytes: {type: integer, minimum: 0, description: The memory that the member may use}
-          disk_free_bytes: {type: integer, minimum: 0, description: 'Free space on the member''s disk. If the log and the snapshots are on different disks, this is the disk with less headroom'}
-          disk_needed_bytes: {type: integer, minimum: 0, description: The free disk space that the log and two snapshots of the current data need}
+          match_index: {type: integer, format: int64, minimum: 0, description: The last log entry that the member is known to have}
+          log_sync_us: {type: integer, format: int64, minimum: 0, description: How long a write of the member's log took on average in the last three minutes. 0 if there was none}
+          data_bytes: {type: integer, format: int64, minimum: 0, description: 'Uncompressed size of the member''s keys, values and history'}
+          memory_used_bytes: {type: integer, format: int64, minimum: 0, description: 'The size of the store after compression, in whole MiB. The member is full at three quarters of `memory_limit_bytes`'}
+          memory_overflow_bytes: {type: integer, format: int64, minimum: 0, description: 'Size of the data that didn''t fit into memory, and is in a scratch file, in whole MiB'}
+          memory_limit_bytes: {type: integer, format: int64, minimum: 0, description: The memory that the member may use}
+          disk_free_bytes: {type: integer, format: int64, minimum: 0, description: 'Free space on the member''s disk. If the log and the snapshots are on different disks, this is the disk with less headroom'}
+          disk_needed_bytes: {type: integer, format: int64, minimum: 0, description: The free disk space that the log and two snapshots of the current data need}
           needs_snapshot: {type: boolean, description: The member is too far behind to catch up from the log. Only the leader reports this}
     Error:
       type: object
@@ -1373,7 +1373,7 @@ components:
             required: [lease, ttl]
             properties:
               lease: {$ref: '#/components/schemas/LeaseId'}
-              ttl: {type: integer, description: The granted TTL in seconds. Very short TTLs are raised to the minimum}
+              ttl: {type: integer, format: int64, description: The granted TTL in seconds. Very short TTLs are raised to the minimum}
     Holder:
       description: The holder of the lock. To write only while you hold the lock, use a transaction with the condition that the key `k` still has this `create_revision`
       content:
@@ -1387,7 +1387,7 @@ components:
               v: {type: string, description: The holder's value; only for `GET`}
               v_base64: {$ref: '#/components/schemas/Base64'}
               lease: {$ref: '#/components/schemas/LeaseId'}
-              create_revision: {type: integer, minimum: 1, description: 'The fencing token, which is larger for each new holder'}
+              create_revision: {type: integer, format: int64, minimum: 1, description: 'The fencing token, which is larger for each new holder'}
     QuotaChanged:
       description: The current revision. Changing a quota doesn't create a new revision, because no key changes
       content:
@@ -1413,21 +1413,21 @@ components:
                   properties:
                     target: {type: string, description: The archive's name}
                     state: {type: string, enum: [safe, behind, unrestorable, verifying, no_archiver]}
-                    size_bytes: {type: integer, description: Rounded up to whole MiB}
+                    size_bytes: {type: integer, format: int64, description: Rounded up to whole MiB}
                     problem: {type: string, description: What an archiver has reported}
-                    safe_age_seconds: {type: [integer, 'null'], description: Age of the newest point in time that can be restored}
+                    safe_age_seconds: {type: [integer, 'null'], format: int64, description: Age of the newest point in time that can be restored}
                     drill:
                       type: object
                       required: [passed, age_seconds]
                       properties:
                         passed: {type: boolean}
-                        age_seconds: {type: [integer, 'null']}
+                        age_seconds: {type: [integer, 'null'], format: int64}
                         problem: {type: string}
               last_backup:
                 type: object
                 required: [age_seconds]
                 properties:
-                  age_seconds: {type: [integer, 'null']}
+                  age_seconds: {type: [integer, 'null'], format: int64}
     Unauthorized:
       description: Authentication is on, and the request has no credentials or wrong ones
       headers:
@@ -1444,7 +1444,7 @@ components:
             required: [revision]
             properties:
               revision: {$ref: '#/components/schemas/Revision'}
-              ttl: {type: integer, description: 'The granted TTL in seconds. Very short TTLs are raised to the minimum'}
+              ttl: {type: integer, format: int64, description: 'The granted TTL in seconds. Very short TTLs are raised to the minimum'}
               lease: {$ref: '#/components/schemas/LeaseId', description: The lease that was created for this key because the put had `ttl`}
     Members:
       description: The members

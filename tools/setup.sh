@@ -20,6 +20,8 @@ readonly MYPY_VERSION=2.5.0
 readonly MKDOCS_REQUIREMENTS=(mkdocs==1.6.1 mkdocs-material==9.8.3 markdown==3.11.4 pymdown-extensions==12.3 pygments==2.21.1)
 readonly PATRONI_REQUIREMENTS=(patroni==4.1.6 python-etcd==0.4.5 psycopg2-binary==2.9.13 urllib3==2.8.1)
 readonly OPENAPI_PYTHON_REQUIREMENTS=(openapi-python-client==0.29.1 attrs==26.2.0 httpx==0.28.1 pydantic==2.14.4 "ruff==$RUFF_VERSION")
+readonly OPENAPI_GENERATOR_VERSION=7.16.0
+readonly OPENAPI_GO_MODULE=gopkg.in/validator.v2@v2.0.1 # what the Go client of that generator imports
 readonly HELM_VERSION=4.2.0
 readonly ACTIONLINT_VERSION=1.7.12
 readonly GECKODRIVER_VERSION=0.37.1
@@ -186,7 +188,7 @@ check_versions() {
 }
 
 # need PACKAGE...: installs the missing packages, which have Debian's names. Some names are special: `go` is a Go that is new
-# enough, `geckodriver` and `helm` aren't in Debian, `mkdocs` and `patroni` come from PyPI, `openapi-generators` from PyPI and npm,
+# enough, `geckodriver` and `helm` aren't in Debian, `mkdocs` and `patroni` come from PyPI, `openapi-generators` from PyPI, npm and Go,
 # `docker-registry`, `nginx`, `postgresql` and `promtool` are unpacked but not installed, because their packages start a service, and
 # `sanitizers` come with Debian's gcc.
 need() {
@@ -341,6 +343,9 @@ need_eslint() {
 need_openapi_generators() {
     need_from_pypi openapi-python-client "${OPENAPI_PYTHON_REQUIREMENTS[@]}"
     need_from_npm openapi-clients
+    need_from_pypi openapi-generator "openapi-generator-cli==$OPENAPI_GENERATOR_VERSION" # a jar, and a command that runs it
+    need java:default-jre-headless go
+    go mod download $OPENAPI_GO_MODULE || die "could not fetch $OPENAPI_GO_MODULE"
 }
 
 # Debian 12's MkDocs can't check anchors.

@@ -22,6 +22,17 @@ class DescriptionTest(unittest.TestCase):
             with self.subTest(operation.path):
                 self.assertNotIn('"additionalProperties": false', json.dumps(operation.definition["responses"]))
 
+    def test_each_integer_has_64_bits(self):
+        """Without the format, generators declare 32 bits."""
+
+        def integers(node):
+            if isinstance(node, dict) and node.get("type") in ("integer", ["integer", "null"]):
+                yield node
+            for child in node.values() if isinstance(node, dict) else node if isinstance(node, list) else ():
+                yield from integers(child)
+
+        self.assertEqual({schema.get("format") for schema in integers(interface.openapi())}, {"int64"})
+
     def test_an_undocumented_field_fails_the_check(self):
         usage = {"keys": 1, "bytes": 1, "bytes_with_history": 1, "changes": 0}
         for path, documented, with_new_field in (

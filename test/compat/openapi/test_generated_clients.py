@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Generates a Python and a TypeScript client from the OpenAPI description that a node serves, and uses them on that node."""
+"""Generates clients in Python, TypeScript and Go from the OpenAPI description that a node serves, and uses them on that node."""
 
 # suite: nightly
 # needs: openapi-generators
@@ -14,14 +14,15 @@ from support import cluster as e2e
 
 HERE = pathlib.Path(__file__).resolve().parent
 PYTHON_TOOLS = e2e.REPOSITORY / "build/openapi-python-client/bin"
+GENERATOR = e2e.REPOSITORY / "build/openapi-generator/bin/openapi-generator-cli"
 NODE_MODULES = e2e.REPOSITORY / "build/openapi-clients/node_modules"
 
 
 class GeneratedClients(e2e.TestCase):
     def setUp(self):
-        cluster = self.cluster(1, {"console": "false"}).start()
-        cluster.wait_until_writable()
-        self.node, self.work = cluster.nodes[0], self.directory()
+        self.nodes = self.cluster(1, {"console": "false", "memory-limit-bytes": "4GiB"}).start()
+        self.nodes.wait_until_writable()
+        self.node, self.work = self.nodes.nodes[0], self.directory()
         self.url = f"http://{self.node.endpoint()}"
 
     def run_tool(self, *command):
@@ -46,6 +47,21 @@ class GeneratedClients(e2e.TestCase):
         self.run_tool(NODE_MODULES / ".bin/openapi-typescript", f"{self.url}/openapi.yaml", "--output", "coracle.d.mts")
         self.run_tool(NODE_MODULES / ".bin/tsc", "--strict", "--module", "nodenext", "--target", "es2022", "use_client.mts")
         self.run_tool("node", "use_client.mjs", self.url)
+        self.assert_client_has_finished()
+
+    def test_openapi_generator_for_go(self):
+        # A restore makes the revision jump far beyond 32 bits.
+        self.run_tool(e2e.BINARY, "backup", f"--endpoints={self.node.endpoint()}", "backup")
+        self.assertEqual(self.node.stop(), 0)
+        shutil.rmtree(self.node.data_dir)
+        self.run_tool(e2e.BINARY, "restore", "backup", *self.node.command()[2:])
+        self.node.start()
+        self.nodes.wait_until_writable()
+
+        self.run_tool(GENERATOR, "generate", "--generator-name=go", f"--input-spec={self.url}/openapi.yaml", "--git-user-id=test", "--git-repo-id=client")
+        (self.work / "use").mkdir()
+        shutil.copy(HERE / "use_client.go", self.work / "use")
+        self.run_tool("env", "GOPROXY=off", "go", "run", "./use", self.url)
         self.assert_client_has_finished()
 
 

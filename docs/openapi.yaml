@@ -302,7 +302,7 @@ paths:
       operationId: watch
       summary: Sends changes as they happen, as server-sent events
       description: |
-        The events `put` and `delete` have the data `{"k":…,"v":…,"revision":…}`. If changes that the client hasn't received yet have been compacted, the stream ends with the event `compacted`. After that event, read the keys again, and resume the watch from the event's id.
+        The events `put` and `delete` have the data `{"k":…,"v":…,"revision":…}`. If changes that the client hasn't received yet have been compacted, the stream ends with the event `compacted`. After that event, read the keys again, and resume the watch from the event's id. You also get `compacted` if `Last-Event-ID` is a revision that the cluster hasn't reached, such as one from before the cluster was wiped. A `from_revision` in the future just waits for that revision.
 
         If the member has been cut off from the others for two election timeouts, it ends the stream, and starts no new one until it has caught up. Resume at another member. A learner is the exception, because its clients at a second site may have no other member. It keeps its streams open, and continues them when it has reconnected.
 

@@ -782,6 +782,35 @@ class BrowserTest(e2e.TestCase):
         node.request("POST", "/v1/data", {"k": "es/1", "v": "next"})
         self.assertIn(b'"v":"next"', self.connect(node, last, b"event: put"))
 
+    def test_an_event_id_of_another_history_gets_compacted(self):
+        cluster = self.cluster(1, {}).start()
+        (node,) = cluster.nodes
+        cluster.wait_until_writable()
+        last = node.request("PUT", "/v1/data/es/1", b"1").json()["revision"]
+        for future in (last + 1, 1 << 50):
+            response = node.request("GET", "/v1/watch?prefix=es/", headers={"Last-Event-ID": future}, timeout_s=10)
+            self.assertEqual((response.status, response.body), (200, b'event: compacted\ndata: {"revision":%d}\nid: %d\n\n' % (last, last)))
+        self.assertNotIn(b"compacted", self.connect(node, last, b": watching"))
+
+        with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as stream, stream.makefile("rb") as lines:
+            stream.sendall(b"GET /v1/watch?prefix=es/&from_revision=%d HTTP/1.0\r\n\r\n" % (last + 2))
+            self.assertEqual(next(line for line in lines if line.startswith((b":", b"event"))), b": watching\n")
+            for value in (b"early", b"awaited"):
+                node.request("PUT", "/v1/data/es/1", value)
+            self.assertIn(b'"awaited"', next(line for line in lines if line.startswith(b"data")))
+
+    def test_a_member_that_lags_does_not_take_an_event_id_for_the_future(self):
+        cluster = self.cluster(3, {"election-timeout": 3000}).start()
+        cluster.wait_until_writable()
+        leader, behind = cluster.wait_for_leader(), cluster.followers()[0]
+        with socket.create_connection((behind.api_host, behind.api_port), e2e.WAIT_S) as stream, stream.makefile("rb") as lines:
+            behind.pause()
+            last = [leader.request("PUT", "/v1/data/other", b"x" * 500_000).json()["revision"] for _ in range(20)][-1]
+            leader.request("PUT", "/v1/data/es/1", b"missed")
+            stream.sendall(b"GET /v1/watch?prefix=es/ HTTP/1.0\r\nLast-Event-ID: %d\r\n\r\n" % last)
+            behind.resume()
+            self.assertEqual(next(line for line in lines if line.startswith(b"event")), b"event: put\n")
+
     def connect(self, node, last_id, until):
         with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as stream:
             stream.sendall(b"GET /v1/watch?prefix=es/ HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\nLast-Event-ID: %d\r\n\r\n" % last_id)

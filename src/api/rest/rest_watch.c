@@ -5,7 +5,8 @@
  * resumes by sending the last ID that it received as Last-Event-ID, as a browser's EventSource does. An ID follows the
  * last event of each revision. An ID is also sent without an event at the start, and after IDLE_INTERVAL without
  * events. If the missed events were compacted, the stream closes with the event `compacted`, which has an ID to resume
- * from.
+ * from. So does a stream whose Last-Event-ID is still in the future after a read barrier. That ID is from another
+ * history, as after the cluster was wiped, and waiting for it would silently skip all changes until then.
  *
  * An EventSource reconnects when a stream closes, but never after a status other than 200. So transient errors also
  * have status 200.
@@ -46,6 +47,14 @@ static void sse_write_event(const Mvccpb__Event *event, struct buffer *out)
     json_append_format(out, ",'revision':%" PRId64 "}\n", kv->mod_revision);
 }
 
+static void sse_write_compacted(store_revision oldest, store_revision current, struct buffer *out)
+{
+    json_append_format(out, "event: compacted\ndata: {'revision':%" PRId64 "}\n", oldest);
+    /* A client that reconnects resumes after this revision, skipping the lost events. */
+    write_id(current, out);
+    buffer_append_byte(out, '\n');
+}
+
 static void write_response(const Etcdserverpb__WatchResponse *response, struct buffer *out)
 {
     for (size_t i = 0; i < response->n_events; i++) {
@@ -60,10 +69,7 @@ static void write_response(const Etcdserverpb__WatchResponse *response, struct b
     }
     if (response->n_events > 0) return;
     if (response->compact_revision != 0) {
-        json_append_format(out, "event: compacted\ndata: {'revision':%" PRId64 "}\n", response->compact_revision);
-        /* A client that reconnects resumes after this revision, skipping the lost events. */
-        write_id(response->header->revision, out);
-        buffer_append_byte(out, '\n');
+        sse_write_compacted(response->compact_revision, response->header->revision, out);
     } else if (response->cancel_reason[0] != 0) { /* the user has lost read permission */
         buffer_append_format(out, ": %s\n\n", response->cancel_reason);
     } else if (response->created) {
@@ -128,7 +134,7 @@ static const struct etcd_text_format server_sent_events = {.content_type = EVENT
 /* ---- the request ---- */
 
 /* api_call.flags */
-enum { IS_PREFIX = 1, RESUMES = 2 };
+enum { IS_PREFIX = 1, RESUMES = 2, RECONNECTS = 4 };
 
 struct watch_request {
     struct buffer key;
@@ -188,17 +194,49 @@ static enum error sse_validate_watch(const struct api_call *call, const struct w
     return ERR_OK;
 }
 
-bool api_watch_ask_to_reconnect(const struct api_call *call, const struct http1_request *request, enum error error)
+/* Sends a stream that ends after `text`, and frees `text`. */
+static enum api_wait sse_reply(const struct api_call *call, struct buffer *text)
 {
-    bool comes_back = bytes_equal(http1_request_header(request, "accept"), bytes_of_string(EVENT_STREAM));
-    if (!comes_back || !error_may_retry(error)) return false;
+    struct http_response response = {.status = 200, .content_type = EVENT_STREAM, .no_store = true};
+    return api_reply_buffer(call, &response, text);
+}
 
+static enum api_wait sse_ask_to_reconnect(const struct api_call *call, enum error error)
+{
     struct buffer text = {0};
     buffer_append_format(&text, ": %s\n\n", error_text(error));
-    struct http_response response = {.status = 200, .content_type = EVENT_STREAM, .no_store = true};
-    api_reply(call, &response, buffer_bytes(&text));
-    buffer_free(&text);
+    return sse_reply(call, &text);
+}
+
+static bool is_event_source(const struct http1_request *request)
+{
+    return bytes_equal(http1_request_header(request, "accept"), bytes_of_string(EVENT_STREAM));
+}
+
+bool api_watch_ask_to_reconnect(const struct api_call *call, const struct http1_request *request, enum error error)
+{
+    if (!is_event_source(request) || !error_may_retry(error)) return false;
+    sse_ask_to_reconnect(call, error);
     return true;
+}
+
+/* Returns true if this member hasn't applied the revision in Last-Event-ID. It may merely lag. */
+static bool sse_resumes_in_future(const struct api *api, const struct watch_request *request)
+{
+    return request->resumes && (!api_has_store(api) || request->from - 1 > store_current_revision(kv_store(api->kv)));
+}
+
+/* Responds to a Last-Event-ID that is still in the future after the read barrier, whose result is `barrier_error`. */
+static enum api_wait sse_reject_future(const struct api_call *call, enum error barrier_error)
+{
+    if (barrier_error != ERR_OK)
+        return call->flags & RECONNECTS ? sse_ask_to_reconnect(call, barrier_error)
+                                        : api_fail(call, barrier_error, NULL);
+
+    struct buffer text = {0};
+    store_revision current = store_current_revision(kv_store(call->api->kv));
+    sse_write_compacted(current, current, &text);
+    return sse_reply(call, &text);
 }
 
 static enum api_wait begin_watching(struct api_call *call, const struct watch_request *request)
@@ -225,24 +263,33 @@ static enum api_wait begin_watching(struct api_call *call, const struct watch_re
 
 static enum api_wait sse_begin_after_barrier(struct api_call *call, const struct kv_result *result)
 {
-    /* Ignore a failed read barrier: the request is then authorized against this node's copy of the users. */
-    (void)result;
+    /* If the read barrier has failed, the request is authorized against this node's copy of the users. */
     struct watch_request request = {.key = call->key,
                                     .from = call->past.revision,
                                     .is_prefix = call->flags & IS_PREFIX,
                                     .resumes = call->flags & RESUMES};
     if (request.is_prefix) range_append_prefix_end(buffer_bytes(&request.key), &request.range_end);
     enum error error = sse_validate_watch(call, &request);
-    enum api_wait wait = error == ERR_OK ? begin_watching(call, &request) : api_fail(call, error, NULL);
+    enum api_wait wait;
+    if (call->flags & RECONNECTS && error_may_retry(error)) {
+        wait = sse_ask_to_reconnect(call, error);
+    } else if (error != ERR_OK) {
+        wait = api_fail(call, error, NULL);
+    } else if (sse_resumes_in_future(call->api, &request)) {
+        wait = sse_reject_future(call, result->error);
+    } else {
+        wait = begin_watching(call, &request);
+    }
     buffer_free(&request.range_end);
     return wait;
 }
 
-/* Saves the request, to authorize it again after a read barrier. */
-static enum api_wait sse_await_barrier(struct api_call *call, const struct watch_request *request)
+/* Saves the request, to check it again after a read barrier. */
+static enum api_wait sse_await_barrier(struct api_call *call, const struct watch_request *request, bool reconnects)
 {
     call->finish = sse_begin_after_barrier;
-    call->flags = (request->is_prefix ? IS_PREFIX : 0) | (request->resumes ? RESUMES : 0);
+    call->flags =
+        (request->is_prefix ? IS_PREFIX : 0) | (request->resumes ? RESUMES : 0) | (reconnects ? RECONNECTS : 0);
     call->past.revision = request->from;
     buffer_set(&call->key, buffer_bytes(&request->key));
     return API_READ;
@@ -258,8 +305,8 @@ enum api_wait api_watch(struct api_call *call, const struct http1_request *http)
     enum api_wait wait;
     if (api_watch_ask_to_reconnect(call, http, error)) {
         wait = API_DONE;
-    } else if (error == ERR_DENIED) {
-        wait = sse_await_barrier(call, &request);
+    } else if (error == ERR_DENIED || (error == ERR_OK && sse_resumes_in_future(call->api, &request))) {
+        wait = sse_await_barrier(call, &request, is_event_source(http));
     } else if (error != ERR_OK) {
         wait = api_fail(call, error, &why);
     } else {

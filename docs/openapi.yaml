@@ -410,7 +410,7 @@ paths:
 
         All requests with the same lease share one position in the lock's queue, so a retry is safe. After a 5XX or a lost response, repeat the request at any member: if the lease has the lock, you get the same response again. If you don't want the lock any more after such a failure, revoke the lease, because the failed request may still acquire the lock.
 
-        If the lock isn't acquired within the time in the parameter `wait`, the response is 409, and the request leaves the queue. A request also leaves the queue if its client disconnects, unless a newer request has the same lease. The response is 404 if the lease is gone.
+        If the lock isn't acquired within the time in the parameter `wait`, the response is 409, and the request leaves the queue. If a waiting client disconnects, its lease keeps its position for five seconds, so that the client can ask again after a proxy's timeout. The lease then leaves the queue, unless a newer request has the same lease. Only the response 200 to this request means that you hold the lock. The response is 404 if the lease is gone.
       parameters:
         - $ref: '#/components/parameters/contender'
         - {name: wait, in: query, description: 'How long to wait for other holders: seconds, or a duration such as `500ms`. `0` tries once. By default there is no limit', schema: {type: string, pattern: '^([0-9]{1,9}|[0-9]{1,6}(ms|s|m))$'}}

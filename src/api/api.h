@@ -316,6 +316,9 @@ struct awaited_request {
             /* From a closing stream: submit it only once the stream's previous proposal is known to have succeeded. It
                must be a transaction, whose first comparison is then completed by api_follow_revision. */
             bool follows_previous;
+            /* From a closing stream: submit it after API_PROPOSAL_DELAY. It is submitted earlier if the node shuts down,
+               or if too many such proposals wait. It can't be combined with follows_previous. */
+            bool is_delayed;
         } propose;
         struct {
             struct bytes prefetch_key; /* a key that the caller may read, or empty; borrowed until the result */
@@ -342,6 +345,7 @@ struct awaited_request {
         } sleep;
     };
 };
+#define API_PROPOSAL_DELAY (5 * TIME_NS_PER_S)
 /* Encodes the command as a log entry, and stores it in `awaited_request`. Returns API_PROPOSE. */
 enum api_wait api_propose(struct awaited_request *awaited_request, const struct command *command);
 

@@ -17,6 +17,9 @@
    (base/shares.h). If a client has used up its share, its denied requests fail without the second check. */
 #define RECHECK_BYTES_MAX (16u * 1024 * 1024)
 
+/* The memory limit for delayed proposals. Beyond it, a proposal is submitted at once. */
+#define DELAYED_BYTES_MAX (4u * 1024 * 1024)
+
 struct request_slot {
     struct pending *pending; /* NULL if the slot is free */
     uint64_t generation;     /* starts at 1 */
@@ -37,6 +40,15 @@ struct follower {
     struct awaited_request request;
 };
 
+/* A proposal with `is_delayed`. It outlives its call. */
+struct delayed_proposal {
+    TAILQ_ENTRY(delayed_proposal) in_requests;
+    uint64_t number;
+    time_ns due_at;
+    size_t bytes;
+    struct awaited_request request;
+};
+
 /* A password that is being hashed for a client that has left. Without this record, a client that gives up and retries
    would cause load without showing in `coracle top`. */
 struct abandoned_hash {
@@ -51,6 +63,7 @@ void awaited_requests_init(struct awaited_requests *requests, struct api *api, a
     *requests = (struct awaited_requests){.api = api, .submit = submit, .user = user, .first_free = NONE};
     TAILQ_INIT(&requests->rechecks);
     TAILQ_INIT(&requests->followers);
+    TAILQ_INIT(&requests->delayed);
     TAILQ_INIT(&requests->sleepers);
     scheduler_init(&requests->scheduler);
 }
@@ -78,14 +91,14 @@ static void end_sleep(struct awaited_requests *requests, struct pending *pending
     timer_stop(&pending->wakeup);
 }
 
-time_ns awaited_requests_deadline(const struct awaited_requests *requests)
+static time_ns next_wakeup(const struct awaited_requests *requests)
 {
     return TAILQ_EMPTY(&requests->sleepers) ? TIME_NS_NEVER : TAILQ_FIRST(&requests->sleepers)->wakeup.at;
 }
 
-void awaited_requests_wake(struct awaited_requests *requests, time_ns now)
+static void wake_sleepers(struct awaited_requests *requests, time_ns now)
 {
-    while (awaited_requests_deadline(requests) <= now) {
+    while (next_wakeup(requests) <= now) {
         struct pending *pending = TAILQ_FIRST(&requests->sleepers);
         end_sleep(requests, pending);
         scheduler_postpone(&requests->scheduler, pending->flow, &(struct kv_result){.request = pending->number});
@@ -266,10 +279,57 @@ static enum error check_and_submit(struct awaited_requests *requests, uint64_t n
     return reject_awaited_request(request, error);
 }
 
+/* Returns false if the proposal can't be delayed. Otherwise takes ownership of its command. */
+static bool delay_proposal(struct awaited_requests *requests, uint64_t number, const struct awaited_request *request)
+{
+    size_t bytes = sizeof(struct delayed_proposal) + entry_payload_bytes(request->propose.command).size;
+    if (requests->api->host->shutting_down || requests->delayed_bytes + bytes > DELAYED_BYTES_MAX) return false;
+
+    struct delayed_proposal *delayed = mem_alloc(sizeof *delayed);
+    *delayed = (struct delayed_proposal){
+        .number = number, .due_at = loop_now(requests->loop) + API_PROPOSAL_DELAY, .bytes = bytes, .request = *request};
+    TAILQ_INSERT_TAIL(&requests->delayed, delayed, in_requests);
+    requests->delayed_bytes += bytes;
+    return true;
+}
+
+static void submit_first_delayed(struct awaited_requests *requests)
+{
+    struct delayed_proposal *delayed = TAILQ_FIRST(&requests->delayed);
+    TAILQ_REMOVE(&requests->delayed, delayed, in_requests);
+    requests->delayed_bytes -= delayed->bytes;
+
+    enum error error = check_and_submit(requests, delayed->number, &delayed->request);
+    if (error != ERR_OK) audit_not_proposed(requests->api->audit, delayed->number, error);
+    mem_free(delayed);
+}
+
+static time_ns next_delayed_at(const struct awaited_requests *requests)
+{
+    return TAILQ_EMPTY(&requests->delayed) ? TIME_NS_NEVER : TAILQ_FIRST(&requests->delayed)->due_at;
+}
+
+time_ns awaited_requests_deadline(const struct awaited_requests *requests)
+{
+    return time_earlier(next_wakeup(requests), next_delayed_at(requests));
+}
+
+void awaited_requests_wake(struct awaited_requests *requests, time_ns now)
+{
+    wake_sleepers(requests, now);
+    while (next_delayed_at(requests) <= now) submit_first_delayed(requests);
+}
+
+void awaited_requests_end_delays(struct awaited_requests *requests)
+{
+    while (!TAILQ_EMPTY(&requests->delayed)) submit_first_delayed(requests);
+}
+
 /* Like check_and_submit, for a proposal. Keeps `last` up to date, unless that is NULL. */
 static enum error submit_proposal(struct awaited_requests *requests, uint64_t number, struct awaited_request *request,
                                   struct last_proposal *last)
 {
+    if (request->propose.is_delayed && delay_proposal(requests, number, request)) return ERR_OK;
     if (last == NULL) return check_and_submit(requests, number, request);
     if (request->propose.follows_previous && last->number != 0) {
         struct follower *follower = mem_alloc(sizeof *follower);
@@ -460,6 +520,10 @@ void awaited_requests_free(struct awaited_requests *requests)
     for (struct follower *follower; (follower = TAILQ_FIRST(&requests->followers)) != NULL; mem_free(follower)) {
         TAILQ_REMOVE(&requests->followers, follower, in_requests);
         api_drop_awaited_request(&follower->request);
+    }
+    for (struct delayed_proposal *delayed; (delayed = TAILQ_FIRST(&requests->delayed)) != NULL; mem_free(delayed)) {
+        TAILQ_REMOVE(&requests->delayed, delayed, in_requests);
+        api_drop_awaited_request(&delayed->request);
     }
     while (!LIST_EMPTY(&requests->abandoned_hashes)) free_abandoned_hash(LIST_FIRST(&requests->abandoned_hashes));
     shares_free(&requests->recheck_shares);

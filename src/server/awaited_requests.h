@@ -73,8 +73,10 @@ struct awaited_requests {
     struct request_slot *slots;
     uint32_t capacity, first_free, count;
     TAILQ_HEAD(, recheck) rechecks; /* requests that wait to be authorized again, in the order of their read barriers */
-    TAILQ_HEAD(, follower) followers; /* proposals that wait for the result of another one */
-    struct shares recheck_shares;     /* the memory of `rechecks`, accounted per client */
+    TAILQ_HEAD(, follower) followers;       /* proposals that wait for the result of another one */
+    TAILQ_HEAD(, delayed_proposal) delayed; /* the earliest is first */
+    size_t delayed_bytes;
+    struct shares recheck_shares; /* the memory of `rechecks`, accounted per client */
     struct scheduler scheduler;
     TAILQ_HEAD(sleepers, pending) sleepers;       /* the earliest wakeup is first */
     LIST_HEAD(, abandoned_hash) abandoned_hashes; /* canceled too late to leave the queue of `passwords` */
@@ -105,9 +107,12 @@ void awaited_requests_prefetch(const struct awaited_requests *requests, const st
    rejected on submission. Returns false if no result is due, or if the work budget is exhausted. */
 bool awaited_requests_complete_postponed(struct awaited_requests *requests);
 
-/* Postpones the results of the API_SLEEP requests whose time has passed. Call it by awaited_requests_deadline. */
+/* Postpones the results of the API_SLEEP requests whose time has passed, and submits the delayed proposals that are due.
+   Call it by awaited_requests_deadline. */
 void awaited_requests_wake(struct awaited_requests *requests, time_ns now);
 time_ns awaited_requests_deadline(const struct awaited_requests *requests);
+/* Submits all delayed proposals now. Call it when the shutdown begins. */
+void awaited_requests_end_delays(struct awaited_requests *requests);
 
 /* ---- request groups: any number of concurrent requests of one call ---- */
 

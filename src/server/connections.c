@@ -534,6 +534,7 @@ bool connections_iteration_end(struct connections *clients)
 void connections_stop(struct connections *clients)
 {
     clients->stopped = true;
+    awaited_requests_end_delays(&clients->awaited_requests);
     connection_listeners_close(clients);
     time_ns now = loop_now(clients->ports->loop);
     timer_set(&clients->idle_grace, now + CLIENTS_STOP_IDLE_TIME);

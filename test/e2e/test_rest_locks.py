@@ -5,6 +5,7 @@
 
 import base64
 import concurrent.futures
+import contextlib
 import json
 import socket
 import subprocess
@@ -98,6 +99,41 @@ class LockTest(LockCase):
         with socket.create_connection((self.node.api_host, self.node.api_port)) as connection:
             connection.sendall(f"POST /v1/locks/jobs/daily?lease={other} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
             e2e.wait_until(lambda: other in self.queue(), "the request waits")
+        e2e.wait_until(lambda: list(self.queue()) == [holder], "the waiter is gone")
+
+    def disconnect_while_waiting(self, lease, node):
+        """Returns the create revision of the waiter's key, once the node has closed the connection, too."""
+        with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as connection:
+            connection.sendall(f"POST /v1/locks/jobs/daily?lease={lease} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+            position = e2e.wait_until(lambda: self.queue(node).get(lease), "the request waits")
+            connection.shutdown(socket.SHUT_WR)
+            with contextlib.suppress(ConnectionResetError):
+                self.assertEqual(connection.recv(1), b"")
+        return position
+
+    def test_a_waiter_that_asks_again_after_a_disconnect_keeps_its_position(self):
+        self.begin(3)
+        holder, lease, gone, later = (self.grant() for _ in range(4))
+        self.lock(holder)
+        position = self.disconnect_while_waiting(lease, self.node)
+        behind = self.wait_in_background(later)
+        self.assertEqual(self.queue().get(lease), position)
+        again = self.wait_in_background(lease, node=self.nodes.followers()[0])
+
+        # The node removes abandoned keys in order, so it has then also tried to remove the first one.
+        self.disconnect_while_waiting(gone, self.node)
+        e2e.wait_until(lambda: gone not in self.queue(), "the waiter that hasn't returned is gone")
+        self.unlock(holder)
+        self.assertFalse(behind.done())
+        self.assertEqual(again.result(e2e.WAIT_S).json()["create_revision"], position)
+
+    def test_a_node_that_stops_removes_the_waiters_that_have_disconnected(self):
+        self.begin(3)
+        holder, lease = self.grant(), self.grant()
+        self.lock(holder)
+        node = self.nodes.followers()[0]
+        self.disconnect_while_waiting(lease, node)
+        self.assertEqual(node.stop(), 0)
         e2e.wait_until(lambda: list(self.queue()) == [holder], "the waiter is gone")
 
     def test_a_short_wait_ends_before_a_longer_one_that_began_earlier(self):

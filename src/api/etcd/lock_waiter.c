@@ -288,14 +288,19 @@ void lock_waiter_begin(struct etcd_stream *stream, const struct lock_waiter_hand
     waiter_propose(waiter, WAITER_GRANT, command_encode(&grant));
 }
 
+static enum cleanup_time time_to_leave(const struct lock_waiter *waiter)
+{
+    if (waiter->is_unsure) return waiter->step == WAITER_ENTER ? CLEANUP_AFTER_PREVIOUS : CLEANUP_NOW;
+    return waiter->expects_retry ? CLEANUP_AFTER_DELAY : CLEANUP_NOW;
+}
+
 void lock_waiter_on_close(struct etcd_stream *stream)
 {
     struct lock_waiter *waiter = CONTAINER_OF(stream, struct lock_waiter, stream);
     stop_watching(waiter);
     struct entry *command = command_to_leave(waiter);
     /* It isn't repeated if it fails. By then, the client may hold the lock with the same key. */
-    if (command != NULL)
-        etcd_stream_propose_on_close(stream, command, waiter->is_unsure && waiter->step == WAITER_ENTER);
+    if (command != NULL) etcd_stream_propose_on_close(stream, command, time_to_leave(waiter));
     buffer_free(&waiter->prefix);
     buffer_free(&waiter->key);
     buffer_free(&waiter->value);

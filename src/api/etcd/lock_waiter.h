@@ -19,6 +19,10 @@
  * So only the last writer can delete the key, and that may be a call on a node that hasn't seen the release yet. If
  * another call reported the lock as held, its client would lose it unaware. That call therefore writes the key once more
  * before it succeeds (RECLAIM). Any later writer finds the key at the front, and never gives up.
+ *
+ * A REST client can't keep a silent request open for as long as it likes: its proxy times out, and it asks again. So after
+ * a disconnect, such a call deletes its key only API_PROPOSAL_DELAY later, and a new call can take the key over. That is
+ * as safe as a node that notices the disconnect late. A call whose put is still unconfirmed has no position to keep.
  */
 #ifndef CORACLE_API_ETCD_LOCK_WAITER_H
 #define CORACLE_API_ETCD_LOCK_WAITER_H
@@ -54,13 +58,14 @@ enum lock_waiter_step {
     WAITER_DONE,   /* the key stays as it is */
 };
 
-/* A handler may read the fields up to `key`. */
+/* A handler may read the fields up to `key`, and set `expects_retry`. */
 struct lock_waiter {
     struct etcd_stream stream;
     uint64_t lease;
     store_revision entered; /* the revision at which this call wrote the key */
     store_revision created; /* the revision at which the key was created; 0 if not known yet */
     struct buffer prefix, key;
+    bool expects_retry; /* if the call is closed now, its key keeps its position for a while */
 
     const struct lock_waiter_handler *handler;
     struct etcd_watch_owner owner;

@@ -202,11 +202,13 @@ void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request
     stream->transport->submit(stream->transport_user, &sent);
 }
 
-void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command, bool follows_previous)
+void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command, enum cleanup_time when)
 {
     CHECK(stream->finished);
     struct awaited_request awaited_request = {.wait = API_PROPOSE,
-                                              .propose = {.command = command, .follows_previous = follows_previous},
+                                              .propose = {.command = command,
+                                                          .follows_previous = when == CLEANUP_AFTER_PREVIOUS,
+                                                          .is_delayed = when == CLEANUP_AFTER_DELAY},
                                               .caller = stream->caller};
     stream->transport->submit(stream->transport_user, &awaited_request);
 }

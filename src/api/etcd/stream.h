@@ -109,9 +109,11 @@ void etcd_stream_fail(struct etcd_stream *stream, enum etcd_error error);
 /* Submits an asynchronous operation, such as a proposal or a read barrier. Each gets exactly one `result` event. Any
    number may be in flight. */
 void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request *awaited_request);
+/* When a cleanup command is proposed. The last two are `follows_previous` and `is_delayed` of struct awaited_request. */
+enum cleanup_time { CLEANUP_NOW, CLEANUP_AFTER_PREVIOUS, CLEANUP_AFTER_DELAY };
 /* Proposes a cleanup command, and takes ownership of it. Call it only from the `close` handler. No result is
-   delivered. `follows_previous` is as in struct awaited_request. */
-void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command, bool follows_previous);
+   delivered. */
+void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command, enum cleanup_time when);
 /* Call it once a call is authorized. From then on, only its user's permissions count, and not whether other users or
    roles have changed since its JSON Web Token was issued. */
 static inline void etcd_stream_accept_auth_token(struct etcd_stream *stream)

@@ -86,6 +86,9 @@ struct rest_waiter {
 /* Frees `why`. */
 static void rest_waiter_fail(struct etcd_stream *stream, enum error error, struct buffer *why)
 {
+    /* This isn't a disconnect: the client gets a response. */
+    CONTAINER_OF(stream, struct lock_waiter, stream)->expects_retry = false;
+
     /* The general advice for these errors is to read a key. */
     if (why->size == 0 && error_http_status(error) >= 503 && error_http_status(error) <= 504) {
         buffer_append_format(why,
@@ -196,6 +199,7 @@ enum api_wait api_lock_acquire(struct api_call *call, const struct http1_request
 
     struct etcd_stream *stream = etcd_text_stream_open(call, &method, &format);
     struct rest_waiter *rest = CONTAINER_OF(stream, struct rest_waiter, waiter.stream);
+    rest->waiter.expects_retry = true;
     rest->request = wanted;
     rest->request.name = buffer_bytes(&call->key);
     if (error == ERR_OK) {

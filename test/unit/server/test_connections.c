@@ -41,10 +41,10 @@ TEST_WITH(test_lengths_without_a_body, NULL, close_fixture)
     socket_send(socket, buffer_bytes(&frames));
     clients_settle(&fixture);
     describe(socket, &text);
-    const char *head = "HEADERS 1 END_STREAM :status=200 content-type=application/json content-length=18 etag=\"2\" "
-                       "cache-control=no-store\n";
-    const char *same = "HEADERS 3 END_STREAM :status=304 content-type=application/json content-length=18 etag=\"2\" "
-                       "cache-control=no-store\n";
+    const char *head = "HEADERS 1 END_STREAM :status=200 date=Thu, 01 Jan 1970 00:16:40 GMT "
+                       "content-type=application/json content-length=18 etag=\"2\" cache-control=no-store\n";
+    const char *same = "HEADERS 3 END_STREAM :status=304 date=Thu, 01 Jan 1970 00:16:40 GMT "
+                       "content-type=application/json content-length=18 etag=\"2\" cache-control=no-store\n";
     assert_non_null(strstr((const char *)text.data, head));
     assert_non_null(strstr((const char *)text.data, same));
     buffer_free(&frames);

@@ -65,7 +65,7 @@ paths:
                         - {$ref: '#/components/schemas/Folder'}
                   next:
                     type: string
-                    description: Path of the next page. The last page has none
+                    description: Path of the next page, from the root of the host. It begins with the request's `X-Forwarded-Prefix`, if a proxy has set one. The last page has none
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Error'}
@@ -155,6 +155,7 @@ paths:
     put:
       operationId: putKey
       summary: Puts a key. The body is the value, in any format
+      description: The body is stored as it is. So a request with `Content-Range` is rejected with 400, and one with a `Content-Encoding` other than `identity` with 415.
       parameters:
         - $ref: '#/components/parameters/ttl'
         - $ref: '#/components/parameters/lease'
@@ -171,6 +172,7 @@ paths:
         '404': {$ref: '#/components/responses/Error'}
         '412': {$ref: '#/components/responses/Error'}
         '413': {$ref: '#/components/responses/Error'}
+        '415': {$ref: '#/components/responses/Error'}
         5XX: {$ref: '#/components/responses/Error'}
     delete:
       operationId: deleteKey
@@ -232,7 +234,7 @@ paths:
                         op: {enum: [create, change, delete]}
                         size: {type: integer, format: int64, description: Size of the value in bytes}
                         lease: {$ref: '#/components/schemas/LeaseId'}
-                  next: {type: string, description: Path of the next page. The last page has none}
+                  next: {type: string, description: 'Path of the next page, from the root of the host. It begins with the request''s `X-Forwarded-Prefix`, if a proxy has set one. The last page has none'}
             application/x-protobuf: {schema: {type: string, format: binary}}
         '400': {$ref: '#/components/responses/Error'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -427,6 +429,7 @@ paths:
         '404': {$ref: '#/components/responses/Error'}
         '409': {$ref: '#/components/responses/Error'}
         '413': {$ref: '#/components/responses/Error'}
+        '415': {$ref: '#/components/responses/Error'}
         5XX: {$ref: '#/components/responses/Error'}
     get:
       operationId: showLock

@@ -144,6 +144,7 @@ if unit_tests
             'request_cost',
             'resource_limits',
             'rest',
+            'rest_headers',
             'rest_leases',
             'rest_locks',
             'restore',

@@ -466,6 +466,7 @@ typedef enum api_wait api_finisher(struct api_call *call, const struct kv_result
 struct api_call {
     struct api *api;
     struct buffer *out;   /* receives the response; valid only during api_begin and api_finish */
+    const char *date;     /* the header Date of an HTTP/1.1 response, or NULL; set by the server, like `out` */
     api_finisher *finish; /* set by the handler if the call waits */
     uint32_t flags;       /* for the handler's own use */
     bool keep_alive;
@@ -492,6 +493,7 @@ struct api_call {
     struct usage_scan *usage; /* the scan in progress for GET /v1/usage */
     member_id changed_member; /* whom the proposed membership change is about; 0 for an upgrade */
     struct buffer key;        /* reused across a connection's requests, so that reading a key needs no allocation */
+    struct buffer link;       /* the beginning of a link in the response (api_begin_link) */
 };
 
 /* Returns the header Retry-After for an HTTP status, or 0 if there is none. */

@@ -78,6 +78,10 @@ enum api_wait api_reply_buffer(const struct api_call *call, const struct http_re
 /* Responds with the JSON in `body`, plus a newline for readability in a terminal. Frees `body`, and returns
    API_DONE. */
 enum api_wait api_reply_json(const struct api_call *call, struct buffer *body);
+/* Sets call->link to what precedes a route's path in a link: the path below which a reverse proxy serves this node, if the
+   request names a valid one in X-Forwarded-Prefix, and otherwise nothing. The header needs no trust, because it changes
+   only the response to its own request, and never the link's host. */
+void api_begin_link(struct api_call *call, const struct http1_request *request);
 
 /* Responds with an error whose message is `why`. If `why` is NULL or empty, uses error_text and generic advice. Frees
    `why`, and returns API_DONE. The first function also counts a request or key that is too large as a rejection. */

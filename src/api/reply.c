@@ -3,11 +3,14 @@
 #include "api/audit/audit.h"
 #include "codec/json.h"
 
+#define LINK_PREFIX_BYTES_MAX 256u
+
 void api_reply_head(const struct api_call *call, const struct http_response *response)
 {
     struct http_response head = *response;
     if (!call->head && head.status != 304)
         load_count(call->awaited_request.caller.load, LOAD_BYTES_SENT, head.body_bytes);
+    head.date = call->date;
     if (!call->keep_alive) head.closes = true;
     if (call->response != NULL) {
         *call->response = head;
@@ -36,6 +39,27 @@ enum api_wait api_reply_json(const struct api_call *call, struct buffer *body)
 {
     buffer_append_byte(body, '\n');
     return api_reply_buffer(call, &(struct http_response){.status = 200, .content_type = API_JSON}, body);
+}
+
+/* Returns false unless the prefix is a path. Two leading slashes, or a backslash, would make it a link to another host. */
+static bool is_link_prefix(struct bytes prefix)
+{
+    if (prefix.size == 0 || prefix.size > LINK_PREFIX_BYTES_MAX) return false;
+    if (prefix.data[0] != '/' || bytes_has_prefix(prefix, bytes_of_string("//"))) return false;
+    for (size_t i = 0; i < prefix.size; i++) {
+        uint8_t byte = prefix.data[i], letter = byte | 0x20;
+        bool is_alphanumeric = (letter >= 'a' && letter <= 'z') || (byte >= '0' && byte <= '9');
+        if (!is_alphanumeric && (byte == 0 || strchr("/-._~%:@+", byte) == NULL)) return false;
+    }
+    return true;
+}
+
+void api_begin_link(struct api_call *call, const struct http1_request *request)
+{
+    struct bytes prefix = http1_request_header(request, "x-forwarded-prefix");
+    while (prefix.size > 0 && prefix.data[prefix.size - 1] == '/') prefix.size--;
+    buffer_clear(&call->link);
+    if (is_link_prefix(prefix)) buffer_append(&call->link, prefix.data, prefix.size);
 }
 
 /* Returns advice for the client, to be appended to error_text. */
@@ -99,6 +123,7 @@ static enum api_wait write_error_response(const struct api_call *call, enum erro
         .status = status,
         .content_type = API_JSON,
         .allow = allow,
+        .accept_encoding = error == ERR_CONTENT_ENCODING ? "identity" : NULL,
         .closes = error_scope_of(error) == SCOPE_CONNECTION,
         .retry_after_s = api_retry_after_s(status),
         .challenge = status != 401          ? NULL

@@ -28,6 +28,7 @@ enum {
     ON_WITNESS = 16,  /* a witness serves this route; IS_STATUS and IS_CHECK imply that */
     WITHOUT_LOG = 32, /* with IS_STATUS: a node that has no replog serves this route, too */
     SHOWS_KEYS = 64,  /* with IS_STATUS: the node must have caught up anyway, to know who may see them */
+    TAKES_VALUE = 128, /* the request's body is stored as it is; see check_raw_value */
 };
 
 static const struct route {
@@ -38,7 +39,7 @@ static const struct route {
     const char *parameters[PARAMETERS_MAX];
 } routes[] = {
     {"/v1/data/", READS, api_get_key, MAY_WAIT, {"revision", "at", "serializable"}},
-    {"/v1/data/", METHOD(HTTP1_PUT), api_put_key, MAY_WAIT, {"ttl", "lease"}},
+    {"/v1/data/", METHOD(HTTP1_PUT), api_put_key, MAY_WAIT | TAKES_VALUE, {"ttl", "lease"}},
     {"/v1/data/", METHOD(HTTP1_DELETE), api_delete_key, MAY_WAIT, {NULL}},
     {"/v1/data", METHOD(HTTP1_POST), api_put, MAY_WAIT, {"ttl", "lease"}},
     {"/v1/data",
@@ -53,7 +54,7 @@ static const struct route {
     {"/v1/leases", METHOD(HTTP1_POST), api_lease_grant, MAY_WAIT, {"ttl"}},
     {"/v1/leases/", ANY_METHOD, api_lease_request, MAY_WAIT, {NULL}},
     {"/v1/locks/", READS, api_lock_show, MAY_WAIT, {NULL}},
-    {"/v1/locks/", METHOD(HTTP1_POST), api_lock_acquire, MAY_WAIT, {"lease", "wait"}},
+    {"/v1/locks/", METHOD(HTTP1_POST), api_lock_acquire, MAY_WAIT | TAKES_VALUE, {"lease", "wait"}},
     {"/v1/locks/", METHOD(HTTP1_DELETE), api_lock_release, MAY_WAIT, {"lease"}},
     {"/v1/usage", READS, api_usage, MAY_WAIT, {"prefix", "separator", "limit"}},
     {"/v1/quotas", READS, api_quotas, MAY_WAIT, {NULL}},
@@ -226,6 +227,21 @@ static enum error identify_caller(const struct api_call *call, const struct rout
     return permissions_identify(kv_users(call->api->kv), &call->awaited_request.caller);
 }
 
+/* Rejects a body that is only a part of the value (RFC 9110 §14.5), or an encoded form of it (§8.4). Storing such a body
+   would replace the value with other bytes than the client meant. */
+static enum error check_raw_value(const struct http1_request *request, struct buffer *why)
+{
+    for (size_t i = 0; i < request->header_count; i++) {
+        struct bytes name = request->headers[i].name, value = request->headers[i].value;
+        if (http1_equals(name, "content-range"))
+            return rest_reject(why, ERR_BAD_REQUEST,
+                               "a value can't be written in parts; send all of it, without Content-Range");
+        if (http1_equals(name, "content-encoding") && value.size > 0 && !http1_equals(value, "identity"))
+            return ERR_CONTENT_ENCODING;
+    }
+    return ERR_OK;
+}
+
 /* Responds to a request that api_check_state has rejected with `error`. */
 static enum api_wait reject_for_state(struct api_call *call, enum error error)
 {
@@ -275,10 +291,11 @@ enum api_wait api_reject_host(struct api *api, struct api_call *call, const stru
 enum api_wait api_begin(struct api *api, struct api_call *call, const struct http1_request *request, struct buffer *out)
 {
     init_call(api, call, request, out);
-    /* The location is in call->key, because the header may be sent after this function returns. */
     if (find_clean_location(request, &call->key)) {
+        api_begin_link(call, request);
+        buffer_append(&call->link, call->key.data, call->key.size);
         struct http_response response = {
-            .status = 307, .content_type = API_TEXT, .location = buffer_string(&call->key)};
+            .status = 307, .content_type = API_TEXT, .location = buffer_string(&call->link)};
         return api_reply(call, &response, bytes_of(NULL, 0));
     }
 
@@ -306,6 +323,7 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
     enum error error = state_error != ERR_OK ? state_error : identify_caller(call, route);
     if (error == ERR_OK)
         error = api_check_request_size(api, &call->awaited_request.caller, http1_request_body_bytes(request));
+    if (error == ERR_OK && route->properties & TAKES_VALUE) error = check_raw_value(request, &why);
     if (error == ERR_OK) {
         if (request->pending_body_bytes > 0) return API_RECEIVE_BODY;
         call->awaited_request.wait = route->handler(call, request);
@@ -313,7 +331,7 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
     }
 
     if (route->handler == api_watch && api_watch_ask_to_reconnect(call, request, error)) return API_DONE;
-    return state_error != ERR_OK ? reject_for_state(call, error) : api_fail(call, error, NULL);
+    return state_error != ERR_OK ? reject_for_state(call, error) : api_fail(call, error, &why);
 }
 
 enum api_wait api_finish(struct api_call *call, const struct kv_result *result, struct buffer *out)
@@ -351,4 +369,5 @@ void api_call_free(struct api_call *call)
     mem_free(call->etcd);
     call->etcd = NULL;
     buffer_free(&call->key);
+    buffer_free(&call->link);
 }

@@ -27,6 +27,19 @@ const char *calendar_format(int64_t seconds, char out[static CALENDAR_TEXT_BYTES
     return out;
 }
 
+const char *calendar_format_http(int64_t seconds, char out[static CALENDAR_TEXT_BYTES])
+{
+    /* OPENSSL_gmtime_adj doesn't set the weekday, and strftime's names depend on the locale. */
+    static const char weekdays[] = "ThuFriSatSunMonTueWed", months[] = "JanFebMarAprMayJunJulAugSepOctNovDec";
+    seconds = MAX(0, MIN(seconds, CALENDAR_SECONDS_MAX));
+    format_unix_time(seconds, "..., %d .%m %Y %H:%M:%S GMT", out);
+
+    size_t month = (size_t)(out[9] - '0') * 10 + (size_t)(out[10] - '0');
+    memcpy(out, weekdays + seconds / 86400 % 7 * 3, 3);
+    memcpy(out + 8, months + (month - 1) * 3, 3);
+    return out;
+}
+
 /* ---- parsing ---- */
 
 /* Consumes and returns the next byte if it is one of `choices`. Otherwise returns 0. */

@@ -19,5 +19,7 @@ bool calendar_parse(struct bytes text, int64_t now_s, int64_t *out);
 /* Writes a time as "2026-12-25T14:02:17Z", clamped to 0 … CALENDAR_SECONDS_MAX. Returns `out`. */
 #define CALENDAR_TEXT_BYTES 32
 const char *calendar_format(int64_t seconds, char out[static CALENDAR_TEXT_BYTES]);
+/* The same in HTTP's format: "Fri, 25 Dec 2026 14:02:17 GMT" (RFC 9110 §5.6.7). */
+const char *calendar_format_http(int64_t seconds, char out[static CALENDAR_TEXT_BYTES]);
 
 #endif

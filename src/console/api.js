@@ -64,7 +64,13 @@ async function request(path, { timeoutMs = TIMEOUT_MS, signal, ...options } = {}
   }
 }
 
-export const get = (path, options) => request(path, options);
+/** In the result, `next` is a path for this function, whether or not a proxy has made the node put ROOT in front of it. */
+export async function get(path, options) {
+  const result = await request(path, options);
+  if (result.next) result.next = result.next.replace(/^[^?]*/, path.split("?")[0]);
+  return result;
+}
+
 export const getText = (path, options) => request(path, options, (response) => response.text());
 
 /** Resolves after that time, or as soon as `signal` is aborted. */

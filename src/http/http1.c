@@ -143,18 +143,20 @@ static void append_header_number(struct buffer *out, const char *before, uint64_
     buffer_append_string(out, after);
 }
 
-static void append_status_and_type(struct buffer *out, int status, const char *content_type)
+static void append_common_head(struct buffer *out, const struct http_response *response)
 {
+    int status = response->status;
     CHECK(status >= 100 && status <= 999);
     buffer_reserve(out, 192);
     append_header_number(out, "HTTP/1.1 ", (uint64_t)status, " ");
     buffer_append_string(out, http1_reason(status));
-    append_header_text(out, "\r\nContent-Type: ", content_type);
+    if (response->date != NULL) append_header_text(out, "\r\nDate: ", response->date);
+    append_header_text(out, "\r\nContent-Type: ", response->content_type);
 }
 
 void http1_response_head(struct buffer *out, const struct http_response *response)
 {
-    append_status_and_type(out, response->status, response->content_type);
+    append_common_head(out, response);
     append_header_number(out, "\r\nContent-Length: ", response->body_bytes, "");
     if (response->allow != NULL) append_header_text(out, "\r\nAllow: ", response->allow);
     if (response->etag != 0) append_header_number(out, "\r\nETag: \"", response->etag, "\"");
@@ -165,18 +167,19 @@ void http1_response_head(struct buffer *out, const struct http_response *respons
     if (response->location != NULL) append_header_text(out, "\r\nLocation: ", response->location);
     if (response->content_encoding != NULL)
         append_header_text(out, "\r\nContent-Encoding: ", response->content_encoding);
+    if (response->accept_encoding != NULL) append_header_text(out, "\r\nAccept-Encoding: ", response->accept_encoding);
     if (response->vary != NULL) append_header_text(out, "\r\nVary: ", response->vary);
     if (response->security_policy != NULL)
         append_header_text(out, "\r\nContent-Security-Policy: ", response->security_policy);
     buffer_append_string(out, response->closes ? "\r\nConnection: close\r\n\r\n" : "\r\n\r\n");
 }
 
-void http1_response_head_open(struct buffer *out, int status, const char *content_type, bool chunks, bool keep_alive)
+void http1_response_head_open(struct buffer *out, const struct http_response *response, bool chunks)
 {
-    append_status_and_type(out, status, content_type);
+    append_common_head(out, response);
     buffer_append_string(out, "\r\nCache-Control: no-store\r\nX-Accel-Buffering: no");
     buffer_append_string(out, chunks ? "\r\nTransfer-Encoding: chunked\r\n" : "\r\n");
-    buffer_append_string(out, chunks && keep_alive ? "\r\n" : "Connection: close\r\n\r\n");
+    buffer_append_string(out, chunks && !response->closes ? "\r\n" : "Connection: close\r\n\r\n");
 }
 
 void http1_chunk(struct buffer *out, struct bytes data)

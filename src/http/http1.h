@@ -137,6 +137,7 @@ struct http_response {
     int status;
     const char *content_type;     /* never NULL */
     size_t body_bytes;            /* size of the body, even if it isn't sent (HEAD) */
+    const char *date;             /* the header Date; NULL if it isn't sent. HTTP/2 uses http2_set_date instead */
     bool closes;                  /* close the connection afterward; ignored for HTTP/2 */
     const char *allow;            /* the allowed methods; NULL if they aren't sent */
     uint64_t etag;                /* 0 if it isn't sent */
@@ -146,6 +147,7 @@ struct http_response {
     const char *challenge;        /* WWW-Authenticate: HTTP_CHALLENGE_…, or NULL */
     const char *location;         /* redirect target; NULL if it isn't sent */
     const char *content_encoding; /* of the body, such as "gzip"; NULL if there is none */
+    const char *accept_encoding;  /* the codings that a request may have; NULL if it isn't sent */
     const char *vary;             /* the request headers that have selected the body; NULL if it isn't sent */
     const char *security_policy;  /* Content-Security-Policy; NULL if it isn't sent */
 };
@@ -155,9 +157,10 @@ void http1_response_head(struct buffer *out, const struct http_response *respons
 
 /*
  * Appends the headers of a streaming response, which proxies such as nginx must forward without buffering. With
- * `chunks`, the body must end with http1_last_chunk. Otherwise it ends when the connection is closed.
+ * `chunks`, the body must end with http1_last_chunk. Otherwise it ends when the connection is closed. Uses only the
+ * fields `status`, `content_type`, `date` and `closes`.
  */
-void http1_response_head_open(struct buffer *out, int status, const char *content_type, bool chunks, bool keep_alive);
+void http1_response_head_open(struct buffer *out, const struct http_response *response, bool chunks);
 /* Appends one chunk. Does nothing if `data` is empty, since an empty chunk would end the body. */
 void http1_chunk(struct buffer *out, struct bytes data);
 void http1_last_chunk(struct buffer *out);

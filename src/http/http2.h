@@ -174,6 +174,9 @@ void http2_stream_stop_lingering(struct http2_stream *stream);
 /* Returns true if the handler still gets the request's data: the stream isn't finished, or it lingers. */
 bool http2_stream_receives(const struct http2_stream *stream);
 
+/* Sets the header `date` of http2_respond, and of this layer's own rejections. The text is borrowed until http2_free, and
+   its owner keeps it up to date. */
+void http2_set_date(struct http2 *http2, const char *date);
 /* Sends a response without a body. */
 void http2_respond_headers(struct http2_stream *stream, int status, const struct http2_field *fields, size_t count);
 /* Sends a complete response. `body` is empty for HEAD. */

@@ -88,6 +88,7 @@ struct http2 {
     void *user;
     struct http2_limits limits;
     time_ns now;
+    const char *date; /* see http2_set_date; may be NULL */
     enum {
         HTTP2_OPEN,
         HTTP2_ABORTING, /* input is discarded, and a GOAWAY is queued */

@@ -326,7 +326,9 @@ static void begin_http2_request(struct http2_stream *stream, struct header_block
     if (too_large || is_connect || block->malformed || !is_complete) {
         stream->hidden = true;
         if (too_large || is_connect) {
-            http2_respond_headers(stream, too_large ? 431 : 501, NULL, 0);
+            const char *date = stream->http2->date;
+            struct http2_field field = {bytes_of_string("date"), bytes_of_string(date != NULL ? date : ""), false};
+            http2_respond_headers(stream, too_large ? 431 : 501, &field, date != NULL);
         } else {
             reset_malformed_stream(stream);
         }
@@ -528,6 +530,11 @@ void http2_begin(struct http2_stream *stream, int status, const struct http2_fie
     submit_headers(stream, status, fields, count, NGHTTP2_FLAG_NONE);
 }
 
+void http2_set_date(struct http2 *http2, const char *date)
+{
+    http2->date = date;
+}
+
 void http2_respond_headers(struct http2_stream *stream, int status, const struct http2_field *fields, size_t count)
 {
     submit_headers(stream, status, fields, count, NGHTTP2_FLAG_END_STREAM);
@@ -540,6 +547,7 @@ void http2_respond(struct http2_stream *stream, const struct http_response *resp
                          0, response->retry_after_s, 0);
     const char *length = (const char *)numbers.data, *etag = length + strlen(length) + 1;
     const char *const headers[][2] = {
+        {"date", stream->http2->date},
         {"content-type", response->content_type},
         {"content-length", length},
         {"allow", response->allow},
@@ -550,6 +558,7 @@ void http2_respond(struct http2_stream *stream, const struct http_response *resp
         {"www-authenticate", response->challenge},
         {"location", response->location},
         {"content-encoding", response->content_encoding},
+        {"accept-encoding", response->accept_encoding},
         {"vary", response->vary},
         {"content-security-policy", response->security_policy},
     };

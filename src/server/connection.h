@@ -21,6 +21,7 @@
 #include <sys/queue.h>
 
 #include "api/audit/audit.h"
+#include "base/calendar.h"
 #include "base/hash_table.h"
 #include "base/mem.h"
 #include "base/shares.h"
@@ -267,6 +268,8 @@ struct connections {
     uint64_t bytes_sent, bytes_received, requests_total, failed;
     struct timer slow_log_pause;
     uint64_t slow_unlogged;
+    char date[CALENDAR_TEXT_BYTES]; /* see connection_date */
+    time_ns date_expires_at;
     /* `scratch` and the following fields are used only by http2_call.c. */
     struct buffer scratch;
     struct free_list spares; /* of struct http2_call */
@@ -288,6 +291,19 @@ static inline bool connection_takes_requests(const struct client_connection *cli
 static inline time_ns connection_now(const struct client_connection *client)
 {
     return loop_now(client->clients->ports->loop);
+}
+
+/* Returns the header Date for a response (RFC 9110 §6.6.1). The text is formatted once a second, and always has the same
+   address. */
+static inline const char *connection_date(const struct client_connection *client)
+{
+    struct connections *clients = client->clients;
+    time_ns now = connection_now(client);
+    if (now < clients->date_expires_at) return clients->date;
+
+    time_ns wall_clock = loop_wall_clock(clients->ports->loop);
+    clients->date_expires_at = now + TIME_NS_PER_S - wall_clock % TIME_NS_PER_S;
+    return calendar_format_http(wall_clock / TIME_NS_PER_S, clients->date);
 }
 
 static inline struct client_queue *connection_queue(struct client_connection *client)

@@ -26,27 +26,34 @@ static struct buffer *http1_on_begin_piece(void *user)
     return &((struct client_http1 *)user)->body.piece;
 }
 
+static void http1_begin_streamed_body(struct client_http1 *http1)
+{
+    struct client_connection *client = http1_connection_of(http1);
+    const struct api_call *call = &http1->call.api;
+    struct http_response head = {.status = call->status,
+                                 .content_type = call->content_type,
+                                 .date = connection_date(client),
+                                 .body_bytes = http1->body.piece.size,
+                                 .retry_after_s = api_retry_after_s(call->status),
+                                 .closes = !call->keep_alive};
+    if (call->has_one_piece) {
+        http1->accepts_chunked = false;
+        http1_response_head(&client->out, &head);
+    } else {
+        http1_response_head_open(&client->out, &head, http1->accepts_chunked);
+    }
+}
+
 static void http1_on_piece_sent(void *user)
 {
     struct client_http1 *http1 = user;
     struct client_connection *client = http1_connection_of(user);
-    const struct api_call *call = &http1->call.api;
     struct buffer *piece = &http1->body.piece;
     if (connection_is_dead(client)) {
         buffer_free(piece);
         return;
     }
-    if (call->has_one_piece) {
-        http1->accepts_chunked = false;
-        http1_response_head(&client->out, &(struct http_response){.status = call->status,
-                                                                  .content_type = call->content_type,
-                                                                  .body_bytes = piece->size,
-                                                                  .retry_after_s = api_retry_after_s(call->status),
-                                                                  .closes = !call->keep_alive});
-    } else if (!http1->body.begun) {
-        http1_response_head_open(&client->out, call->status, call->content_type, http1->accepts_chunked,
-                                 call->keep_alive);
-    }
+    if (!http1->body.begun) http1_begin_streamed_body(http1);
     http1->body.begun = true;
     if (http1->accepts_chunked) {
         http1_chunk(&client->out, buffer_bytes(piece));
@@ -136,6 +143,7 @@ static void http1_close_streamed_body(struct client_http1 *http1)
 static struct buffer *http1_on_out(struct http_call *call)
 {
     struct client_http1 *http1 = call->client->http1;
+    call->api.date = connection_date(call->client);
     return http1->large_body == LARGE_BODY_UNDECIDED ? &http1->rejection : &call->client->out;
 }
 
@@ -238,6 +246,7 @@ void connection_http1_reject(struct client_connection *client, enum error error)
     connection_audit_unreadable(client, &(struct forwarded_client){0}, error);
     if (error == ERR_TOO_LARGE || error == ERR_HEADERS_TOO_LARGE || error == ERR_URI_TOO_LONG)
         connection_count_rejection(client, LIMIT_REQUEST_SIZE);
+    http1->call.api.date = connection_date(client);
     api_reject(&http1->call.api, error, &client->out);
 }
 

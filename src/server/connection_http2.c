@@ -35,6 +35,7 @@ size_t connection_http2_receive(struct client_connection *client, struct bytes b
 {
     client->http2->received_at = connection_now(client);
     timer_stop(&client->http2->keepalive_timeout);
+    http2_set_date(client->http2->grpc, connection_date(client));
     size_t taken = http2_feed(client->http2->grpc, bytes, work_end, connection_now(client));
     if (client->http2->failover.phase != FAILOVER_IDLE || client->http2->parked.is_set)
         connection_review_shedding(client);

@@ -413,8 +413,11 @@ static struct buffer *http2_on_begin_piece(void *user)
     struct http2_call *call = user;
     const struct api_call *api = &call->plain->call.api;
     if (!http2_stream_begun(call->http)) {
-        struct http2_field type = {bytes_of_string("content-type"), bytes_of_string(api->content_type), true};
-        http2_begin(call->http, api->status, &type, 1);
+        struct http2_field fields[] = {
+            {bytes_of_string("date"), bytes_of_string(connection_date(call->client)), false},
+            {bytes_of_string("content-type"), bytes_of_string(api->content_type), true},
+        };
+        http2_begin(call->http, api->status, fields, ARRAY_COUNT(fields));
     }
     return remember_piece(call, http2_send_buffer(call->http));
 }
@@ -820,6 +823,7 @@ static void http2_on_response(struct http_call *http_call, struct buffer *body)
     }
 
     load_enter_phase(&http_call->load, LOAD_IN_SENDING, connection_now(client));
+    http2_set_date(client->http2->grpc, connection_date(client));
     http2_respond(plain->owner->http, &plain->response, buffer_bytes(body));
     upload_end(&plain->owner->upload);
     api_call_free(&http_call->api);

@@ -124,6 +124,7 @@ enum error rest_resolve_read_point(const struct api *api, const struct api_read_
 /* ---- changes ---- */
 
 struct history_query {
+    struct bytes link; /* borrowed from api_call.link */
     struct buffer key; /* the key, or the prefix if is_prefix is set */
     bool is_prefix;
     int64_t limit, skip;
@@ -138,7 +139,7 @@ struct history_query {
 
 static bool read_listing(const struct api_call *call, struct bytes query, struct history_query *out, struct buffer *why)
 {
-    *out = (struct history_query){.limit = LIMIT_DEFAULT, .kv = call->api->kv};
+    *out = (struct history_query){.limit = LIMIT_DEFAULT, .kv = call->api->kv, .link = buffer_bytes(&call->link)};
     out->is_prefix = http1_query_parameter(query, "key").data == NULL;
     if (!rest_read_text(query, out->is_prefix ? "prefix" : "key", &out->key, why)) return false;
     if (!out->is_prefix && (out->key.size == 0 || http1_query_parameter(query, "prefix").data != NULL)) {
@@ -207,6 +208,7 @@ static void history_append_next(struct history_query *listing, store_revision re
 {
     struct buffer url = {0};
     if (revision != 0) {
+        buffer_set(&url, listing->link);
         buffer_append_format(&url, "/v1/history?revision=%" PRId64 "&limit=%" PRId64, revision, listing->limit);
         if (skip > 0) buffer_append_format(&url, "&skip=%" PRIu64, skip);
         buffer_append_string(&url, listing->is_prefix ? "&prefix=" : "&key=");
@@ -305,6 +307,7 @@ enum api_wait api_history(struct api_call *call, const struct http1_request *req
     buffer_set(&call->key, request->query);
     struct bytes accepted = http1_request_header(request, "accept");
     call->flags = bytes_equal(accepted, bytes_of_string(HISTORY_PAGE_PROTOBUF)) ? IS_PROTOBUF : 0;
+    api_begin_link(call, request);
     call->finish = finish_history;
     return API_READ;
 }

@@ -28,6 +28,7 @@ struct list_query {
     struct buffer prefix, after, separator;
     int64_t limit;
     bool keys_only, serializable;
+    struct bytes link; /* borrowed from api_call.link */
 };
 
 static void list_free(struct list_query *list)
@@ -59,6 +60,7 @@ static void list_append_next(struct buffer *body, const struct list_query *list,
                              struct bytes last)
 {
     struct buffer next = {0};
+    buffer_set(&next, list->link);
     buffer_append_format(&next, "/v1/data?revision=%" PRId64, revision);
     if (list->limit != LIMIT_DEFAULT) buffer_append_format(&next, "&limit=%" PRId64, list->limit);
     if (list->keys_only) buffer_append_string(&next, "&keys_only=true");
@@ -191,6 +193,7 @@ static enum api_wait finish_list(struct api_call *call, const struct kv_result *
     const struct store *store = kv_store(call->api->kv);
     store_revision revision = 0;
     list_read_list(buffer_bytes(&call->key), &list, &why); /* can't fail: the query was already validated */
+    list.link = buffer_bytes(&call->link);
     enum error error = rest_check_read_prefix(call, buffer_bytes(&list.prefix));
     if (error == ERR_OK) error = rest_resolve_read_point(call->api, &call->past, &revision, &why);
     if (error == ERR_OK) {
@@ -216,6 +219,7 @@ enum api_wait api_list(struct api_call *call, const struct http1_request *reques
     list_free(&list);
     if (!good) return api_fail(call, ERR_BAD_REQUEST, &why);
     buffer_set(&call->key, request->query);
+    api_begin_link(call, request);
     call->finish = finish_list;
     return rest_begin_read(call, request->query);
 }

@@ -13,6 +13,16 @@ static int64_t read_time(const char *text)
     return calendar_parse(bytes_of_string(text), NOW, &seconds) ? seconds : -1;
 }
 
+TEST(http_dates_agree_with_the_c_library)
+{
+    for (time_t seconds = 0; seconds <= CALENDAR_SECONDS_MAX; seconds += seconds < 5000000000 ? 86399 : 86399 * 97) {
+        char ours[CALENDAR_TEXT_BYTES], theirs[CALENDAR_TEXT_BYTES];
+        struct tm parts;
+        strftime(theirs, sizeof theirs, "%a, %d %b %Y %H:%M:%S GMT", gmtime_r(&seconds, &parts));
+        assert_string_equal(calendar_format_http(seconds, ours), theirs);
+    }
+}
+
 TEST(dates_agree_with_the_c_library)
 {
     for (time_t seconds = 0; seconds <= CALENDAR_SECONDS_MAX; seconds += seconds < 5000000000 ? 86399 : 86399 * 97) {

@@ -36,7 +36,7 @@ TEST(test_write)
 TEST(test_write_open)
 {
     struct buffer out = {0};
-    http1_response_head_open(&out, 200, "text/x", true, true);
+    http1_response_head_open(&out, &(struct http_response){.status = 200, .content_type = "text/x"}, true);
     buffer_append_byte(&out, 0);
     assert_string_equal((const char *)out.data, "HTTP/1.1 200 OK\r\nContent-Type: text/x\r\nCache-Control: no-store\r\n"
                                                 "X-Accel-Buffering: no\r\nTransfer-Encoding: chunked\r\n\r\n");

@@ -5,7 +5,8 @@
 set -euo pipefail
 TTL=${TTL:-10} # the lease TTL in seconds: how long others wait for a process that has died
 IFS=, read -ra nodes <<<"${CORACLE_ENDPOINTS:-localhost:7777}"
-node=0
+node=0 is_plain=()
+timeout=(--max-time $(((TTL + 5) / 6)))
 curl=(curl --silent) # add --user and --cacert here, and write the endpoints with https://
 
 give_up() {
@@ -20,13 +21,26 @@ work() {
     IFS= read -r result || true
 }
 
-# attempt METHOD PATH [CURL'S ARGUMENT]...: sets $status and $body. If the node can't serve the request, fails, and turns to the next
-# node. The request may have been applied even then.
-attempt() {
+# exchange COMMAND...: runs a curl, and sets $status and $body.
+exchange() {
     local response
-    response=$("${curl[@]}" -X "$1" --max-time $(((TTL + 5) / 6)) --write-out '%{http_code}' "${@:3}" "${nodes[node]}/v1/$2") || response=000
+    response=$("$@" --write-out '%{http_code}') || response=000
     status=${response: -3} body=${response%???}
-    [[ $status =~ 000|429|503|504 ]] || return 0
+}
+
+# may_send_password: without https://, curl sends a password at once, in clear text. So the node must first show, to a request without
+# one, that it speaks plain HTTP. A TLS port responds with 400, or not at all.
+may_send_password() {
+    [[ ${nodes[node]} != https://* && -z ${is_plain[node]-} ]] || return 0
+    exchange curl --disable --silent "${timeout[@]}" "${nodes[node]##*@}/version"
+    [[ ! $status =~ 000|400 ]] && is_plain[node]=yes
+}
+
+# attempt METHOD PATH [CURL'S ARGUMENT]...: sets $status and $body. If the node or its proxy can't serve the request, fails, and turns to
+# the next node. The request may have been applied even then.
+attempt() {
+    if may_send_password; then exchange "${curl[@]}" "${timeout[@]}" -X "$1" "${@:3}" "${nodes[node]}/v1/$2"; fi
+    [[ $status =~ 000|429|502|503|504 ]] || return 0
     node=$(((node + 1) % ${#nodes[@]}))
     sleep 0.1
     return 1

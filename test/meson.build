@@ -149,6 +149,7 @@ if unit_tests
             'rest_locks',
             'restore',
             'retention',
+            'reverse_proxy',
             'salvage',
             'second_site',
             'slow_disks',

@@ -10,6 +10,7 @@ import unittest
 
 from support import cluster as e2e
 from support import nginx
+from support.guide import Page
 from support.browser import isolate_network
 from support.console import Console
 from support.loopback_hosts import Hosts
@@ -114,11 +115,14 @@ class Outages(Console):
 
     def test_behind_nginx(self):
         node, *others = self.begin().nodes
-        self.put(node, "app/color", "blue")
+        for version in range(12):  # more than a page of history
+            self.put(node, "app/color", f"blue {version}")
         hosts = Hosts(self)
-        location = f"location /coracle/ {{ proxy_pass http://{node.endpoint()}/; proxy_http_version 1.1; proxy_set_header Host $http_host; }}"
+        location = nginx.without_tls(Page(None, "guides/reverse-proxy").block("location", "nginx"), node)
         nginx.start(hosts.add("10.0.0.7"), "server { listen localhost:80; %s }" % location)
         self.browser.open(f"http://localhost:{hosts.port('localhost:80')}/coracle/console/#/keys/app/color")
+        self.browser.click("Older versions")
+        e2e.wait_until(lambda: "Older versions" not in self.browser.text(), "the link to the last page has worked")
         self.browser.click("Edit")
         self.browser.type("textarea", "green")
         self.browser.click("Review the change")

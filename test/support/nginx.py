@@ -1,5 +1,6 @@
 """Runs nginx on a host of loopback_hosts. A test that uses this module needs `nginx`."""
 
+import re
 import shutil
 
 from support import cluster as e2e
@@ -29,3 +30,8 @@ def start(host, http_block):
     log, _ = host.start("nginx")
     e2e.wait_until(lambda: "start worker process " in log(), "nginx runs")
     return log
+
+
+def without_tls(block, node):
+    """Changes the block of docs/guides/reverse-proxy.md as the page says for a cluster without TLS, and points it at the node."""
+    return re.sub(r" *proxy_ssl.*\n", "", block).replace("https://10.0.0.1:7777", f"http://{node.endpoint()}")

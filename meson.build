@@ -1,7 +1,7 @@
 project(
     'coracle',
     'c',
-    version: '0.11.0',
+    version: '0.12.0',
     license: 'Apache-2.0',
     meson_version: '>=1.0.0',
     default_options: [
@@ -28,7 +28,7 @@ add_project_arguments(
     language: 'c',
 )
 # The oldest release from which a cluster can be upgraded to this one while it serves. See docs/reference/compatibility.md.
-oldest_rolling_release = '0.10'
+oldest_rolling_release = '0.11'
 
 if get_option('simulation')
     add_project_arguments('-DCORACLE_SIMULATION', language: 'c')

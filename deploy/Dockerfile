@@ -1,4 +1,4 @@
-# Build from the repository's root: docker build -f deploy/Dockerfile -t localhost/coracle:0.11.0 .
+# Build from the repository's root: docker build -f deploy/Dockerfile -t localhost/coracle:0.12.0 .
 # The result has the same files and configuration as the image of ./dev image (tools/image.sh).
 FROM debian:12 AS build
 RUN apt-get update -qq \
@@ -14,7 +14,7 @@ RUN meson setup /build --buildtype=release -Doptimization=2 -Db_lto=true -Dunit_
 
 FROM scratch AS base
 COPY --from=build /image /
-LABEL org.opencontainers.image.title=Coracle org.opencontainers.image.version=0.11.0
+LABEL org.opencontainers.image.title=Coracle org.opencontainers.image.version=0.12.0
 ENV PATH=/usr/local/bin
 WORKDIR /var/lib/coracle
 VOLUME /var/lib/coracle

@@ -4,7 +4,7 @@
 name: coracle
 
 x-node: &node
-  image: localhost/coracle:0.11.0
+  image: localhost/coracle:0.12.0
   command:
     - serve
     - --cluster-config-path=/etc/coracle/cluster.json

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/component: member
     app.kubernetes.io/instance: coracle
     app.kubernetes.io/name: coracle
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   maxUnavailable: 1
   selector:

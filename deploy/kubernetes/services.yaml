@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/component: peers
     app.kubernetes.io/instance: coracle
     app.kubernetes.io/name: coracle
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   clusterIP: None
   # Pods become ready only after they have found each other.
@@ -37,7 +37,7 @@ metadata:
     app.kubernetes.io/component: member
     app.kubernetes.io/instance: coracle
     app.kubernetes.io/name: coracle
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   type: ClusterIP
   selector:

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/component: member
     app.kubernetes.io/instance: coracle
     app.kubernetes.io/name: coracle
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   serviceName: coracle-peers
   replicas: 3
@@ -69,7 +69,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: coracle
-          image: "localhost/coracle:0.11.0"
+          image: "localhost/coracle:0.12.0"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:

@@ -14,7 +14,6 @@ from support import backup_reports, calls
 from support import cluster as e2e
 from support.protobuf import varint
 from support.routes import server_methods, server_routes, sources
-from support.upgrades import THIS_RELEASE
 
 PAGE = e2e.REPOSITORY / "docs/reference/permissions.md"
 KEY, VALUE = "app/classified", "confidential"
@@ -343,9 +342,7 @@ class PermissionsTest(e2e.TestCase):
                 for secret in (KEY.encode(), VALUE.encode(), base64.b64encode(VALUE.encode())):
                     self.assertNotIn(secret, text, f"{name} shows a key or a value to {caller}")
         # A request that fails for another reason might never have reached the check. Only these can't succeed here.
-        if name == "Tokens/Revoke" and THIS_RELEASE == "0.11":
-            self.assertIn(b"coracle upgrade finish", text)
-        elif not re.search("romote|Downgrade", name):
+        if not re.search("romote|Downgrade", name):
             self.assertEqual(outcomes["root"], "ok", (name, text))
         if re.search("AuthDisable|UserChangePassword|Tokens/Revoke", name):
             self.log_in()

@@ -77,8 +77,6 @@ class UpgradeTest(TestCase):
             environment = {"CORACLE_USER": f"{user}:secret", "CORACLE_ENDPOINTS": nodes[1].endpoint()}
             return e2e.coracle(*command, environment=environment, binary=e2e.BINARY_CHECKED_NEXT)
 
-        if THIS_RELEASE == "0.11":
-            self.assertIn("`coracle upgrade finish`", run("auth", "revoke-tokens").stderr)
         self.set_binary(nodes[0], e2e.BINARY_CHECKED_NEXT)
         e2e.wait_until(lambda: run("upgrade", "finish").returncode == 0, "the upgrade is finished")
         e2e.wait_until(lambda: all((node.cluster() or {}).get("cluster_release") == NEXT_RELEASE for node in nodes), "all members know it")

@@ -14,7 +14,8 @@ RELEASE/open.tar.xz is from a cluster without protection, and RELEASE/protected.
 
 From 0.5 on, there are also quotas and compressed values, and the cluster was restored from the archive of another one. So the archive has two
 timelines. The first ends with the state `abandoned`; in the open cluster, it is long enough to have merged files. From 0.9 on, the cluster has
-also compacted its history by itself, which its log and its snapshots tell apart from a client's compaction.
+also compacted its history by itself, which its log and its snapshots tell apart from a client's compaction. From 0.12 on, the restored
+cluster has a fork ID, and root has revoked all auth tokens after the protected cluster's last snapshot.
 
 The processes run in the year 2020, so that the fixtures are from the past on every machine.
 """
@@ -181,6 +182,8 @@ class Maker(e2e.TestCase):
         base_backup_count += 1
         self.wait_until_archived(archiver, base_backup_count)
         self.assertEqual([archive["target"] for archive in self.json("archive", "list", "--json")["archives"]], [TARGET])
+        if is_protected:
+            self.coracle("auth", "revoke-tokens")
         self.write("late", 4 * 10**8)
         self.wait_until_archived(archiver, base_backup_count)
         contents["now"] = self.state()

@@ -276,7 +276,7 @@ class ValuesTest(e2e.TestCase):
             ({"quotas": [{"prefix": "/a/"}]}, "needs bytes or keys"),
             ({"quotas": [{"prefix": "/a/*", "keys": 1}]}, "only at its end"),
             ({"quotas": [{"prefix": "/a/", "keys": 1}] * 2}, "listed twice"),
-            ({"image": {"repository": "registry.example.org:5000/coracle:0.11.0"}}, "into image.tag"),
+            ({"image": {"repository": "registry.example.org:5000/coracle:0.12.0"}}, "into image.tag"),
             ({"global": {"imageRegistry": "https://registry.example.org"}}, "omit the scheme"),
             ({"global": {"imagePullSecrets": "login"}}, "must be a list"),
             ({"global": {"compatibility": {"openshift": {"adaptSecurityContext": True}}}}, "disabled, auto or force"),

@@ -76,6 +76,11 @@ bool api_is_worth_waiting(const struct api *api, enum api_needs needs)
     return error == ERR_NO_LEADER || error == ERR_NOT_READY;
 }
 
+const char *api_out_of_service_text(const struct api *api)
+{
+    return obstacle_sentence(api->host->is_disputed ? OBSTACLE_SECOND_CLUSTER : OBSTACLE_REMOVED);
+}
+
 size_t api_body_bytes_max(uint64_t value_bytes_max)
 {
     _Static_assert(STORE_KEY_BYTES_MAX <= BYTES_READ_ABOVE, "the largest key fits beside the largest value");

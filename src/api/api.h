@@ -96,6 +96,7 @@ struct api_host {
     uint32_t log_peer_count;
     struct slow_members slow; /* api.refresh_host updates it */
     bool is_out_of_service;   /* member_is_out_of_service */
+    bool is_disputed;         /* member_is_disputed */
     bool shutting_down;
     time_ns wall_clock, wall_clock_start; /* Unix time now, and at startup */
     bool is_witness;                      /* the node stores neither keys nor users */
@@ -265,6 +266,8 @@ bool api_is_worth_waiting(const struct api *api, enum api_needs needs);
  * with JSON around them. A value whose JSON escapes would exceed this size must be sent as base64.
  */
 size_t api_body_bytes_max(uint64_t value_bytes_max);
+/* Says why a member with a log is out of service. */
+const char *api_out_of_service_text(const struct api *api);
 
 /* A command in the replicated log may exceed the value size limit by this many bytes. Only the proposing member checks
    the size. So a member that is configured with a lower limit still applies the larger commands of other members. */

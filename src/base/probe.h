@@ -109,6 +109,7 @@
     X(SNAPSHOT_FOR_SPACE, "a snapshot was created early, to free disk space")                                          \
     X(BALLAST_RELEASED, "the ballast file was emptied")                                                                \
     X(DISK_SPACE_RECOVERED, "disk space became available, and writes resumed")                                         \
+    X(LONE_CLAIM_DISPUTED, "a member that ran alone met its real cluster, and stopped serving")                        \
     X(WIPED_MEMBER_JOINED, "a member detected that its disk had been wiped")                                           \
     X(SNAPSHOT_TRANSFER_RESUMED, "an interrupted snapshot transfer resumed")                                           \
     X(SLOT_SCRUBBED_BAD, "the scrub found a corrupt slot and rewrote it")                                              \

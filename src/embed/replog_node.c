@@ -573,6 +573,7 @@ struct replog_node *replog_open(const struct replog_options *options, const stru
         if (error != ERR_OK) snprintf(text, REPLOG_TEXT_BYTES, "%s", ports.net->error_text);
     }
     if (error != ERR_OK) {
+        member_abandon_start(node->member);
         replog_close(node);
         return NULL;
     }

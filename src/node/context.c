@@ -125,8 +125,9 @@ void context_server_config(const struct config *config, const struct configurati
     out->member.compresses = config->compression != COMPRESSION_OFF;
     out->member.may_join = config->cluster_mode == CLUSTER_MODE_K8S;
     /* Pods have their own rule against a second cluster (pod.h), and `serve --init` opens no port. */
-    out->member.listens_before_bootstrap = !out->member.may_join && listen->peers.count > 0 && cluster->count == 1 &&
-                                           has_remote_peer_address(&cluster->items[0]);
+    const struct configured_member *self = configuration_find_name(cluster, config->node_id);
+    out->member.heeds_callers = !out->member.may_join;
+    out->member.listens_first = !out->member.may_join && listen->peers.count > 0 && has_remote_peer_address(self);
     out->member.names_initial_members = !out->member.may_join && config->cluster_config_path != NULL;
     out->member.lenient = !config->strict_reconfig_check;
     out->member.version = version;

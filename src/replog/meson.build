@@ -40,6 +40,7 @@ replog_sources = files(
     'join/admission.c',
     'join/bootstrap.c',
     'join/join_token.c',
+    'join/lone_claim.c',
     'join/membership.c',
     'join/startup_verification.c',
     'log/wal.c',

@@ -626,11 +626,12 @@ static bool continue_shutdown(struct server *server)
     return true;
 }
 
-/* Stops serving data, because a fork has removed this member. Its clients must reconnect, or their watches would wait
+/* Stops serving data, because of a fork or a dispute. This member's clients must reconnect, or their watches would wait
    here for ever. Probes, metrics and diagnostics still get responses. */
 static void server_go_out_of_service(struct server *server)
 {
     server->host.is_out_of_service = true;
+    server->host.is_disputed = member_is_disputed(server->member);
     server->api.caught_up = server->host.is_witness;
     connections_drop_all(server->clients);
 }
@@ -817,19 +818,29 @@ struct server *server_new(const struct server_config *config, const struct serve
     return server;
 }
 
-enum error server_start(struct server *server, char text[static ERROR_TEXT_BYTES])
+static enum error server_open(struct server *server, char text[static ERROR_TEXT_BYTES])
 {
     enum error error = member_start(server->member, text);
     if (error != ERR_OK) return error;
     if (member_replog(server->member) != NULL) connect_api(server);
     server->host.is_out_of_service = member_is_out_of_service(server->member);
+    server->host.is_disputed = member_is_disputed(server->member);
     const struct net *net = server->ports.net;
     error = member_listen(server->member);
     if (error == ERR_OK) {
         net = server->client_ports.net;
         error = connections_start(server->clients);
     }
-    if (error != ERR_OK) return error_format(text, error, "%s", net->error_text);
+    return error == ERR_OK ? ERR_OK : error_format(text, error, "%s", net->error_text);
+}
+
+enum error server_start(struct server *server, char text[static ERROR_TEXT_BYTES])
+{
+    enum error error = server_open(server, text);
+    if (error != ERR_OK) {
+        member_abandon_start(server->member);
+        return error;
+    }
     server->phase = SERVER_RUNNING;
     loop_set_timer(server->ports.loop, now_of(server));
     return ERR_OK;

@@ -4,6 +4,7 @@
 # suite: ci
 
 import shutil
+import socket
 import subprocess
 import threading
 import time
@@ -78,6 +79,19 @@ class LiveCopyTest(e2e.TestCase):
             copy.end()
             shutil.rmtree(work_dir / "copy")
         self.assertLessEqual(incomplete, 1)
+
+    def test_a_start_that_fails_keeps_the_record_of_a_clean_stop(self):
+        node = self.node(self.directory())
+        revision = node.request("PUT", "/v1/data/key", b"old").json()["revision"]
+        self.assertEqual(node.stop(), 0)
+        for port in node.api_port, node.rpc_port:
+            with socket.create_server(("127.0.0.1", port)):
+                node.start()
+                node.exit_expected = True
+                self.assertEqual(node.wait(), 1)
+
+        moved = self.node(shutil.copytree(node.directory, self.directory() / "moved"))
+        self.assertEqual(moved.request("GET", f"/v1/data/key?revision={revision}").json()["v"], "old")
 
     def test_readers_delay_no_write(self):
         """A virus scanner, a search or a backup reads the files all the time. It never stops, so a write that waited for it would time out."""

@@ -92,6 +92,36 @@ class RevisionsTest(e2e.TestCase):
         e2e.wait_until(lambda: e2e.coracle(*command).returncode == 0, "the recovery")
         self.assert_starts_above(put(nodes[0]), self.restore(self.first))
 
+    def test_a_machine_that_has_missed_a_second_restore_stays_out(self):
+        cluster = self.cluster(3, {"cluster-secret-file": e2e.write_secret(self.directory() / "secret")})
+        first, second, missed = cluster.nodes
+
+        def restore_and_start(*nodes):
+            for node in nodes:
+                e2e.run(e2e.BINARY, "restore", self.first, *node.command()[2:])
+                node.start()
+
+        # A member that is restored later than the first election still joins.
+        restore_and_start(first, second)
+        put(first, value="first attempt")
+        restore_and_start(missed)
+        for _ in range(20):
+            put(missed, value="first attempt")
+        cluster.wait_until_equal()
+
+        for node in cluster.nodes:
+            node.stop()
+        first.wipe()
+        second.wipe()
+        restore_and_start(first, second)
+        put(first, value="second attempt")
+        missed.start()
+        e2e.wait_until(lambda: "reject" in missed.log().rpartition("starting")[2] or "split" in missed.log(), "they have met")
+
+        put(second, "other")
+        self.assertEqual([node.request("GET", "/v1/data/key").json()["v"] for node in (first, second)], ["second attempt"] * 2)
+        self.assertFalse(is_ready(missed))
+
     def test_the_jump_is_kept_in_a_backup_of_a_node_that_never_ran(self):
         (node,), file = self.restore(self.first), self.directory() / "backup"
         e2e.run(e2e.BINARY, "backup", file, f"--data-dir={node.data_dir}")

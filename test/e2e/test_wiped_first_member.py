@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Tests that a wiped first member under `coracle etcd` doesn't become a second cluster. As under kubeadm, it began alone, the others were added,
-and it starts with its original flags. Its peer address must be beyond loopback, so the test takes a network namespace of its own."""
+"""Tests that a wiped first member under `coracle etcd` doesn't stay a second cluster, nor does one that is rolled back. As under kubeadm,
+it began alone, the others were added, and it starts with its original flags.
+Its peer address must be beyond loopback, so the test takes a network namespace of its own."""
 
 # suite: ci
 
@@ -57,7 +58,7 @@ class Member(e2e.Node):
         if self.certificates:
             flags["peer-cert-file"], flags["peer-key-file"] = (self.certificates / f"{self.name}.{kind}" for kind in ("crt", "key"))
             flags["peer-trusted-ca-file"], flags["peer-client-cert-auth"] = self.certificates / "ca.crt", "true"
-        return [self.binary, "etcd", *(f"--{name}={value}" for name, value in flags.items())]
+        return [self.binary, "etcd", *(f"--{name}={value}" for name, value in flags.items()), *self.flags]
 
 
 class WipedFirstMemberTest(e2e.TestCase):
@@ -103,6 +104,8 @@ class WipedFirstMemberTest(e2e.TestCase):
         first.unreachable_urls = unreachable_urls
         first.start()
         self.ctl(first, "put", "registry/shop", "running")
+        self.files_when_alone = shutil.copytree(first.data_dir, self.directory() / "copy")
+        self.others = second, third
         self.add(second, first)
         self.add(third, first)
         wait_for_members(members)
@@ -154,6 +157,64 @@ class WipedFirstMemberTest(e2e.TestCase):
         first.start()
         self.assert_is_in_cluster(first, second)
         self.assertNotIn(BOOTSTRAPS, first.log())
+
+    def start_while_the_others_are_down(self, first):
+        """The first member acknowledges a write of its own. Then the others return, and it stops."""
+        for other in self.others:
+            other.kill()
+        first.start()
+        self.ctl(first, "put", "registry/alone", "acknowledged")
+        first.kill()
+        for member in first, *self.others:
+            member.start()
+        wait_for_obstacle(first, "second_cluster")
+
+        response = first.request("PUT", "/v1/data/registry/late", b"1")
+        self.assertIn("a cluster with other data lists it", self.assert_json_error(response, 503))
+        e2e.wait_until(lambda: "--force-new-cluster" in first.log(), "the log names the way on")
+        self.assertEqual(self.ctl(self.others[0], "get", "registry/shop"), "running\n")
+
+    def test_it_stops_if_its_peers_return_later_and_can_rejoin(self):
+        first, second = self.grow_and_wipe()
+        self.start_while_the_others_are_down(first)
+
+        self.assertEqual(first.stop(), 0)
+        first.data_dir.rename(first.directory / "aside")
+        first.start()
+        self.assert_is_in_cluster(first, second)
+
+    def test_on_a_copy_from_when_it_was_alone_it_catches_up(self):
+        first, second = self.grow_and_wipe()
+        self.ctl(second, "put", "registry/shop", "running")
+        shutil.copytree(self.files_when_alone, first.data_dir)
+        first.start()
+        self.assert_is_in_cluster(first, second)
+
+    def test_on_such_a_copy_it_stops_if_it_has_served_and_can_keep_its_data(self):
+        first, _ = self.grow_and_wipe(has_users=True)
+        first.user = None
+        shutil.copytree(self.files_when_alone, first.data_dir)
+        self.start_while_the_others_are_down(first)
+
+        for member in first, *self.others:
+            member.kill()
+        first.start()
+        wait_for_obstacle(first, "second_cluster")
+        first.kill()
+        first.flags = ["--force-new-cluster"]
+        first.start()
+        self.assertEqual(self.ctl(first, "get", "registry/alone"), "acknowledged\n")
+
+    def test_a_restore_onto_its_machine_is_not_undone_by_the_old_members(self):
+        first, second = self.grow_and_wipe()
+        backup = self.directory() / "backup"
+        self.ctl(second, "backup", backup)
+        cluster = f"--name={first.name}", f"--initial-cluster={first.name}={first.peer_url}", f"--initial-advertise-peer-urls={first.peer_url}"
+        e2e.run(e2e.BINARY, "etcdutl", "snapshot", "restore", backup, f"--data-dir={first.data_dir}", *cluster)
+        first.start()
+        e2e.wait_until(lambda: "rejected a peer" in first.log(), "the old members have called")
+        self.ctl(first, "put", "registry/shop", "restored")
+        self.assertEqual(self.ctl(second, "get", "registry/shop"), "running\n")
 
     def test_an_interrupted_wait_leaves_no_existing_cluster(self):
         member = self.member("cp-1", HOSTS["cp-1"])

@@ -39,7 +39,7 @@ static const char *health_problem(const struct api *api, struct bytes query, boo
 {
     if (api->kv == NULL) return "WAITING FOR MEMBERS";
     if (api->host->shutting_down) return "SHUTTING DOWN";
-    if (api->host->is_out_of_service) return "REMOVED";
+    if (api->host->is_out_of_service) return api->host->is_disputed ? "SECOND CLUSTER" : "REMOVED";
     struct alarms alarms = api_alarms(api);
     if (alarms_any(&alarms, ALARM_NO_SPACE) && !is_excluded(query, "NOSPACE")) return "ALARM NOSPACE";
     if (alarms_any(&alarms, ALARM_CORRUPT) && !is_excluded(query, "CORRUPT")) return "ALARM CORRUPT";
@@ -129,7 +129,7 @@ static const char *check_problem(const struct api *api, enum check check, bool l
         if (api->host->serves_as_learner && configuration_is_learner(log->members, log->self)) return NULL;
         return api_vote_problem(log);
     default:
-        if (!live && api->host->is_out_of_service) return obstacle_sentence(OBSTACLE_REMOVED);
+        if (!live && api->host->is_out_of_service) return api_out_of_service_text(api);
         if (!live && !api_has_store(api)) return "the node is loading a snapshot";
         if (!live && api_awaits_auth(api)) return API_AWAITS_AUTH_TEXT;
         if (!live && api_rejects_all_remote_clients(api))

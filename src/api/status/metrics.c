@@ -133,11 +133,12 @@ static void write_consensus(struct buffer *out, const struct api *api)
                  "1 while this member doesn't count toward a quorum, because its log was corrupt or lost.",
                  status->recovering);
     metric_gauge(out, "coracle_diverged", "1 when this member's state differs from the majority's.", status->diverged);
-    metric_gauge(out, "coracle_split",
-                 "1 if another member has forked the cluster and removed this member, or while a node "
-                 "of another fork runs at a member's address.",
-                 api->host->member.obstacle.reason == OBSTACLE_SPLIT ||
-                     api->host->member.obstacle.reason == OBSTACLE_FORKED);
+    metric_gauge(
+        out, "coracle_split",
+        "1 if another member has forked the cluster and removed this member, if this member ran alone and has met "
+        "its real cluster, or while a node of another fork runs at a member's address.",
+        api->host->member.obstacle.reason == OBSTACLE_SPLIT || api->host->member.obstacle.reason == OBSTACLE_FORKED ||
+            api->host->member.obstacle.reason == OBSTACLE_SECOND_CLUSTER);
     metric_gauge(out, "coracle_disk_full",
                  "1 while this member rejects writes as the leader, because its disk is out of space or inodes.",
                  status->disk_full);

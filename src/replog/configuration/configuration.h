@@ -216,6 +216,13 @@ void configuration_forget_removal(struct configuration *members, member_id id);
 
 /* Returns true if the configuration is still exactly as a restore wrote it, with no member's key and no policy. */
 bool configuration_is_freshly_restored(const struct configuration *members);
+/* Returns true if several members were restored, and their first leader has yet to draw a fork ID. Each restore of one
+   backup derives the same cluster ID. Without a fork ID, a machine that has missed a second restore would be taken for
+   a member, and its other log would stop the cluster. Until the ID is committed, a member goes with any. */
+static inline bool configuration_awaits_fork_id(const struct configuration *members)
+{
+    return members->count > 1 && members->fork_id == 0 && configuration_is_freshly_restored(members);
+}
 
 /* Draws another fork_id, which always differs from the present one. */
 void configuration_fork(struct configuration *members, uint64_t random);

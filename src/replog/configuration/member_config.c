@@ -19,7 +19,7 @@ bool member_config_has_address(const struct member_config *config)
 
 bool member_config_listens_alone(const struct member_config *config)
 {
-    return config->listens_before_bootstrap && config->members.count == 1 && !config->members.joins;
+    return config->listens_first && config->members.count == 1 && !config->members.joins;
 }
 
 uint64_t member_config_cluster_token_hash(const struct member_config *config)

@@ -19,8 +19,11 @@ struct member_config {
        their addresses. */
     struct configuration members;
     bool may_join; /* request to join if the cluster was bootstrapped without this node */
-    /* If `members` has only this node, listen for a cluster that lists it before creating one (join/membership.h). */
-    bool listens_before_bootstrap;
+    /* Listen for a cluster that lists this node before creating one, or leading one alone on copied files
+       (join/membership.h). */
+    bool listens_first;
+    /* Its owner can fork it, so a cluster that it creates alone may be disputed on a caller's word (join/lone_claim.h). */
+    bool heeds_callers;
     /* Take no part in any cluster: open no file and no peer port, and never have a log. Such a node doesn't log its
        obstacle, so the caller says why it stands by. */
     bool stands_by;

@@ -418,6 +418,14 @@ static void fork_if_moved_alone(const struct replog *log, struct configuration *
     next->revocation_count++;
 }
 
+/* The first change after a restore records a key or the policy. Members of an older release would reject the fork. */
+static void fork_if_restored(const struct replog *log, struct configuration *next)
+{
+    const struct configuration *now = raft_members(log->raft);
+    if (configuration_awaits_fork_id(now) && now->release >= log->config.release)
+        configuration_fork(next, replog_incarnation(log));
+}
+
 /* Adds a voucher to `next` for each key that it makes a voter's. */
 static void vouch_for_new_voters(const struct replog *log, struct configuration *next)
 {
@@ -463,6 +471,7 @@ enum error member_change_prepare(struct replog *log, const struct entry *request
     if (error != ERR_OK) return reject_member_change(log, &change, error);
     if (change.kind == MEMBER_UPDATE && change.member.peer_urls.count > 0) PROBE(MEMBER_MOVED);
     fork_if_moved_alone(log, &next);
+    fork_if_restored(log, &next);
     vouch_for_new_voters(log, &next);
     struct entry_identity identity = entry_identity(request);
     *out = configuration_entry(&next);

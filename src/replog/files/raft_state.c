@@ -7,6 +7,8 @@
 #define BASE_BYTES 20u
 #define HAD_FORCE_FLAG 2u
 #define IS_SUSPECTED 4u
+#define BEGAN_EMPTY 16u
+#define IS_DISPUTED 32u
 #define PEER_RECORD_BYTES (5 * sizeof(uint64_t))
 /* No member has this ID. The peer record with it holds the fork ID and the revocation count (raft_state.h). */
 #define FORK_RECORD_ID 0u
@@ -98,8 +100,9 @@ void raft_state_append_payload(const struct raft_state *state, struct buffer *ou
     payload[64] = state->recovering;
     payload[65] = state->stopped;
     payload[66] = state->removed;
-    payload[67] =
-        (state->had_force_flag ? HAD_FORCE_FLAG : 0) | (state->recovering && state->suspected ? IS_SUSPECTED : 0);
+    payload[67] = (state->had_force_flag ? HAD_FORCE_FLAG : 0) |
+                  (state->recovering && state->suspected ? IS_SUSPECTED : 0) | (state->began_empty ? BEGAN_EMPTY : 0) |
+                  (state->is_disputed ? IS_DISPUTED : 0);
     put_u32(payload + 68, state->upgrade_release * RAFT_STATE_UPGRADE_SECONDS + state->upgrade_waited_s);
     payload[72] = (uint8_t)id_bytes;
     memcpy(payload + FIXED_BYTES, state->node_id, id_bytes);
@@ -174,6 +177,8 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     uint8_t recovering = reader_u8(&reader), stopped = reader_u8(&reader), removed = reader_u8(&reader);
     uint8_t flags = reader_u8(&reader);
     out->had_force_flag = (flags & HAD_FORCE_FLAG) != 0;
+    out->began_empty = (flags & BEGAN_EMPTY) != 0;
+    out->is_disputed = (flags & IS_DISPUTED) != 0;
     uint32_t upgrade = reader_u32(&reader);
     out->upgrade_waited_s = upgrade % RAFT_STATE_UPGRADE_SECONDS;
     out->upgrade_release = upgrade / RAFT_STATE_UPGRADE_SECONDS;
@@ -205,7 +210,8 @@ void raft_state_record_initial_members(const struct configuration *members, stru
 bool raft_state_same_identity(const struct raft_state *a, const struct raft_state *b)
 {
     if (a->cluster_id != b->cluster_id || a->member != b->member || a->bootstrap_nonce != b->bootstrap_nonce ||
-        a->log_id != b->log_id || a->had_force_flag != b->had_force_flag || strcmp(a->node_id, b->node_id) != 0) {
+        a->log_id != b->log_id || a->had_force_flag != b->had_force_flag || a->began_empty != b->began_empty ||
+        a->is_disputed != b->is_disputed || strcmp(a->node_id, b->node_id) != 0) {
         return false;
     }
     struct buffer members[2] = {{0}};

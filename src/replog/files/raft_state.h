@@ -17,7 +17,8 @@
  *          65     1  stopped: 1 after a clean shutdown, when the files reflect every message that the member sent
  *          66     1  removed: 1 if the member was permanently removed from the cluster
  *          67     1  flags: 2 if the last start had force_new_cluster (replog/recovery/fork.h); 4 if a recovering member
- *                    is only suspected. Release 0.7 may have set 1 and 8, which are ignored
+ *                    is only suspected; 16 for began_empty and 32 for is_disputed (replog/join/lone_claim.h).
+ *                    Release 0.7 may have set 1 and 8, which are ignored
  *          68     4  progress of an unfinished upgrade (replog/core/finish_upgrade.c): seconds waited in the low
  *                    25 bits, and the new release modulo 128 above them; zero if there is none
  *          72     1  length of the node ID, followed by the node ID (at most 255 bytes)
@@ -78,6 +79,8 @@ struct raft_state {
     bool stopped;
     bool removed;
     bool had_force_flag;
+    bool began_empty; /* this node has created its cluster alone, on an empty disk, and hasn't forked it since */
+    bool is_disputed; /* it ran alone, and has met the cluster that it belongs to; it doesn't serve until it forks */
     uint32_t upgrade_waited_s; /* seconds waited to finish an upgrade; below RAFT_STATE_UPGRADE_SECONDS */
     /* The release that the cluster is upgrading to, modulo RAFT_STATE_UPGRADE_RELEASES. If it changes, upgrade_waited_s
        restarts at 0. */
@@ -108,8 +111,8 @@ struct incarnation_record *raft_state_peer_record(struct raft_state *state, memb
    its copy of the raft state in this form. Decoding returns false if the payload is malformed. */
 void raft_state_append_payload(const struct raft_state *state, struct buffer *out);
 bool raft_state_decode_payload(struct bytes payload, struct raft_state *out);
-/* Returns true if both states have the same cluster, member, log ID, private key, configuration and had_force_flag.
-   Ignores the term, the vote, and other fields that change in normal operation. */
+/* Returns true if both states have the same cluster, member, log ID, private key, configuration, had_force_flag,
+   began_empty and is_disputed. Ignores the term, the vote, and other fields that change in normal operation. */
 bool raft_state_same_identity(const struct raft_state *a, const struct raft_state *b);
 
 /* Returns false for the state that a restore has written, until the first start. */

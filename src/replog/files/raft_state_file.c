@@ -67,6 +67,11 @@ enum error state_file_load(struct state_file *file, struct raft_state *out, char
     return error;
 }
 
+bool state_file_has_failed(const struct state_file *file)
+{
+    return file->failed;
+}
+
 enum error state_file_save_now(struct state_file *file, const struct raft_state *state,
                                char text[static ERROR_TEXT_BYTES])
 {

@@ -42,6 +42,8 @@ void state_file_save(struct state_file *file, const struct raft_state *state, ui
 void state_file_repair(struct state_file *file, unsigned bad_slot);
 /* Returns the last durable state. */
 const struct raft_state *state_file_saved(const struct state_file *file);
+/* Returns true once a save has failed. No other may follow. */
+bool state_file_has_failed(const struct state_file *file);
 const struct slot_file *state_file_slots(const struct state_file *file);
 bool state_file_idle(const struct state_file *file);
 

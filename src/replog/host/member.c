@@ -689,7 +689,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
 
     peers_set_members(member->peers, member->state.member, membership_rules(&member->membership).latest,
                       member->replog == NULL);
-    if (member->state.removed) {
+    if (member->state.removed || member->state.is_disputed) {
         member->removal_state = REMOVAL_BEFORE_START;
     } else if (member->replog != NULL) {
         member_step(member, &(struct replog_event){.type = REPLOG_TICK});
@@ -707,6 +707,11 @@ enum error member_listen(struct member *member)
     enum error error = member->removal_state == REMOVAL_NONE ? peers_listen(member->peers) : ERR_OK;
     if (error == ERR_OK) peers_start(member->peers);
     return error;
+}
+
+void member_abandon_start(struct member *member)
+{
+    startup_abandon(&member->startup);
 }
 
 struct replog *member_replog(const struct member *member)
@@ -756,7 +761,7 @@ static void member_take_close_step(struct member *member)
 bool member_is_closed(struct member *member)
 {
     snapshot_create_await_log(member->snapshots);
-    if (member->replog == NULL || member_was_removed(member) || member->state.removed)
+    if (member->replog == NULL || member_was_removed(member) || member->state.removed || member->state.is_disputed)
         member->close_step = CLOSE_RECORD_STOP;
     while (member->close_step != CLOSE_RECORD_STOP && member_disk_is_idle(member)) member_take_close_step(member);
     if (member->failed || !member_disk_is_idle(member)) return false;

@@ -64,6 +64,8 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
 /* Listens for the other members, and connects to them. Call it after member_start. Errors: ERR_ADDRESS_IN_USE, …; the
    text is in ports->net->error_text. */
 enum error member_listen(struct member *member);
+/* Call it instead of running the loop, if member_start or anything after it has failed (startup_abandon). */
+void member_abandon_start(struct member *member);
 
 /* Returns the replicated log, or NULL while a new or wiped member is waiting to bootstrap or join. */
 struct replog *member_replog(const struct member *member);
@@ -93,6 +95,8 @@ bool member_was_removed(const struct member *member);
 /* Returns true if the node only reports its status: it stands by, was removed before it started, or has heard that a
    fork has removed it. The caller must then serve no data. */
 bool member_is_out_of_service(const struct member *member);
+/* Returns true if that is because it ran alone, and has met its real cluster (join/lone_claim.h). */
+bool member_is_disputed(const struct member *member);
 /* Says why this node doesn't take part in its cluster. Call it after member_start. */
 void member_get_obstacle(const struct member *member, struct obstacle *out);
 /* Returns true once the member has accepted a request of `coracle recover --run`. The caller must then stop it, and start

@@ -31,10 +31,11 @@
 enum removal_state {
     REMOVAL_NONE,
     REMOVAL_JUST_LEARNED, /* it has just learned of its removal, and is about to be stopped */
-    /* Its files showed its removal when it started. It takes no part in Raft, and accepts no peers. It only dials them, so
+    /* Its files showed its removal, or a dispute, when it started. It takes no part in Raft, and accepts no peers. It only dials them, so
        that `coracle recover` can tell whether they still run. */
     REMOVAL_BEFORE_START,
-    REMOVAL_BY_FORK, /* a fork has removed it (removal_notice.c) */
+    REMOVAL_BY_FORK,    /* a fork has removed it (removal_notice.c) */
+    REMOVAL_BY_DISPUTE, /* it ran alone, and has just met its real cluster (join/lone_claim.h) */
 };
 
 /* The logs of this member and its peers (log_survey.c). The sets and `logs` are indexed like `members`. */
@@ -145,6 +146,8 @@ struct member {
     uint64_t members_version; /* raft_status.members_version when `peers` was last updated */
     member_id joining_member; /* the last node that asked to be added */
     enum removal_state removal_state;
+    bool is_refuted;            /* it is the sole voter, but a peer has refuted that (join/lone_claim.h) */
+    struct timer voucher_pause; /* runs after a lone leader has had a caller's vouchers verified */
     struct {
         struct timer lifetime; /* runs while a node of another fork keeps responding at a listed address */
         struct member_url address;
@@ -198,6 +201,8 @@ void removal_notice_receive(struct member *member, const struct peer_identity *p
 /* Acts on the last notice, if there is one. It may close all connections, so don't call it from a peers_handler. */
 void removal_notice_obey(struct member *member);
 void member_mark_removed(struct member *member);
+/* Leaves Raft and the peers for good, but keeps the process running. */
+void member_leave_service(struct member *member, enum removal_state why);
 /* Sets member->other_fork if the peer was found at a listed address, and its `fork_id` differs from this member's. */
 void member_meet_fork(struct member *member, const struct peer_identity *peer, uint32_t fork_id);
 

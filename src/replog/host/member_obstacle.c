@@ -91,8 +91,9 @@ static void find_obstacle_without_log(const struct member *member, struct obstac
         out->reason = has_contact ? OBSTACLE_NOT_ADDED : OBSTACLE_NO_CONTACT;
     } else if (membership_is_excluded(membership)) {
         out->reason = OBSTACLE_NOT_A_MEMBER;
-    } else if (membership->lone_start != LONE_START_NONE) {
-        out->reason = membership->lone_start == LONE_START_LISTED ? OBSTACLE_LISTED : OBSTACLE_LISTENING;
+    } else if (membership->empty_start != EMPTY_START_NONE &&
+               (member_config_listens_alone(config) || out->missing[0] == 0)) {
+        out->reason = membership->empty_start == EMPTY_START_LISTED ? OBSTACLE_LISTED : OBSTACLE_LISTENING;
     } else {
         out->reason = member->state.bootstrap_nonce == 0 ? OBSTACLE_STATE_LOST : OBSTACLE_BOOTSTRAPPING;
     }
@@ -196,12 +197,21 @@ static void describe_other_fork(const struct member *member, struct obstacle *ou
     obstacle_explain(out, "The %sfork runs at %.100s. ", out->reason == OBSTACLE_SPLIT ? "other " : "", address);
 }
 
+static bool member_is_listening_alone(const struct member *member)
+{
+    struct raft_status status = replog_consensus(member->replog);
+    return member->startup.listens_alone && status.role == RAFT_FOLLOWER &&
+           configuration_is_sole_voter(replog_members(member->replog), member->state.member);
+}
+
 static void find_obstacle(const struct member *member, struct obstacle *out)
 {
     if (member->config->stands_by) {
         out->reason = OBSTACLE_STANDING_BY;
     } else if (member->replog == NULL) {
         find_obstacle_without_log(member, out);
+    } else if (member->state.is_disputed) {
+        out->reason = OBSTACLE_SECOND_CLUSTER;
     } else if (member->removal_state == REMOVAL_JUST_LEARNED || member->removal_state == REMOVAL_BEFORE_START) {
         out->reason = OBSTACLE_REMOVED;
     } else if (replog_current(member->replog)->diverged) {
@@ -209,6 +219,8 @@ static void find_obstacle(const struct member *member, struct obstacle *out)
     } else if (member->removal_state == REMOVAL_BY_FORK ||
                timer_is_running(member->other_fork.lifetime, member_now(member))) {
         describe_other_fork(member, out);
+    } else if (member_is_listening_alone(member)) {
+        out->reason = OBSTACLE_LISTENING;
     } else if (!member_has_working_leader(member)) {
         find_obstacle_without_leader(member, out);
     } else if (member->stats.lacks_files) {

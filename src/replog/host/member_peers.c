@@ -8,6 +8,21 @@
 #include "base/probe.h"
 #include "base/release.h"
 #include "replog/host/member_internal.h"
+#include "replog/join/lone_claim.h"
+
+/* Vouchers matter to a member that may have missed a promotion. A leader hasn't, unless it leads alone on old files.
+   Anybody can send signatures, so a leader spends only a small part of its time on them. */
+static bool member_wants_vouchers(struct member *member, const struct admission_rules *rules,
+                                  const struct admission_evidence *evidence)
+{
+    if (!rules->has_log) return false;
+    if (replog_current(member->replog)->leader == 0) return true;
+    if (!lone_claim_is_made(rules, &member->state) || !evidence->lists_this_node) return false;
+
+    bool is_due = !timer_is_running(member->voucher_pause, member_now(member));
+    if (is_due) timer_set(&member->voucher_pause, member_now(member) + PEERS_DIAL_BACK_INTERVAL);
+    return is_due;
+}
 
 static struct admission_decision member_admit_peer(void *user, const struct admission_evidence *evidence,
                                                    const struct admission_claim *claim)
@@ -18,9 +33,13 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
     struct admission_decision decision = admission_decide(&rules, evidence, claim);
     if (decision.error == ERR_PEER_UNAUTHENTICATED && evidence->found_at.count > 0)
         timer_set(&member->membership.distrust, member_now(member) + PEERS_RECONNECT_TIME(member->config->rpc_timeout));
-    decision.wants_vouchers = rules.has_log && replog_current(member->replog)->leader == 0;
+    member->is_refuted |= lone_claim_is_refuted_by_caller(&rules, &member->state, evidence);
+    decision.wants_vouchers =
+        claim == NULL && decision.credential != ADMITTED_BY_KEY && member_wants_vouchers(member, &rules, evidence);
     if (decision.error != ERR_OK || member->replog == NULL || member->verification.phase == VERIFICATION_DONE)
         return decision;
+    /* A sole voter has nobody to ask, and the caller might not try again before it campaigns. */
+    if (lone_claim_is_made(&rules, &member->state) && decision.credential == ADMITTED_BY_VOUCHER) return decision;
 
     startup_verification_begin(&member->verification, member_now(member) + member->config->rpc_timeout);
     rules.only_pinned_keys = true;
@@ -137,7 +156,12 @@ static bool member_learn_members(struct member *member, const struct peer_identi
 bool member_is_out_of_service(const struct member *member)
 {
     return member->config->stands_by || member->removal_state == REMOVAL_BEFORE_START ||
-           member->removal_state == REMOVAL_BY_FORK;
+           member->removal_state == REMOVAL_BY_FORK || member->removal_state == REMOVAL_BY_DISPUTE;
+}
+
+bool member_is_disputed(const struct member *member)
+{
+    return member->state.is_disputed;
 }
 
 bool member_was_removed(const struct member *member)
@@ -148,7 +172,8 @@ bool member_was_removed(const struct member *member)
 static void member_check_fork_of_hello(struct member *member, const struct peer_identity *peer)
 {
     const struct peer_hello *hello = &peer->hello;
-    if (member->replog != NULL && peer_hello_cluster_id(hello) == member->state.cluster_id)
+    if (member->replog != NULL && peer_hello_cluster_id(hello) == member->state.cluster_id &&
+        membership_is_of_other_fork(&member->membership, hello))
         member_meet_fork(member, peer, hello->cluster.fork_id);
 }
 
@@ -297,6 +322,21 @@ static void log_policy_change(const struct member *member, const struct configur
                 next->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials", secret);
 }
 
+/* Stops a refuted sole voter as soon as it has campaigned. Until then, it may still learn a newer configuration. */
+static void member_settle_lone_claim(struct member *member)
+{
+    if (!member->is_refuted || member->removal_state != REMOVAL_NONE) return;
+    struct admission_rules rules = membership_rules(&member->membership);
+    member->is_refuted = lone_claim_is_made(&rules, &member->state);
+    if (!member->is_refuted || replog_consensus(member->replog).role == RAFT_FOLLOWER) return;
+
+    PROBE(LONE_CLAIM_DISPUTED);
+    member->state.is_disputed = true;
+    wal_save_identity(member->wal);
+    member_request_save(member);
+    member_leave_service(member, REMOVAL_BY_DISPUTE);
+}
+
 /* Passes a new or newly committed configuration to the peer connections. A newly committed configuration is also saved
    in the Raft state. */
 void member_sync_membership(struct member *member)
@@ -313,6 +353,7 @@ void member_sync_membership(struct member *member)
         return;
     }
     removal_notice_obey(member);
+    member_settle_lone_claim(member);
     member_sync_auth_state(member);
     struct replog_status status = replog_status(member->replog);
     if (status.raft.members_version == member->members_version) return;
@@ -382,6 +423,15 @@ static enum handshake_state member_evaluate_peer(void *user, const struct peer_i
                                                  struct peer_reject *rejection)
 {
     struct member *member = user;
+    struct admission_rules rules = membership_rules(&member->membership);
+    member->is_refuted |= lone_claim_is_refuted_by_peer(&rules, &member->state, peer);
+    /* Once it has campaigned, it must not catch up: that would silently discard the writes that it has acknowledged. */
+    if (member->is_refuted && lone_claim_is_made(&rules, &member->state) &&
+        replog_consensus(member->replog).role != RAFT_FOLLOWER) {
+        rejection->reason = ERR_WRONG_CLUSTER;
+        return HANDSHAKE_CLOSED;
+    }
+
     enum handshake_state state = membership_evaluate_peer(&member->membership, peer, rejection);
     if (rejection->reason != ERR_OLD_MEMBERS) member_check_fork_of_hello(member, peer);
     /* An empty node gets no configuration from a cluster that is too old, so it goes by its contact's Hello. */

@@ -18,8 +18,8 @@ static const char *const advice[OBSTACLE_REASON_COUNT] = {
     [OBSTACLE_NONE] = "",
     [OBSTACLE_STANDING_BY] = "It was removed, or the cluster's size doesn't include it. " SEE_WAITING,
     [OBSTACLE_BOOTSTRAPPING] = "This node has no data, and a new cluster needs all its members to begin. " SEE_WAITING,
-    [OBSTACLE_LISTENING] = "This node has no data, and its settings list no other member. " SEE_WAITING,
-    [OBSTACLE_LISTED] = "This node's settings list no other member, but a member has dialed its peer address. So it "
+    [OBSTACLE_LISTENING] = "This node has no data, or only a copy, and listens for five seconds. " SEE_WAITING,
+    [OBSTACLE_LISTED] = "A member of a running cluster has dialed this node's peer address. So this node "
                         "creates no cluster of its own, until it is restarted while no such member runs. " SEE_WAITING,
     [OBSTACLE_STATE_LOST] = "This node can't continue from its own files. " SEE_WAITING,
     [OBSTACLE_NO_CONTACT] = "No member responds at the peer addresses in this node's settings. " SEE_WAITING,
@@ -35,6 +35,11 @@ static const char *const advice[OBSTACLE_REASON_COUNT] = {
     [OBSTACLE_DISPUTE] = "A removed member may still be running. " SEE_ADMISSION,
     [OBSTACLE_SPLIT] = "The two sides exchange no data, and each may accept writes. " SEE_SPLIT,
     [OBSTACLE_FORKED] = "This node's files are unchanged, and may have writes that the fork lacks. " SEE_SPLIT,
+    [OBSTACLE_SECOND_CLUSTER] =
+        "Its disk may have been wiped or rolled back. Its files are unchanged, and may have writes that the others "
+        "lack. To rejoin the others, move its data directory away, and restart it. To keep this data instead, stop the "
+        "others, and restart it once with --force-new-cluster. "
+        "See 'A node became a second cluster' in docs/guides/troubleshooting.md.",
     [OBSTACLE_ADDRESSES_CHANGED] =
         "This node's settings have other addresses than its list of members. The others may have a leader. "
         "See 'If the addresses of a majority have changed' in docs/guides/lost-quorum.md.",

@@ -30,7 +30,7 @@
     /* A node without a log. */ \
     X(OBSTACLE_STANDING_BY,       "standing_by",           WARN,  DELAYED, "this pod stands by, and is not a member") \
     X(OBSTACLE_BOOTSTRAPPING,     "waiting_for_bootstrap", INFO,  DELAYED, "waiting for the other initial members to bootstrap the cluster") \
-    X(OBSTACLE_LISTENING,         "listening_for_cluster", INFO,  DELAYED, "listening for an existing cluster before creating a new one") \
+    X(OBSTACLE_LISTENING,         "listening_for_cluster", INFO,  DELAYED, "listening for an existing cluster that lists this node") \
     X(OBSTACLE_LISTED,            "listed_by_cluster",     WARN,  DELAYED, "a running cluster lists this node, which has no data; waiting to rejoin it") \
     X(OBSTACLE_STATE_LOST,        "state_lost",            WARN,  DELAYED, "the Raft state was lost; waiting for a majority of the other members to be in a cluster") \
     X(OBSTACLE_NO_CONTACT,        "waiting_to_connect",    INFO,  DELAYED, "waiting to connect to a member of the cluster to join") \
@@ -46,6 +46,7 @@
     /* A node with a log. */ \
     X(OBSTACLE_SPLIT,             "split",                 ERROR, AT_ONCE, "the cluster has split: a node of another fork runs at a member's address") \
     X(OBSTACLE_FORKED,            "forked",                ERROR, AT_ONCE, "another member has forked the cluster and removed this one, so it serves no requests") \
+    X(OBSTACLE_SECOND_CLUSTER,    "second_cluster",        ERROR, AT_ONCE, "this node ran alone, but a cluster with other data lists it, so it serves no requests") \
     X(OBSTACLE_ADDRESSES_CHANGED, "addresses_changed",     ERROR, DELAYED, "no leader; members aren't at the addresses that the cluster lists") \
     X(OBSTACLE_NO_LEADER,         "no_leader",             ERROR, DELAYED, "no leader, although a majority of the members is connected") \
     X(OBSTACLE_NO_QUORUM,         "no_quorum",             ERROR, DELAYED, "no leader; reads and writes are blocked until a majority of the members is available") \

@@ -191,6 +191,12 @@ static bool recover_check_gone(struct member *member, const struct log_survey *s
 static enum recover_state recover_check_cluster(struct member *member, const struct log_survey *survey)
 {
     time_ns now = member_now(member);
+    if (member->state.is_disputed) {
+        recover_explain(member,
+                        "This node ran alone, and has met the cluster that lists it.\nSee 'A node became a second "
+                        "cluster' in docs/guides/troubleshooting.md.\n");
+        return RECOVER_ELSEWHERE;
+    }
     if (member->removal_state == REMOVAL_BY_FORK || timer_is_running(member->other_fork.lifetime, now)) {
         recover_explain(member, "This node has met another fork of its cluster.\nSee 'The cluster has split' in "
                                 "docs/guides/troubleshooting.md.\n");

@@ -23,6 +23,13 @@ void member_mark_removed(struct member *member)
                 member->config->node_id);
 }
 
+void member_leave_service(struct member *member, enum removal_state why)
+{
+    member->removal_state = why;
+    peers_stop(member->peers);
+    member_step(member, &(struct replog_event){.type = REPLOG_STOP});
+}
+
 void member_meet_fork(struct member *member, const struct peer_identity *peer, uint32_t fork_id)
 {
     const struct configuration *members = replog_members(member->replog);
@@ -86,7 +93,5 @@ void removal_notice_obey(struct member *member)
         member_mark_removed(member);
         return;
     }
-    member->removal_state = REMOVAL_BY_FORK;
-    peers_stop(member->peers);
-    member_step(member, &(struct replog_event){.type = REPLOG_STOP});
+    member_leave_service(member, REMOVAL_BY_FORK);
 }

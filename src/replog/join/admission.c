@@ -238,6 +238,14 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
     return decision;
 }
 
+bool admission_is_credible(const struct admission_rules *rules, const struct admission_evidence *evidence)
+{
+    const struct public_key *secret = secret_in_effect(rules);
+    if (!public_key_is_none(secret)) return is_proven_key(&evidence->secret_key, secret);
+    if (evidence->common_name[0] != 0 || evidence->has_node_certificate) return true;
+    return policy_in_effect(rules) == ADMISSION_ADDRESSES && !rules->distrusts_addresses;
+}
+
 bool admission_is_voter(const struct admission_rules *rules, const struct admission_decision *decision)
 {
     if (decision->credential == ADMITTED_BY_VOUCHER) return true;

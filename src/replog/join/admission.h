@@ -62,7 +62,7 @@ struct admission_rules {
     bool has_log;
     bool has_users;
     bool distrusts_addresses; /* see member_config */
-    bool follows_callers; /* this node has no log, and a cluster has called it (membership.h, 'A lone first member') */
+    bool follows_callers;     /* this node has no log, and a cluster has called it (membership.h, 'Listening first') */
     bool stale;
     /* Admit only public keys that the configuration records; set during startup verification
        (startup_verification.h). */
@@ -75,6 +75,10 @@ struct admission_rules {
 struct admission_decision admission_decide(const struct admission_rules *rules,
                                            const struct admission_evidence *evidence,
                                            const struct admission_claim *claim);
+
+/* Returns true if the peer has what this node demands of a peer that it doesn't know: the cluster secret if there is one,
+   and otherwise a certificate, or nothing as long as addresses are trusted. That admits nobody (lone_claim.h). */
+bool admission_is_credible(const struct admission_rules *rules, const struct admission_evidence *evidence);
 
 /* Returns true if the peer was admitted as a voter. Only such a peer's word on the membership counts. */
 bool admission_is_voter(const struct admission_rules *rules, const struct admission_decision *decision);

@@ -75,14 +75,15 @@ struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, co
     if (count == members->count) {
         uint64_t id = configuration_cluster_id(initial_members, count);
         bool wiped = known_id != 0 && known_id != id;
-        return (struct bootstrap_decision){.cluster_id = known_id == 0 ? id : known_id, .wiped = wiped};
+        return (struct bootstrap_decision){
+            .cluster_id = known_id == 0 ? id : known_id, .exists = known_id != 0, .wiped = wiped};
     }
     /* Some initial members are missing, but a quorum has already bootstrapped the cluster. Join it as if this disk had
        been wiped, which means not voting until caught up. That can't block the cluster, because the quorum can elect a
        leader without this member. */
     if (configuration_is_quorum(members, bootstrapped)) {
         CHECK(known_id != 0);
-        return (struct bootstrap_decision){.cluster_id = known_id, .wiped = true};
+        return (struct bootstrap_decision){.cluster_id = known_id, .exists = true, .wiped = true};
     }
     return wait;
 }

@@ -34,6 +34,7 @@ void bootstrap_peer_lost(struct bootstrap *bootstrap, member_id id);
 
 struct bootstrap_decision {
     uint64_t cluster_id; /* 0: wait for more members */
+    bool exists;         /* another member has entered the cluster already */
     bool wiped; /* the cluster was bootstrapped before this disk was initialized, so this member must catch up first */
 };
 /* Decides whether this node can enter a cluster now. */

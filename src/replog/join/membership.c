@@ -25,7 +25,7 @@ static void membership_set_phase(struct membership *membership, enum membership_
     };
     CHECK(transitions[membership->phase] >> phase & 1);
     membership->phase = phase;
-    if (phase == MEMBERSHIP_ENTERED) membership->lone_start = LONE_START_NONE;
+    if (phase == MEMBERSHIP_ENTERED) membership->empty_start = EMPTY_START_NONE;
 }
 
 void membership_attach_log(struct membership *membership, const struct replog *replog)
@@ -94,7 +94,7 @@ void membership_init(struct membership *membership)
     membership->key = membership->ports->keys->public_of(&state->key);
     if (config->secret != NULL) membership->secret_key = membership->ports->keys->public_of(config->secret);
     if (state->cluster_id == 0) {
-        if (member_config_listens_alone(config)) membership->lone_start = LONE_START_LISTENING;
+        if (config->listens_first && !config->members.joins) membership->empty_start = EMPTY_START_LISTENING;
         membership->members = config->members;
         membership->members.items[member_config_self(config) - config->members.items].id = state->member;
         member_config_set_initial_policy(config, membership->ports->keys, &membership->members);
@@ -116,33 +116,37 @@ void membership_init(struct membership *membership)
         apply_configured_addresses(config, state->member, &membership->members, membership->ports->logger);
 }
 
-/* ---- a lone first member ---- */
+/* ---- listening first ---- */
 
 void membership_notice_caller(struct membership *membership, const struct admission_evidence *evidence)
 {
-    if (membership->lone_start != LONE_START_LISTENING || !evidence->lists_this_node) return;
-    membership->lone_start = LONE_START_LISTED;
+    bool is_uncalled =
+        membership->empty_start == EMPTY_START_LISTENING || membership->empty_start == EMPTY_START_UNCALLED;
+    if (!is_uncalled || !evidence->lists_this_node) return;
+    membership->empty_start = EMPTY_START_LISTED;
     logger_warn(membership->ports->logger, "a running cluster lists this node, so it won't create a new one", "");
 }
 
-/* Returns true if this node may enter the cluster of this decision. */
-static bool lone_start_allows(struct membership *membership, struct bootstrap_decision decision)
+static void continue_listening(struct membership *membership)
 {
-    if (membership->lone_start == LONE_START_NONE) return true;
-    if (membership->lone_start == LONE_START_LISTED) return decision.wiped;
-
+    if (membership->empty_start != EMPTY_START_LISTENING) return;
     time_ns now = loop_now(membership->ports->loop);
     if (!membership->listening.is_set) {
-        timer_set(&membership->listening, now + MEMBERSHIP_LISTEN_TIME);
+        timer_set(&membership->listening, now + PEERS_CALL_TIME);
         logger_info(membership->ports->logger, "listening for an existing cluster before creating a new one",
-                    "seconds=%d", (int)(MEMBERSHIP_LISTEN_TIME / TIME_NS_PER_S));
+                    "seconds=%d", (int)(PEERS_CALL_TIME / TIME_NS_PER_S));
     }
-    return timer_has_expired(membership->listening, now);
+    if (timer_has_expired(membership->listening, now)) membership->empty_start = EMPTY_START_UNCALLED;
+}
+
+static bool may_create_cluster(const struct membership *membership)
+{
+    return membership->empty_start == EMPTY_START_NONE || membership->empty_start == EMPTY_START_UNCALLED;
 }
 
 time_ns membership_deadline(const struct membership *membership)
 {
-    return membership->lone_start == LONE_START_LISTENING ? timer_deadline(membership->listening) : TIME_NS_NEVER;
+    return membership->empty_start == EMPTY_START_LISTENING ? timer_deadline(membership->listening) : TIME_NS_NEVER;
 }
 
 /* ---- what this node sends in the handshake ---- */
@@ -170,6 +174,7 @@ struct peer_hello membership_hello(const struct membership *membership)
         hello.cluster.id = state->cluster_id;
         hello.cluster.members_index = membership_committed(membership)->index;
         hello.cluster.fork_id = membership_committed(membership)->fork_id;
+        hello.cluster.awaits_fork_id = configuration_awaits_fork_id(membership_committed(membership));
     } else if (membership_is_joining(membership)) {
         hello.cluster_state = PEER_JOINING;
         hello.join_role = own->witness     ? PEER_JOINS_AS_WITNESS
@@ -190,25 +195,27 @@ struct admission_rules membership_rules(const struct membership *membership)
 {
     const struct member_config *config = membership->config;
     struct loop *loop = membership->ports->loop;
-    return (struct admission_rules){.latest = membership_has_log(membership) ? replog_members(membership->replog)
-                                                                             : &membership->members,
-                                    .committed = membership_committed(membership),
-                                    .settings = &config->members,
-                                    .expected_nodes = config->expected_nodes,
-                                    .own_secret_key = membership->secret_key,
-                                    .join_token_members = config->token != NULL ? config->token->members : NULL,
-                                    .join_token_member_count = config->token != NULL ? config->token->member_count : 0,
-                                    .follows_callers = membership->lone_start == LONE_START_LISTED,
-                                    .has_log = membership_has_log(membership),
-                                    .has_users = membership->has_users,
-                                    .distrusts_addresses = config->distrusts_addresses,
-                                    .stale = membership->stale,
-                                    .now_s = (uint64_t)(loop_wall_clock(loop) / TIME_NS_PER_S)};
+    return (struct admission_rules){
+        .latest = membership_has_log(membership) ? replog_members(membership->replog) : &membership->members,
+        .committed = membership_committed(membership),
+        .settings = &config->members,
+        .expected_nodes = config->expected_nodes,
+        .own_secret_key = membership->secret_key,
+        .join_token_members = config->token != NULL ? config->token->members : NULL,
+        .join_token_member_count = config->token != NULL ? config->token->member_count : 0,
+        .follows_callers = membership->empty_start == EMPTY_START_LISTED && member_config_listens_alone(config),
+        .has_log = membership_has_log(membership),
+        .has_users = membership->has_users,
+        .distrusts_addresses = config->distrusts_addresses,
+        .stale = membership->stale,
+        .now_s = (uint64_t)(loop_wall_clock(loop) / TIME_NS_PER_S)};
 }
 
-static bool is_of_other_fork(const struct membership *membership, const struct peer_hello *hello)
+bool membership_is_of_other_fork(const struct membership *membership, const struct peer_hello *hello)
 {
-    return hello->cluster.fork_id != membership_committed(membership)->fork_id;
+    const struct configuration *committed = membership_committed(membership);
+    return hello->cluster.fork_id != committed->fork_id && !hello->cluster.awaits_fork_id &&
+           !configuration_awaits_fork_id(committed);
 }
 
 /* Returns true if the peer was removed from this cluster. Only the last few removals are on record. An older one shows
@@ -221,7 +228,7 @@ static bool was_removed(const struct membership *membership, const struct peer_h
     if (configuration_find(committed, id) != NULL || configuration_find(replog_members(membership->replog), id) != NULL)
         return false;
 
-    bool is_outdated = !is_of_other_fork(membership, hello) && committed->index >= hello->cluster.members_index;
+    bool is_outdated = hello->cluster.fork_id == committed->fork_id && committed->index >= hello->cluster.members_index;
     return is_outdated || configuration_has_removed(committed, id);
 }
 
@@ -322,7 +329,7 @@ static enum handshake_state evaluate_peer_without_log(const struct membership *m
     if (hello->cluster_state == PEER_IN_CLUSTER) {
         if (!membership_is_joining(membership) && hello->cluster.cluster_token != token)
             return reject_settings(membership, hello, rejection);
-        bool knows_members = membership->has_received_members && !is_of_other_fork(membership, hello) &&
+        bool knows_members = membership->has_received_members && !membership_is_of_other_fork(membership, hello) &&
                              membership->members.index >= hello->cluster.members_index;
         return knows_members && peer->has_last_seen && !membership_is_excluded(membership) ? HANDSHAKE_BOOTSTRAPPING
                                                                                            : HANDSHAKE_WAITING;
@@ -347,7 +354,7 @@ static enum handshake_state choose_handshake_state(const struct membership *memb
             rejection->removed_member = hello->member;
             return reject_for(ERR_REMOVED, rejection);
         }
-        if (!is_of_other_fork(membership, hello)) return HANDSHAKE_COMPARING;
+        if (!membership_is_of_other_fork(membership, hello)) return HANDSHAKE_COMPARING;
         text_format(rejection->detail, sizeof rejection->detail, "%s and %s belong to different forks of the cluster",
                     hello->node_id, membership->config->node_id);
         return reject_for(ERR_WRONG_CLUSTER, rejection);
@@ -371,7 +378,7 @@ enum handshake_state membership_evaluate_peer(const struct membership *membershi
     if (state == HANDSHAKE_COMPARING) {
         const struct peer_hello *hello = &peer->hello;
         CHECK(membership_has_log(membership) && hello->cluster_state == PEER_IN_CLUSTER);
-        CHECK(hello->cluster.id == membership->state->cluster_id && !is_of_other_fork(membership, hello));
+        CHECK(hello->cluster.id == membership->state->cluster_id && !membership_is_of_other_fork(membership, hello));
     }
     return state;
 }
@@ -379,7 +386,8 @@ enum handshake_state membership_evaluate_peer(const struct membership *membershi
 bool membership_receive_configuration(struct membership *membership, const struct configuration *members)
 {
     const struct configuration *known = membership_committed(membership);
-    bool is_same_fork = members->fork_id == known->fork_id;
+    bool is_same_fork = members->fork_id == known->fork_id || configuration_awaits_fork_id(members) ||
+                        configuration_awaits_fork_id(known);
     if (membership_has_log(membership)) {
         bool keeps_policy = known->policy != ADMISSION_CREDENTIALS || members->policy == ADMISSION_CREDENTIALS;
         return is_same_fork && members->index > known->index && keeps_policy;
@@ -660,12 +668,13 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
     const struct member_config *config = membership->config;
     struct raft_state *state = membership->state;
     CHECK(membership->phase <= MEMBERSHIP_JOINING && state->cluster_id == 0);
+    continue_listening(membership);
     bool is_removed = configuration_has_removed(&membership->members, state->member);
     if (membership_is_joining(membership) && !is_removed) return try_to_join(membership, text);
     if (membership_is_excluded(membership)) return ERR_OK;
     if (is_unlisted(membership)) return switch_to_joining(membership, text);
     struct bootstrap_decision decision = bootstrap_decide(&membership->others, &membership->members, state);
-    if (decision.cluster_id == 0 || !lone_start_allows(membership, decision)) return ERR_OK;
+    if (decision.cluster_id == 0 || !(decision.exists || may_create_cluster(membership))) return ERR_OK;
 
     /* A node that has lost its Raft state may have voted, so it never counts as a fresh initial member. */
     CHECK(decision.wiped || state->bootstrap_nonce != 0);
@@ -681,6 +690,7 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
     state->cluster_id = decision.cluster_id;
     state->cluster_token = member_config_cluster_token_hash(config);
     raft_state_record_initial_members(&membership->members, state);
+    state->began_empty = config->heeds_callers && !decision.exists && membership->members.count == 1;
     state->recovering = decision.wiped;
     state->no_vote_before_term = decision.wiped ? 1 : 0;
     enum error error = save_entered_state(membership, text);

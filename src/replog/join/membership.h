@@ -17,16 +17,17 @@
  * test/unit/replog/node_scripts shows each case: bootstrap.txt, wiped_disk.txt, join_by_secret.txt, join_by_token.txt
  * and removed_member.txt.
  *
- * A LONE FIRST MEMBER
+ * LISTENING FIRST
  *
  * Installers such as kubeadm start the first member with a list of only itself, and leave that list as it is when they
- * add the others. If that member's disk is wiped, its settings tell it to create a second cluster. But its old peers
- * keep dialing its address. So with listens_before_bootstrap, it first listens for MEMBERSHIP_LISTEN_TIME.
+ * add the others. If that member's disk is wiped, its settings tell it to create a second cluster. The same goes for
+ * several initial members that are wiped beside a later one. But the old peers keep dialing their addresses. So with
+ * listens_first, a bootstrap waits for PEERS_CALL_TIME. lone_claim.h deals with callers that come later.
  *
  * A caller counts if it passes the peer TLS, has a log, and doesn't list another name at this address. It needn't be
  * admitted, nor admit this node: a cluster that demands a credential reveals nothing more, and is still this node's
- * cluster. After such a call, this process never creates a cluster, even if the calls stop. It treats its callers like
- * the peers in its settings, and rejoins as any wiped member does, or waits. A restart listens again.
+ * cluster. After such a call, this process never creates a cluster, even if the calls stop. It rejoins as any wiped
+ * member does, or waits. If its settings list no peers, it treats its callers like such peers. A restart listens again.
  *
  * The transcripts are in wiped_first_member*.txt.
  *
@@ -56,16 +57,12 @@ enum membership_phase {
     MEMBERSHIP_HAS_LOG,       /* the log defines the members */
 };
 
-/* Within this time, each peer has dialed, and has had PEERS_BACKOFF_MAX to find an address that works, and to
-   authenticate. */
-#define MEMBERSHIP_LISTEN_TIME (PEERS_REDIAL_MAX + PEERS_BACKOFF_MAX)
-_Static_assert(MEMBERSHIP_LISTEN_TIME <= 5 * TIME_NS_PER_S, "every first start on a network takes this long");
-
-/* What a lone first member has heard. */
-enum lone_start {
-    LONE_START_NONE,      /* this node isn't such a member, or has entered a cluster */
-    LONE_START_LISTENING, /* no cluster has called yet */
-    LONE_START_LISTED,    /* a cluster that lists this node has called */
+/* What a node without data has heard before it takes part in a bootstrap. */
+enum empty_start {
+    EMPTY_START_NONE,      /* this node doesn't listen first, or has entered a cluster */
+    EMPTY_START_LISTENING, /* no cluster has called yet */
+    EMPTY_START_UNCALLED,  /* none has called for long enough */
+    EMPTY_START_LISTED,    /* a cluster that lists this node has called */
 };
 
 /* The caller sets the first group of fields, whose pointers are borrowed, and zeroes the rest. */
@@ -96,8 +93,8 @@ struct membership {
     } rejected; /* The current run of consecutive rejections by members. The reason is ERR_OK if there is none. */
 
     struct bootstrap others; /* the other nodes' last Hello messages, and which nodes are connected */
-    enum lone_start lone_start;
-    struct timer listening; /* the end of LONE_START_LISTENING; set by the first membership_bootstrap_or_join */
+    enum empty_start empty_start;
+    struct timer listening; /* the end of EMPTY_START_LISTENING; set by the first membership_bootstrap_or_join */
     struct timer distrust;  /* runs after this node has failed to authenticate a peer found at a listed address */
 };
 
@@ -118,6 +115,9 @@ void membership_notice_caller(struct membership *membership, const struct admiss
 
 /* Returns this node's inputs to admission_decide. The result is valid until the next replog_step. */
 struct admission_rules membership_rules(const struct membership *membership);
+
+/* The Hello must be of this node's cluster. */
+bool membership_is_of_other_fork(const struct membership *membership, const struct peer_hello *hello);
 
 /* These return what this node sends in the handshake (peers_handler). They reveal only durable state. */
 struct peer_hello membership_hello(const struct membership *membership);

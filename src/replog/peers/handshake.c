@@ -229,6 +229,7 @@ static void collect_evidence(struct peer_connection *connection, const struct pe
     uint64_t callee = verified->callee_name_hash;
     bool seeks_other_member = callee != 0 && callee != name_hash(peers->config->node_id);
     evidence->lists_this_node = !connection->outgoing && evidence->has_log && !seeks_other_member;
+    evidence->names_this_node = evidence->lists_this_node && callee != 0;
     evidence->has_node_certificate = peers->config->only_nodes_connect;
 
     if (connection->outgoing) location_record_found(connection);

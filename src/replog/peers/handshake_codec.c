@@ -129,6 +129,7 @@ static void encode_hello(const struct peer_hello *from, struct buffer *out)
         in_cluster.cluster_id = from->cluster.id;
         in_cluster.members_index = from->cluster.members_index;
         in_cluster.fork_id = from->cluster.fork_id;
+        in_cluster.awaits_fork_id = from->cluster.awaits_fork_id;
         to.cluster_state_case = CORACLE__PEER__HELLO__CLUSTER_STATE_IN_CLUSTER;
         to.in_cluster = &in_cluster;
         break;
@@ -279,6 +280,7 @@ static bool decode_cluster_state(const Coracle__Peer__Hello *from, struct peer_h
         out->cluster.id = from->in_cluster->cluster_id;
         out->cluster.members_index = from->in_cluster->members_index;
         out->cluster.fork_id = from->in_cluster->fork_id;
+        out->cluster.awaits_fork_id = from->in_cluster->awaits_fork_id;
         return out->cluster.id != 0;
     default:
         return false;

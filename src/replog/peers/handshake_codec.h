@@ -58,7 +58,8 @@ struct peer_hello {
             uint64_t id;                   /* never 0 */
             /* The log index of the sender's committed configuration when it sent this Hello. */
             raft_index members_index;
-            uint32_t fork_id; /* see recovery/fork.h */
+            uint32_t fork_id;    /* see recovery/fork.h */
+            bool awaits_fork_id; /* see configuration_awaits_fork_id */
         } cluster;
     };
 };

@@ -15,6 +15,7 @@ struct admission_evidence {
     bool has_log;                            /* the peer's own word; it admits nothing */
     /* Also the peer's own word: it has a log, and has dialed this node for a member that may be this one. */
     bool lists_this_node;
+    bool names_this_node; /* likewise, and it has said this node's name, which a member that never started lacks */
     /* Addresses that this node dialed recently, and at which the holder of `key` responded. */
     struct member_urls found_at;
     struct voucher_claim vouchers[VOUCHERS_MAX]; /* each has the signature of its issuer, whoever that is */

@@ -37,6 +37,10 @@
    responsible for dialing. A wiped first member relies on that (join/membership.h). */
 #define PEERS_REDIAL_MAX (4 * PEERS_BACKOFF_MAX)
 _Static_assert(NET_CONNECT_MS *TIME_NS_PER_MS < PEERS_REDIAL_MAX, "a dial ends before the next is due");
+/* Within this time after a node has opened its port, each running member that lists it has dialed, and has had
+   PEERS_BACKOFF_MAX to find an address that works, and to authenticate. */
+#define PEERS_CALL_TIME (PEERS_REDIAL_MAX + PEERS_BACKOFF_MAX)
+_Static_assert(PEERS_CALL_TIME <= 5 * TIME_NS_PER_S, "every first start on a network takes this long");
 /* If a member has several addresses, how long the first may take before the others are dialed beside it. */
 #define PEERS_HEAD_START (250 * TIME_NS_PER_MS)
 /* Every running peer is heard from within this time, also one that keeps being rejected. So what a handshake has shown

@@ -17,11 +17,10 @@
 /* However long a save has stalled, the next campaign follows it within this many election timeouts, before backoff. */
 #define SAVE_WAIT_TIMEOUTS_MAX 10
 
-/* Returns true during the wait after startup in which this member neither votes nor campaigns
-   (raft_config.listen_time). */
-static bool election_in_startup_wait(const struct raft *raft)
+bool election_in_startup_wait(const struct raft *raft)
 {
     if (!timer_is_running(raft->listen_timer, raft->now)) return false;
+    if (raft->config.listens_alone && configuration_is_sole_voter(raft_members(raft), raft->config.self)) return true;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         if (!raft->peers[i].term_known && progress_is_member(&raft->peers[i])) return true;
     }

@@ -248,7 +248,8 @@ static void raft_on_tick(struct raft *raft, struct raft_effects *effects)
 {
     if (!raft->election_timer.is_set) election_start_timer(raft);
     /* The only member has nobody to wait for, except a leader that is still committing its own removal. */
-    if (raft_members(raft)->count == 1 && raft->role == RAFT_FOLLOWER && raft->leader == 0 && !raft->recovering) {
+    if (raft_members(raft)->count == 1 && raft->role == RAFT_FOLLOWER && raft->leader == 0 && !raft->recovering &&
+        !election_in_startup_wait(raft)) {
         election_campaign(raft, false, effects);
     }
     election_tick(raft, effects);

@@ -142,6 +142,7 @@ struct raft_config {
     /* After startup, this member neither votes nor campaigns until all peers have contacted it, or until this much time
        has passed. */
     time_ns listen_time;
+    bool listens_alone;          /* even a sole voter waits for that long, since its files may predate its peers */
     uint64_t seed;               /* for the randomized timeouts */
     uint64_t append_bytes_max;   /* record bytes per append; a single record may exceed it */
     uint64_t write_bytes_max;    /* likewise, per write of the log */

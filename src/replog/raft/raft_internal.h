@@ -505,6 +505,9 @@ void leader_transfer(struct raft *raft, member_id target, struct raft_effects *e
 /* ---- election.c ---- */
 /* Starts the first election timer after startup. */
 void election_start_timer(struct raft *raft);
+/* Returns true during the wait after startup in which this member neither votes nor campaigns
+   (raft_config.listen_time). */
+bool election_in_startup_wait(const struct raft *raft);
 /* Returns the longest time for which the election timer may be set now. */
 time_ns election_wait_max(const struct raft *raft);
 void election_tick(struct raft *raft, struct raft_effects *effects);

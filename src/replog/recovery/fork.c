@@ -68,6 +68,7 @@ static enum error fork_save_and_append(const struct startup *startup, struct raf
     struct raft_status status = replog_consensus(replog);
     state->members.index = status.last_index + 1;
     state->recovering = state->suspected = state->removed = false;
+    state->began_empty = state->is_disputed = false;
     state->no_vote_before_term = 0;
     enum error error = state_file_save_now(startup->state_file, state, text);
     if (error != ERR_OK) return error;

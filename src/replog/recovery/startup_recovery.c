@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/probe.h"
 #include "replog/files/disk_tools.h"
+#include "replog/peers/peers.h"
 #include "replog/recovery/inspection.h"
 #include "replog/recovery/stale_disk.h"
 
@@ -56,6 +57,7 @@ static void init_fresh_state(const struct startup *startup, struct raft_state *s
         struct initial_member initial_member = {.member = state->member, .nonce = state->bootstrap_nonce};
         state->cluster_id = configuration_cluster_id(&initial_member, 1);
         state->cluster_token = member_config_cluster_token_hash(config);
+        state->began_empty = config->heeds_callers;
     }
 }
 
@@ -177,8 +179,7 @@ static bool is_renamed(const struct startup *startup, const struct raft_state *s
  * stays in place until the new state overwrites it. If the file were moved and the node crashed before the save, the
  * next start could be mistaken for a first start.
  */
-enum error startup_recover_state(const struct startup *startup, struct raft_state *state,
-                                 char text[static ERROR_TEXT_BYTES])
+enum error startup_recover_state(struct startup *startup, struct raft_state *state, char text[static ERROR_TEXT_BYTES])
 {
     const struct member_config *config = startup->config;
     struct inspection inspection = inspection_of(startup);
@@ -277,11 +278,28 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
                     "the data directory was copied while the member was running, and may lack the last writes",
                     "file=%s", config->raft_state_file);
     }
+    startup->listens_alone = config->listens_first && verdict.is_other_file && is_sole_voter(startup, state) &&
+                             !startup_wants_fork(config, state);
+    startup->was_stopped = state->stopped;
     state->file_identity = disk_identity(startup->ports->disk, config->raft_state_file);
     state->stopped = false;
     stale_disk_begin_incarnation(state, (uint64_t)(loop_wall_clock(startup->ports->loop) / TIME_NS_PER_S),
                                  random_nonzero(startup));
     return state_file_save_now(startup->state_file, state, text);
+}
+
+void startup_abandon(const struct startup *startup)
+{
+    if (!startup->was_stopped || state_file_has_failed(startup->state_file)) return;
+    struct raft_state *state = mem_alloc(sizeof *state);
+    *state = *state_file_saved(startup->state_file);
+    state->stopped = true;
+
+    /* The start has already failed, and says why. Without this save, the files merely look like those of a crash. */
+    char text[ERROR_TEXT_BYTES];
+    if (state_file_save_now(startup->state_file, state, text) != ERR_OK)
+        logger_warn(startup->ports->logger, "can't keep the record of the last clean stop", "error=\"%s\"", text);
+    mem_free(state);
 }
 
 /* ---- Snapshot and WAL ---- */
@@ -297,7 +315,8 @@ static struct replog *create_replog(const struct startup *startup, const struct 
     raft->election_timeout = config->election_timeout;
     raft->heartbeat_interval = config->heartbeat_interval;
     raft->quick_start = true;
-    raft->listen_time = config->election_timeout;
+    raft->listen_time = startup->listens_alone ? PEERS_CALL_TIME : config->election_timeout;
+    raft->listens_alone = startup->listens_alone;
     raft->seed = random_nonzero(startup);
     raft->append_bytes_max = config->append_bytes_max;
     raft->write_bytes_max = config->log_buffer_bytes;

@@ -72,7 +72,10 @@ struct startup {
     struct snapshot_store *snapshots;
     struct corruption_counts *corruption; /* updated with the corruption found */
     const struct replog_machine *functions;
-    void *machine;            /* the state machine for the new replog */
+    void *machine; /* the state machine for the new replog */
+    /* Set by startup_recover_state: */
+    bool was_stopped;         /* the previous run has ended with a clean stop */
+    bool listens_alone;       /* see raft_config */
     bool is_fork_interrupted; /* set by startup_recover_log */
 };
 
@@ -92,8 +95,11 @@ static inline bool startup_wants_fork(const struct member_config *config, const 
  * member was removed from its cluster; ERR_BAD_VERSION if member_config_is_compatible rejects the cluster (no file is changed);
  * and I/O errors.
  */
-enum error startup_recover_state(const struct startup *startup, struct raft_state *state,
-                                 char text[static ERROR_TEXT_BYTES]);
+enum error startup_recover_state(struct startup *startup, struct raft_state *state, char text[static ERROR_TEXT_BYTES]);
+
+/* Call it if the start fails before the member has sent a message or written an entry. It restores the record of a clean
+   stop, without which a later move would be taken for a live copy. */
+void startup_abandon(const struct startup *startup);
 
 /*
  * Loads the snapshot and replays the WAL into a new replog, which the caller owns (*out). If entries may be lost,

@@ -288,7 +288,8 @@ static void configure(struct script_node *node)
     if (option("uncached") != NULL) config->cache_bytes_max = 0;
     config->members.assumed = option("etcd") != NULL;
     config->force_new_cluster = option("force") != NULL;
-    config->listens_before_bootstrap = option("listens") != NULL;
+    config->heeds_callers = true;
+    config->listens_first = option("listens") != NULL;
     config->outlives_removal = option("stays") != NULL;
     config->version = option("next") != NULL ? "0.8.0" : "0.7.0";
     if (option("next=only") != NULL) config->oldest_peer_release = "0.8";

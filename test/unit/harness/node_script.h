@@ -18,7 +18,7 @@
  *                               rejects peers of this one;
  *                               `uncached`: it reads applied entries for peers from its files;
  *                               `rpc`: rpc_timeout; `own`: the settings list this node there, whatever it listens on
- *                               `alone`: the settings list only this node; `listens`: listens_before_bootstrap
+ *                               `alone`: the settings list only this node; `listens`: listens_first
  *     stop HOST…                shuts down in order, or shows why the member has failed
  *     crash HOST… | wipe HOST | copy FROM TO [files]  `wipe` and `copy` replace the disk of a host that is down;
  *                                                     with `files`, the node can tell that it has a copy

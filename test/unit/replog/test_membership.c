@@ -358,13 +358,14 @@ TEST(test_no_id_is_used_again)
 static struct harness *harness;
 
 /* This node is member 1 of the members 1 to 3. */
-static void begin_with_log(uint16_t fork_id)
+static void begin_with_policy(uint16_t fork_id, enum admission_policy policy)
 {
     begin();
     harness = harness_new(&(struct harness_options){.count = 3, .seed = 1});
     for (member_id id = 1; id <= 3; id++) {
         struct configuration *initial_members = &harness->members[id].initial_members;
         initial_members->fork_id = fork_id;
+        initial_members->policy = policy;
         for (unsigned i = 0; i < 3; i++) {
             set_member(&initial_members->items[i], i + 1, i + 1);
             initial_members->items[i].id = i + 1;
@@ -375,6 +376,11 @@ static void begin_with_log(uint16_t fork_id)
     state.cluster_id = CLUSTER;
     membership_init(&membership);
     membership_attach_log(&membership, harness->members[1].replog);
+}
+
+static void begin_with_log(uint16_t fork_id)
+{
+    begin_with_policy(fork_id, ADMISSION_ADDRESSES);
 }
 
 static void end_with_log(void)
@@ -479,6 +485,22 @@ TEST(test_a_peer_of_another_fork_is_rejected)
     peer.hello.member = 2;
     assert_verdict_with(&peer, HANDSHAKE_CLOSED, ERR_WRONG_CLUSTER);
     peer.hello.cluster.fork_id = 7;
+    assert_verdict_with(&peer, HANDSHAKE_COMPARING, ERR_OK);
+    end_with_log();
+}
+
+TEST(test_a_restored_member_goes_with_any_fork_until_it_has_one)
+{
+    begin_with_policy(0, ADMISSION_UNDECIDED);
+    struct peer_identity peer = peer_of(2, CLUSTER);
+    peer.hello.member = 2;
+    peer.hello.cluster.fork_id = 7;
+    assert_verdict_with(&peer, HANDSHAKE_COMPARING, ERR_OK);
+    end_with_log();
+
+    begin_with_log(7);
+    peer.hello.cluster.fork_id = 0;
+    peer.hello.cluster.awaits_fork_id = true;
     assert_verdict_with(&peer, HANDSHAKE_COMPARING, ERR_OK);
     end_with_log();
 }

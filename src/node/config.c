@@ -906,6 +906,7 @@ void config_free(struct config *config)
     mem_free(config->raft_state_file);
     mem_free(config->snapshot_directory);
     mem_free(config->lock_file);
+    mem_free(config->member_directory);
     buffer_free(&config->warnings);
     buffer_free(&config->given);
     *config = (struct config){0};

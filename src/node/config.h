@@ -181,6 +181,7 @@ struct config {
     char *log_metadata_file;
     char *raft_state_file;
     char *snapshot_directory;
+    char *member_directory;            /* DATA/member, which has the files unless their paths are set */
     char *lock_file;                   /* located next to the Raft state file, which holds this node's identity */
     struct buffer warnings;            /* one line for each valid but unusual setting */
     struct buffer given;               /* lines of name=value pairs for all non-default settings, to be logged */

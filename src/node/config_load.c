@@ -405,12 +405,11 @@ static void default_data_directory(struct config *config, char *const *environme
 static void resolve_paths(struct config *config, char *const *environment)
 {
     if (config->data_dir == NULL) default_data_directory(config, environment);
-    char *data = config_data_directory(config->data_dir);
+    const char *data = config->member_directory = config_data_directory(config->data_dir);
     default_path(config, &config->log_entry_path, data, "log");
     default_path(config, &config->log_metadata_path, data, "log/metadata");
     default_path(config, &config->raft_state_path, data, "state");
     default_path(config, &config->snapshot_path, data, "snapshot");
-    mem_free(data);
     config->log_directory = without_trailing_slashes(config->log_entry_path);
     config->log_metadata_file = config_resolve_path(config->log_metadata_path, "metadata");
     config->raft_state_file = config_resolve_path(config->raft_state_path, "state");

@@ -436,14 +436,9 @@ static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYT
     context->writer_disk.waits_for_files = true;
     /* Read-ahead takes 4 MiB, which is too much for a witness or a low memory limit. */
     context->bootstrap_disk.avoid_read_ahead = context_is_witness(context) || context_has_low_limit(context);
-    char *marker = data_dir_failed_restore_marker(context->config);
-    if (marker != NULL) {
-        snprintf(text, ERROR_TEXT_BYTES,
-                 "a restore into this data directory did not complete; repeat it, or remove %s to start without data",
-                 marker);
-        mem_free(marker);
+    const struct configuration *listed = &context->server_config.member.members;
+    if (data_dir_decide(context->config, listed, REQUEST_START_OR_CREATE, text) == REJECT_PARTIAL_RESTORE)
         return ERR_CONFIG;
-    }
     enum error error = data_dir_create(context->config, disk);
     if (error != ERR_OK) return error_format(text, error, "%s", disk->error_text);
     return ERR_OK;

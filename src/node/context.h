@@ -69,6 +69,8 @@ void context_server_config(const struct config *config, const struct configurati
  * creates that file when it is partitioned, and removes it when the partition heals, so the sender of the signal can
  * wait for the effect. Both signals are ignored by default. They therefore can't kill a node that hasn't installed its
  * handlers yet, and can safely be repeated.
+ *
+ * The variable also tells a node that `coracle cluster` has started it.
  */
 
 #define PARTITION_FILE_VARIABLE "CORACLE_CUT_FILE"

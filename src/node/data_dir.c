@@ -15,7 +15,8 @@
 
 bool data_dir_is_own_name(const char *name)
 {
-    static const char *const names[] = {"state.lock", "state.audit", ETCD_GUARD_FILE, RESTORE_MARKER_FILE};
+    static const char *const names[] = {"state.lock", "state.audit", ETCD_GUARD_FILE, RESTORE_MARKER_FILE,
+                                        ROLLBACK_MARKER_FILE};
     return own_files_include(name) || text_find(name, names, ARRAY_COUNT(names)) < ARRAY_COUNT(names);
 }
 
@@ -32,9 +33,7 @@ static enum error create_parent_directory(struct disk *disk, const char *file)
 static char *etcd_wal_directory(const struct config *config)
 {
     if (!config_is_default(config, &config->log_entry_path)) return mem_copy_string(config->log_directory);
-    char *data = config_data_directory(config->data_dir), *directory = path_join(data, "wal");
-    mem_free(data);
-    return directory;
+    return path_join(config->member_directory, "wal");
 }
 
 static enum error create_marker_file(struct disk *disk, const char *directory, const char *path, const char *text)
@@ -92,34 +91,6 @@ enum error data_dir_finish_restore(const struct config *config, struct disk *dis
     return error;
 }
 
-char *data_dir_failed_restore_marker(const struct config *config)
-{
-    /* A restore writes the Raft state file last. So if that file exists, the restore has completed, even if its marker
-       file is still there. */
-    char *path = restore_marker_path(config);
-    struct stat status;
-    bool has_marker = stat(path, &status) == 0 && !S_ISDIR(status.st_mode);
-    if (has_marker && access(config->raft_state_file, F_OK) != 0) return path;
-    mem_free(path);
-    return NULL;
-}
-
-static void note_data_file(void *user, const char *name)
-{
-    if (own_files_is_data(name)) *(bool *)user = true;
-}
-
-bool data_dir_has_files(const struct config *config)
-{
-    bool found = access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0;
-    struct os_disk disk;
-    os_disk_init(&disk);
-    disk_list(&disk.port, config->log_directory, note_data_file, &found);
-    disk_list(&disk.port, config->snapshot_directory, note_data_file, &found);
-    os_disk_destroy(&disk);
-    return found;
-}
-
 enum error data_dir_read_state(struct disk *disk, const char *path, struct raft_state *out)
 {
     uint8_t *file = mem_alloc(SLOT_COUNT * SLOT_BYTES);
@@ -132,25 +103,84 @@ enum error data_dir_read_state(struct disk *disk, const char *path, struct raft_
     return error;
 }
 
-enum data_dir_content data_dir_inspect(const struct config *config)
+struct member_files data_dir_member_files(const struct config *config, struct disk *disk)
 {
-    return data_dir_has_files(config) ? data_dir_inspect_state(config->raft_state_file) : DATA_DIR_NO_MEMBER;
+    return (struct member_files){.disk = disk,
+                                 .raft_state_file = config->raft_state_file,
+                                 .log_directory = config->log_directory,
+                                 .log_metadata_file = config->log_metadata_file,
+                                 .snapshot_directory = config->snapshot_directory};
 }
 
-enum data_dir_content data_dir_inspect_state(const char *path)
+/* A restore writes the Raft state file last. So if that file exists, the restore has completed, even if its marker file is
+   still there. */
+static bool find_partial_restore(const struct member_files *files, char text[static ERROR_TEXT_BYTES])
 {
+    char *marker = path_join(files->snapshot_directory, RESTORE_MARKER_FILE);
+    struct stat status;
+    bool found = stat(marker, &status) == 0 && !S_ISDIR(status.st_mode) && access(files->raft_state_file, F_OK) != 0;
+    if (found) {
+        disk_text_format(
+            text, "a restore into this data directory did not complete; repeat it, or remove %s to start without data",
+            marker);
+    }
+    mem_free(marker);
+    return found;
+}
+
+static enum start_files classify_files(struct member_files files, char text[static ERROR_TEXT_BYTES])
+{
+    if (find_partial_restore(&files, text)) return FILES_PARTIAL_RESTORE;
+
     struct os_disk disk;
     os_disk_init(&disk);
+    files.disk = &disk.port;
     struct raft_state *state = mem_alloc_zero(sizeof *state);
-    enum data_dir_content content = DATA_DIR_MEMBER;
-    if (data_dir_read_state(&disk.port, path, state) == ERR_OK) {
-        if (state->members.count > 1 && configuration_is_freshly_restored(&state->members))
-            content = DATA_DIR_RESTORED_MEMBER;
-        if (state->cluster_id == 0) content = DATA_DIR_NO_MEMBER;
-    }
+    struct identity_verdict verdict;
+    enum error error = inspect_identity_only(&files, state, &verdict, text);
+    enum start_files found = error == ERR_OK ? start_files_of(&verdict, state) : FILES_UNREADABLE;
     mem_free(state);
     os_disk_destroy(&disk);
-    return content;
+    return found;
+}
+
+enum start_files data_dir_files(const struct config *config)
+{
+    char text[ERROR_TEXT_BYTES];
+    return classify_files(data_dir_member_files(config, NULL), text);
+}
+
+enum start_files data_dir_default_files(const char *data_dir)
+{
+    char *member = config_data_directory(data_dir), *state = path_join(member, "state"),
+         *log = path_join(member, "log"), *metadata = path_join(log, "metadata"),
+         *snapshots = path_join(member, "snapshot");
+    char text[ERROR_TEXT_BYTES];
+    enum start_files found = classify_files((struct member_files){.raft_state_file = state,
+                                                                  .log_directory = log,
+                                                                  .log_metadata_file = metadata,
+                                                                  .snapshot_directory = snapshots},
+                                            text);
+    char *const paths[] = {member, state, log, metadata, snapshots};
+    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) mem_free(paths[i]);
+    return found;
+}
+
+static bool is_any_in_memory(const struct config *config)
+{
+    return os_disk_is_in_memory(config->raft_state_file) || os_disk_is_in_memory(config->log_directory) ||
+           os_disk_is_in_memory(config->log_metadata_file) || os_disk_is_in_memory(config->snapshot_directory);
+}
+
+enum start_decision data_dir_decide(const struct config *config, const struct configuration *listed,
+                                    enum start_request request, char text[static ERROR_TEXT_BYTES])
+{
+    struct start_facts facts = {.files = classify_files(data_dir_member_files(config, NULL), text),
+                                .request = request,
+                                .is_pod = config->cluster_mode == CLUSTER_MODE_K8S,
+                                .is_in_memory = is_any_in_memory(config)};
+    if (listed != NULL) facts.settings = start_settings_of(listed, config->cluster_config_path != NULL);
+    return start_decide(&facts);
 }
 
 /* etcd names a WAL file after two numbers, as in "0000000000000000-0000000000000000.wal". */
@@ -178,12 +208,10 @@ bool data_dir_belongs_to_etcd(const struct config *config)
     /* If Coracle's data exists, ignore any etcd files. An etcd that is started here by mistake leaves an empty database
        behind, before it finds coracle.wal and exits. */
     if (access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0) return false;
-    char *data = config_data_directory(config->data_dir), *database = path_join(data, "snap/db"),
-         *wal = etcd_wal_directory(config);
+    char *database = path_join(config->member_directory, "snap/db"), *wal = etcd_wal_directory(config);
     bool found = access(database, F_OK) == 0 || has_etcd_wal(wal);
     mem_free(wal);
     mem_free(database);
-    mem_free(data);
     return found;
 }
 

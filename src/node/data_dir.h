@@ -12,7 +12,7 @@
 
 #include "node/config.h"
 #include "port/disk.h"
-#include "replog/files/raft_state.h"
+#include "replog/recovery/start_decision.h"
 
 /* Returns true if a node with the default paths gives this name to one of its files. Anything else in its directories
    is somebody else's. */
@@ -25,24 +25,25 @@ enum error data_dir_create(const struct config *config, struct disk *disk);
 /* Durably creates the marker for a restore in progress. data_dir_finish_restore removes it. */
 enum error data_dir_begin_restore(const struct config *config, struct disk *disk);
 enum error data_dir_finish_restore(const struct config *config, struct disk *disk);
-/* Returns the path of the restore marker file if a restore began but never completed, and otherwise NULL. The caller
-   owns the path. */
-char *data_dir_failed_restore_marker(const struct config *config);
-
-/* Returns true if any of a node's files exists: its Raft state, its WAL, or a snapshot. */
-bool data_dir_has_files(const struct config *config);
 
 /* Reads the Raft state file at `path`, without a lock. Errors are those of disk_read_file and raft_state_decode. */
 enum error data_dir_read_state(struct disk *disk, const char *path, struct raft_state *out);
 
-enum data_dir_content {
-    DATA_DIR_NO_MEMBER,       /* no files, or those of a node that hasn't entered a cluster yet */
-    DATA_DIR_RESTORED_MEMBER, /* one of several restored members, which don't know each other's keys yet */
-    DATA_DIR_MEMBER,          /* anything else, even if it is corrupt; the startup decides what it is worth */
-};
-enum data_dir_content data_dir_inspect(const struct config *config);
-/* The same for a node that is known to have files, from the path of its Raft state file. */
-enum data_dir_content data_dir_inspect_state(const char *path);
+/* The result borrows from both. */
+struct member_files data_dir_member_files(const struct config *config, struct disk *disk);
+
+/* Says what a node's files are, without a lock. */
+enum start_files data_dir_files(const struct config *config);
+/* The same before the settings are known, for the default paths below `data_dir`. */
+enum start_files data_dir_default_files(const char *data_dir);
+
+/*
+ * Decides a request before any file is created, and without a lock. It compares no names and detects no copies, which the
+ * member does when it starts. `listed` are the members in the settings, and may be NULL for a restore. If the files are
+ * unreadable, or those of a partial restore, `text` says so.
+ */
+enum start_decision data_dir_decide(const struct config *config, const struct configuration *listed,
+                                    enum start_request request, char text[static ERROR_TEXT_BYTES]);
 
 /* Returns true if the directory holds etcd's data, and none of Coracle's. The config's paths must be resolved. */
 bool data_dir_belongs_to_etcd(const struct config *config);

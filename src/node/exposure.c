@@ -58,11 +58,11 @@ static const char *missing_peer_credential(const struct config *config)
 {
     if (config->cluster_secret_file != NULL) return NULL;
 
-    enum data_dir_content content = data_dir_inspect(config);
-    if (content == DATA_DIR_RESTORED_MEMBER)
+    enum start_files files = data_dir_files(config);
+    if (files == FILES_RESTORED)
         return "the restored members don't know each other yet, so give all of them the same secret, or peer "
                "certificates. " WAIVER;
-    if (content == DATA_DIR_MEMBER || config->join_token != NULL) return NULL;
+    if (!start_files_are_empty(files) || config->join_token != NULL) return NULL;
     return "for a new cluster, give all nodes the same secret, or peer certificates. To enter a cluster that has "
            "neither, give a join token: from `coracle member replace NAME` if this node was a member, and otherwise "
            "from `coracle member add`. " WAIVER;

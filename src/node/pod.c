@@ -108,41 +108,16 @@ struct pod_decision pod_decide(const struct pod_facts *facts)
 
 /* ---- the volume ---- */
 
-static void note_own_file(void *user, const char *name)
+static enum pod_volume pod_volume_of(enum start_files files)
 {
-    if (data_dir_is_own_name(name)) *(bool *)user = true;
-}
-
-/* Returns false only if the directory is known to be missing, or to have none of a node's files. */
-static bool may_have_files(struct disk *disk, const char *directory)
-{
-    bool found = false;
-    enum error error = disk_list(disk, directory, note_own_file, &found);
-    return found || (error != ERR_OK && error != ERR_NO_FILE);
-}
-
-static enum pod_volume inspect_volume(const struct config *config, struct disk *disk)
-{
-    char *marker = data_dir_failed_restore_marker(config);
-    bool is_partial = marker != NULL;
-    mem_free(marker);
-    if (is_partial) return POD_VOLUME_PARTIAL;
-
-    struct raft_state *state = mem_alloc_zero(sizeof *state);
-    enum error error = data_dir_read_state(disk, config->raft_state_file, state);
-    bool is_removed = error == ERR_OK && state->removed;
-    bool is_new = error == ERR_OK ? state->cluster_id == 0 : error == ERR_NO_FILE || error == ERR_CORRUPT_FILE;
-    mem_free(state);
-
-    if (is_removed) return POD_VOLUME_REMOVED;
-    bool is_empty =
-        is_new && !may_have_files(disk, config->log_directory) && !may_have_files(disk, config->snapshot_directory);
-    return is_empty ? POD_VOLUME_EMPTY : POD_VOLUME_MEMBER;
+    if (files == FILES_PARTIAL_RESTORE) return POD_VOLUME_PARTIAL;
+    if (files == FILES_REMOVED) return POD_VOLUME_REMOVED;
+    return start_files_are_empty(files) ? POD_VOLUME_EMPTY : POD_VOLUME_MEMBER;
 }
 
 static void pod_read_volume(struct pod *pod)
 {
-    pod->facts.volume = inspect_volume(pod->config, &pod->disk.port);
+    pod->facts.volume = pod_volume_of(data_dir_files(pod->config));
 
     char owner[JOIN_K8S_UID_BYTES];
     size_t size = 0;
@@ -468,7 +443,7 @@ void pod_on_ready(struct pod *pod, struct logger *logger)
 bool pod_continues(struct pod *pod)
 {
     if (pod->has_changed) return true;
-    return pod->action != POD_STAND_BY && inspect_volume(pod->config, &pod->disk.port) == POD_VOLUME_REMOVED;
+    return pod->action != POD_STAND_BY && data_dir_files(pod->config) == FILES_REMOVED;
 }
 
 /* ---- restoring ---- */

@@ -813,8 +813,12 @@ static enum error posix_free_space(struct disk *disk, const char *path, uint64_t
 
 bool os_disk_is_in_memory(const char *path)
 {
-    struct statfs status;
-    if (statfs(path, &status) != 0) return false;
+    char *copy = mem_copy_string(path), *existing = copy;
+    while (access(existing, F_OK) != 0 && strcmp(existing, ".") != 0 && strcmp(existing, "/") != 0)
+        existing = dirname(existing);
+    struct statfs status = {0};
+    statfs(existing, &status);
+    mem_free(copy);
     return (uint32_t)status.f_type == TMPFS_MAGIC || (uint32_t)status.f_type == RAMFS_MAGIC;
 }
 

@@ -80,6 +80,7 @@ replog_sources = files(
     'recovery/file_scrub.c',
     'recovery/fork.c',
     'recovery/inspection.c',
+    'recovery/start_decision.c',
     'recovery/last_seen.c',
     'recovery/own_files.c',
     'recovery/recover_mailbox.c',

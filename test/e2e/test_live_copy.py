@@ -93,6 +93,56 @@ class LiveCopyTest(e2e.TestCase):
         moved = self.node(shutil.copytree(node.directory, self.directory() / "moved"))
         self.assertEqual(moved.request("GET", f"/v1/data/key?revision={revision}").json()["v"], "old")
 
+    def test_files_that_are_marked_as_rolled_back_reuse_no_revision(self):
+        for size in 1, 3:
+            with self.subTest(nodes=size):
+                self.roll_back_in_place(self.cluster(size).start())
+
+    def roll_back_in_place(self, cluster):
+        def put_and_stop():
+            cluster.wait_until_writable()
+            revision = cluster.nodes[0].request("PUT", "/v1/data/key", b"value").json()["revision"]
+            cluster.wait_until_equal()
+            for node in cluster.nodes:
+                self.assertEqual(node.stop(), 0)
+            return revision
+
+        put_and_stop()
+        for node in cluster.nodes:
+            shutil.copytree(node.data, node.directory / "copy")
+        cluster.start()
+        newest = put_and_stop()
+
+        # The state keeps its inode, so nothing but the marker shows the rollback.
+        for node in cluster.nodes:
+            for name in "log", "snapshot":
+                shutil.rmtree(node.data / name)
+            shutil.copytree(node.directory / "copy", node.data, dirs_exist_ok=True)
+            (node.data / "rolled-back").touch(0)
+        cluster.start()
+        jumped = put_and_stop()
+        self.assertGreater(jumped, newest + 1000)
+
+        self.assertEqual([node for node in cluster.nodes if (node.data / "rolled-back").exists()], [])
+        cluster.start()
+        self.assertLess(put_and_stop(), jumped + 1000)
+
+    def test_a_cluster_that_was_shrunk_to_one_member_can_be_moved(self):
+        cluster = self.cluster(3).start()
+        kept, *others = cluster.nodes
+        cluster.wait_until_writable()
+        for node in others:
+            node.exit_expected = True
+            e2e.wait_until(lambda: e2e.coracle("member", "remove", node.name, f"--endpoints={kept.endpoint()}").returncode == 0, "the removal")
+        e2e.wait_until_writable(kept)
+        revision = kept.request("PUT", "/v1/data/key", b"old").json()["revision"]
+        self.assertEqual(kept.stop(), 0)
+
+        kept.data_dir = shutil.copytree(kept.data_dir, kept.directory / "moved")
+        kept.start()
+        e2e.wait_until_writable(kept)
+        self.assertEqual(kept.request("GET", f"/v1/data/key?revision={revision}").json()["v"], "old")
+
     def test_readers_delay_no_write(self):
         """A virus scanner, a search or a backup reads the files all the time. It never stops, so a write that waited for it would time out."""
         for size in (1, 3):

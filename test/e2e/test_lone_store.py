@@ -5,6 +5,7 @@
 import json
 import os
 import socket
+import tempfile
 import unittest
 
 from support import cluster as e2e
@@ -50,6 +51,23 @@ class LoneStoreTest(e2e.TestCase):
             self.assertEqual(set(self.node.directory.rglob("*")), before)
         self.node.data_dir = volume
         self.assert_kept()
+
+    def test_a_list_with_one_member_is_a_lone_node(self):
+        path = self.node.directory / "cluster.json"
+        path.write_text(json.dumps([{"node_id": "one", "rpc_url": f"127.0.0.1:{self.node.rpc_port}", "api_url": self.node.endpoint()}]))
+        self.node.flags = [f"--cluster-config-path={path}"]
+        done = self.serve()
+        self.assertEqual((done.returncode, "has no store" in done.stderr, self.node.data_dir.exists()), (2, True, False), done)
+        self.node.init()
+        self.write_and_stop()
+        self.assert_kept()
+
+    def test_init_rejects_tmpfs(self):
+        with tempfile.TemporaryDirectory(dir="/dev/shm") as memory:
+            for flag in f"--data-dir={memory}/not/yet", f"--log-entry-path={memory}/log":
+                done = e2e.coracle("serve", "--init", "--id=one", flag, cwd=self.node.directory)
+                self.assertEqual((done.returncode, "tmpfs" in done.stderr, "--single-node" in done.stderr), (1, True, True), done)
+            self.assertEqual((os.listdir(memory), os.listdir(self.node.directory)), ([], []))
 
     def test_another_working_directory_gets_no_store(self):
         done = e2e.coracle("serve", "--id=one", *self.node.flags, cwd=self.node.directory)

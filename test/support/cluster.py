@@ -273,6 +273,7 @@ class Node:
         self.prefix = list(prefix)
         self.binary = binary
         self.environment = environment or {}
+        self.is_experiment = False  # like a node of `coracle cluster`, it needs no --init
         self.tls = None  # for clients: an ssl.SSLContext, or None
         self.user = None  # the clients' user: "NAME:PASSWORD", or None
         self.process = None
@@ -291,13 +292,14 @@ class Node:
     def start(self):
         assert not self.running(), f"{self.name} is already running"
         self.paused = self.exit_expected = False
+        local = {"CORACLE_CUT_FILE": str(self.directory / "cut")} if self.is_experiment else {}
         with open(self.log_file, "ab") as log:
             self.process = subprocess.Popen(
                 self.command(),
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                env={**clean_environment(), **self.environment},
+                env={**clean_environment(), **local, **self.environment},
             )
         kill_at_exit(self.process)
 
@@ -534,6 +536,7 @@ class Cluster:
             environment = None if network is None else dict(TRUSTED_NETWORK)
             name = members[i]["node_id"]
             self.nodes.append(Node(name, self.directory / name, api, rpc, self.flags, prefix, binary, environment))
+        self.nodes[0].is_experiment = size == 1
 
     def __enter__(self):
         return self

@@ -357,17 +357,11 @@ static void remove_restored_files(const struct config *config, struct disk *disk
 
 /* ---- the directories ---- */
 
-static bool has_unfinished_restore(const struct config *config)
-{
-    char *marker = data_dir_failed_restore_marker(config);
-    bool found = marker != NULL;
-    mem_free(marker);
-    return found;
-}
-
 static enum error restore_check_destination(const struct config *config, char text[static ERROR_TEXT_BYTES])
 {
-    if (has_unfinished_restore(config) || !data_dir_has_files(config)) return ERR_OK;
+    enum start_decision decision = data_dir_decide(config, NULL, REQUEST_RESTORE, text);
+    if (decision == START_RESTORE) return ERR_OK;
+    if (decision == REJECT_UNREADABLE) return ERR_IO;
 
     return error_format(text, ERR_EXISTS,
                         "a node's data already exists (%s, %s, %s); use another --data-dir, or follow "
@@ -441,7 +435,7 @@ static enum error write_node_files(struct restore *restore, char text[static ERR
     char name[SNAPSHOT_NAME_BYTES];
     snapshot_name(EPOCH, name);
     char *path = path_join(config->snapshot_directory, name);
-    if (has_unfinished_restore(config)) remove_restored_files(config, disk, path);
+    if (data_dir_files(config) == FILES_PARTIAL_RESTORE) remove_restored_files(config, disk, path);
 
     enum error error = data_dir_begin_restore(config, disk);
     bool has_begun = error == ERR_OK;

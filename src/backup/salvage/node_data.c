@@ -3,22 +3,13 @@
 #include "node/data_dir.h"
 #include "os/disk.h"
 
-static struct member_files files_of(const struct config *config, struct os_disk *disk)
-{
-    return (struct member_files){.disk = &disk->port,
-                                 .raft_state_file = config->raft_state_file,
-                                 .log_directory = config->log_directory,
-                                 .log_metadata_file = config->log_metadata_file,
-                                 .snapshot_directory = config->snapshot_directory};
-}
-
 enum error node_data_read(const struct config *config, snapshot_chunk_consumer *consume, void *user,
                           const struct observer *observer, struct salvage_report *report,
                           char text[static ERROR_TEXT_BYTES])
 {
     struct os_disk disk;
     os_disk_init(&disk);
-    struct member_files files = files_of(config, &disk);
+    struct member_files files = data_dir_member_files(config, &disk.port);
     enum error error = salvage_read(&files, consume, user, observer, report, text);
     os_disk_destroy(&disk);
     return error;
@@ -32,7 +23,7 @@ enum error node_data_log_end(const struct config *config, struct log_end *out, s
 
     struct os_disk disk;
     os_disk_init(&disk);
-    struct member_files files = files_of(config, &disk);
+    struct member_files files = data_dir_member_files(config, &disk.port);
     enum error error = salvage_log_end(&files, out, members, text);
     os_disk_destroy(&disk);
     return error;

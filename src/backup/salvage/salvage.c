@@ -41,24 +41,14 @@ static void show_replaying(void *user, raft_index last_index)
 static struct salvage *salvage_new(const struct member_files *files, const struct observer *observer)
 {
     struct salvage *salvage = mem_alloc_zero(sizeof *salvage);
-    struct wal_config wal = {.directory = files->log_directory,
-                             .metadata_file = files->log_metadata_file,
-                             .buffer_bytes = DISK_ALIGNMENT,
-                             .disk = files->disk,
-                             .logger = &logger_none};
     struct snapshot_store_config snapshots = {
         .directory = files->snapshot_directory, .disk = files->disk, .logger = &logger_none};
     salvage->observer = observer;
-    salvage->inspection = (struct inspection){
-        .files = *files,
-        .state_file = state_file_new(files->raft_state_file, files->disk, NULL, &logger_none,
-                                     &(struct state_file_handler){0}, NULL),
-        .wal = wal_new(&wal, &(struct wal_callbacks){0}, NULL),
-        .snapshots =
-            snapshot_store_new(&snapshots, &(struct snapshot_store_callbacks){.loading = show_loading}, salvage),
-        .replayed = show_replaying,
-        .user = salvage,
-    };
+    salvage->inspection = inspection_open(files);
+    salvage->inspection.snapshots =
+        snapshot_store_new(&snapshots, &(struct snapshot_store_callbacks){.loading = show_loading}, salvage);
+    salvage->inspection.replayed = show_replaying;
+    salvage->inspection.user = salvage;
     return salvage;
 }
 
@@ -67,8 +57,7 @@ static void salvage_free(struct salvage *salvage)
     log_verdict_free(&salvage->verdict);
     offline_log_close(&salvage->log);
     snapshot_store_free(salvage->inspection.snapshots);
-    wal_free(salvage->inspection.wal);
-    state_file_free(salvage->inspection.state_file);
+    inspection_close(&salvage->inspection);
     mem_free(salvage);
 }
 

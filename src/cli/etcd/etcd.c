@@ -343,14 +343,11 @@ static void discover_members(struct etcd_given *given, struct configuration *out
 
 /* Returns true if the node has entered a cluster. It then reads the member list from its Raft state file instead of
    the flags. A check of the flags also counts etcd's data, which a move is about to convert. */
-static bool etcd_cluster_is_known(const struct etcd_given *given)
+static bool ignores_bootstrap_flags(const struct etcd_given *given)
 {
-    char *directory = etcd_data_directory(given), *data = config_data_directory(directory),
-         *state = path_join(data, "state");
-    bool is_member = access(state, F_OK) == 0 && data_dir_inspect_state(state) != DATA_DIR_NO_MEMBER;
-    bool there = is_member || (given->only_checks && etcd_data_is_directory(directory));
-    mem_free(state);
-    mem_free(data);
+    char *directory = etcd_data_directory(given);
+    bool there = start_files_list_members(data_dir_default_files(directory)) ||
+                 (given->only_checks && etcd_data_is_directory(directory));
     mem_free(directory);
     return there;
 }
@@ -419,7 +416,7 @@ static void assume_single_member(struct etcd_given *given, const char *name, str
 static void etcd_cluster_read(struct etcd_given *given, struct configuration *members, struct join_listen *listen)
 {
     const char *name = etcd_value_or(given, FLAG_NAME, "default");
-    bool name_is_valid = node_id_is_valid(bytes_of_string(name)), known = etcd_cluster_is_known(given);
+    bool name_is_valid = node_id_is_valid(bytes_of_string(name)), known = ignores_bootstrap_flags(given);
     add_flag_urls(given, FLAG_LISTEN_PEER, "http://localhost:2380", &listen->peers);
     add_flag_urls(given, FLAG_LISTEN_CLIENT, "http://localhost:2379", &listen->clients);
     add_flag_urls(given, FLAG_LISTEN_CLIENT_HTTP, "", &listen->clients);
@@ -459,7 +456,8 @@ static void check_initial_state(struct etcd_given *given, const struct config *c
                                 const struct configuration *members)
 {
     bool existing = strcmp(etcd_value_or(given, FLAG_INITIAL_STATE, "new"), "existing") == 0;
-    if (!existing || members->joins || data_dir_inspect(config) != DATA_DIR_NO_MEMBER) return;
+    char text[ERROR_TEXT_BYTES];
+    if (!existing || data_dir_decide(config, members, REQUEST_START_OR_CREATE, text) != START_CREATE) return;
     etcd_add_problem(given, FLAG_INITIAL_STATE, "requires existing data",
                      "to join a cluster without data, list the other members in --initial-cluster");
 }
@@ -658,7 +656,7 @@ static void build_serve_arguments(struct etcd_given *given, const struct join_li
         if (etcd_flags[i].effect == FORWARDED)
             value = translate_flag_value(given, (enum etcd_flag_number)i, value, scratch);
         if (etcd_flags[i].effect == FORWARDED && value != NULL) forward_flag(out, etcd_flags[i].text, value);
-        bool rejects = etcd_flags[i].effect == REJECTED && !etcd_cluster_is_known(given);
+        bool rejects = etcd_flags[i].effect == REJECTED && !ignores_bootstrap_flags(given);
         if (etcd_flags[i].effect == IGNORED || (etcd_flags[i].effect == REJECTED && !rejects)) {
             buffer_append_format(&needless, "%s%s", needless.size > 0 ? ", " : "", etcd_flags[i].name);
         }

@@ -1,6 +1,7 @@
 #include "cli/run/lone_store.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -12,19 +13,14 @@
 #include "os/disk.h"
 #include "os/file.h"
 
-static bool has_failed_restore(const struct config *config)
+void lone_store_check(const struct config *config, const struct configuration *cluster, struct buffer *problems)
 {
-    char *marker = data_dir_failed_restore_marker(config);
-    bool found = marker != NULL;
-    mem_free(marker);
-    return found;
-}
-
-void lone_store_check(const struct config *config, struct buffer *problems)
-{
-    bool is_lone = config->join == NULL && config->cluster_config_path == NULL && !config->single_node;
-    /* The start has more exact messages for a failed restore, and for files that aren't a store. */
-    if (!is_lone || has_failed_restore(config) || data_dir_has_files(config)) return;
+    bool is_experiment = config->single_node || getenv(PARTITION_FILE_VARIABLE) != NULL;
+    char text[ERROR_TEXT_BYTES];
+    /* The start reports any other rejection. */
+    if (data_dir_decide(config, cluster, is_experiment ? REQUEST_START_OR_CREATE : REQUEST_START, text) !=
+        REJECT_NO_STORE)
+        return;
 
     /* The default path depends on the working directory, or on systemd, so the operator's shell may have another. */
     char *directory = os_absolute_path(config->data_dir);
@@ -54,7 +50,9 @@ static bool run_node_offline(const struct config *config, const struct configura
 
 int lone_store_create(const struct config *config, const struct configuration *cluster)
 {
-    if (cluster->count > 1 || cluster->joins || config->cluster_mode == CLUSTER_MODE_K8S) {
+    char text[ERROR_TEXT_BYTES];
+    enum start_decision decision = data_dir_decide(config, cluster, REQUEST_INIT, text);
+    if (decision == REJECT_INIT_WITH_OTHERS) {
         return cli_fail(NODE_EXIT_CONFIG, "--init is only for a single-node cluster. A node whose settings name other "
                                           "members gets its store together with them, so start it without --init");
     }
@@ -64,10 +62,16 @@ int lone_store_create(const struct config *config, const struct configuration *c
     struct stat about;
     if (geteuid() == 0 && stat(directory, &about) == 0 && about.st_uid != 0)
         os_disk_set_owner(about.st_uid, about.st_gid);
-    if (data_dir_has_files(config)) {
+    if (decision == REJECT_HAS_FILES) {
         cli_error("this node already has files in %s, so nothing was changed. Start it without --init. To create a new "
                   "store, first move those files away",
                   directory);
+    } else if (decision == REJECT_IN_MEMORY) {
+        cli_error("files of the store in %s would be on tmpfs or ramfs, and lost at a reboot. Choose a --data-dir on a "
+                  "disk. For an experiment, start the node with --single-node instead, which needs no --init",
+                  directory);
+    } else if (decision != START_CREATE) {
+        cli_error("%s", text);
     } else if (run_node_offline(config, cluster)) {
         printf("created an empty store in %s; start the node with the same settings, without --init\n", directory);
         exit_code = NODE_EXIT_OK;

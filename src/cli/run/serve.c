@@ -138,7 +138,7 @@ int serve_command(int argument_count, char **arguments)
         if (problems.size == 0 && !config.print_config) exposure_check(&config, &cluster, &listen, &problems);
         /* Settings are checked before --init, too, so a missing store doesn't fail --check. */
         if (problems.size == 0 && !config.print_config && !config.init)
-            lone_store_check(&config, config.check ? &config.warnings : &problems);
+            lone_store_check(&config, &cluster, config.check ? &config.warnings : &problems);
         if (config.check) join_check_listen_host(&config, &problems);
         if (config.check) check_root_password(&config);
         if (problems.size > 0) {

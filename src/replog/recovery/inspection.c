@@ -1,7 +1,28 @@
 #include "replog/recovery/inspection.h"
 
+#include "base/mem.h"
 #include "replog/configuration/incarnation.h"
+#include "replog/files/disk_tools.h"
 #include "replog/recovery/own_files.h"
+
+struct inspection inspection_open(const struct member_files *files)
+{
+    struct wal_config wal = {.directory = files->log_directory,
+                             .metadata_file = files->log_metadata_file,
+                             .buffer_bytes = DISK_ALIGNMENT,
+                             .disk = files->disk,
+                             .logger = &logger_none};
+    return (struct inspection){.files = *files,
+                               .state_file = state_file_new(files->raft_state_file, files->disk, NULL, &logger_none,
+                                                            &(struct state_file_handler){0}, NULL),
+                               .wal = wal_new(&wal, &(struct wal_callbacks){0}, NULL)};
+}
+
+void inspection_close(struct inspection *inspection)
+{
+    wal_free(inspection->wal);
+    state_file_free(inspection->state_file);
+}
 
 bool inspection_is_sole_voter(const struct inspection *inspection, const struct raft_state *state)
 {
@@ -66,13 +87,28 @@ static enum error inspect_remains(const struct inspection *inspection, struct ra
     return ERR_OK;
 }
 
+static void note_marker(void *user, const char *name)
+{
+    *(bool *)user |= strcmp(name, ROLLBACK_MARKER_FILE) == 0;
+}
+
+/* Lists the directory, since root may have created a file that this user can't open. */
+static enum error find_marker(const struct member_files *files, bool *found, char text[static ERROR_TEXT_BYTES])
+{
+    char *directory = path_directory(files->raft_state_file);
+    enum error error = disk_list(files->disk, directory, note_marker, found);
+    mem_free(directory);
+    if (error == ERR_OK || error == ERR_NO_FILE) return ERR_OK;
+    return error_format(text, error, "%s", files->disk->error_text);
+}
+
 /* A copy of a running member's files may lack its later votes and acknowledged entries. A copy made after a clean
    shutdown is complete. If the original ran again after that shutdown, the peers detect it (stale_disk.h). */
 static void detect_copy(const struct member_files *files, struct raft_state *state, struct identity_verdict *out)
 {
     uint64_t identity = disk_identity(files->disk, files->raft_state_file);
     out->is_other_file = identity != 0 && state->file_identity != 0 && identity != state->file_identity;
-    out->is_live_copy = out->is_other_file && !state->stopped && state->cluster_id != 0;
+    out->is_live_copy = (out->has_marker || (out->is_other_file && !state->stopped)) && state->cluster_id != 0;
     if (!out->is_live_copy) return;
 
     if (!state->recovering) state->suspected = true;
@@ -97,6 +133,7 @@ enum error inspect_identity(const struct inspection *inspection, struct raft_sta
         error = find_data_file(&inspection->files, &has_data, text);
         out->lacks_restored_snapshot = !has_data;
     }
+    if (error == ERR_OK) error = find_marker(&inspection->files, &out->has_marker, text);
     if (error != ERR_OK) return error;
 
     /* no_vote_before_term forbids voting in earlier terms after this member lost its record of votes. Clear it once
@@ -105,6 +142,15 @@ enum error inspect_identity(const struct inspection *inspection, struct raft_sta
     if (!state->recovering && state->term >= state->no_vote_before_term) state->no_vote_before_term = 0;
     detect_copy(&inspection->files, state, out);
     return ERR_OK;
+}
+
+enum error inspect_identity_only(const struct member_files *files, struct raft_state *state,
+                                 struct identity_verdict *out, char text[static ERROR_TEXT_BYTES])
+{
+    struct inspection inspection = inspection_open(files);
+    enum error error = inspect_identity(&inspection, state, out, text);
+    inspection_close(&inspection);
+    return error;
 }
 
 /* ---- what do they hold? ---- */

@@ -25,6 +25,10 @@ struct member_files {
     const char *raft_state_file, *log_directory, *log_metadata_file, *snapshot_directory;
 };
 
+/* A move and a rollback leave the same files, and a copy over the old files keeps their identity. So whoever puts old
+   files back says so, with a file of this name beside the raft state. They then count as a live copy. */
+#define ROLLBACK_MARKER_FILE "rolled-back"
+
 /* The readers of the files, which must not have read anything yet. All pointers are borrowed. */
 struct inspection {
     struct member_files files;
@@ -37,6 +41,11 @@ struct inspection {
     void (*replayed)(void *user, raft_index last_index);
     void *user;
 };
+
+/* For a process that isn't the member. Creates readers of the raft state and the WAL, which can't write. inspect_log
+   also needs `snapshots`, which the caller creates and frees. */
+struct inspection inspection_open(const struct member_files *files);
+void inspection_close(struct inspection *inspection);
 
 /* Returns true if this member is the only voter, so that no peer can supply missing entries. */
 bool inspection_is_sole_voter(const struct inspection *inspection, const struct raft_state *state);
@@ -54,7 +63,8 @@ struct identity_verdict {
     enum identity_source source;
     bool is_state_corrupt;        /* the raft state file exists, but can't be read */
     bool is_other_file;           /* it isn't the file that the member has written, but a copy of it */
-    bool is_live_copy;            /* and the member was running, or had crashed, when that copy was made */
+    bool has_marker;              /* ROLLBACK_MARKER_FILE exists */
+    bool is_live_copy;            /* it has that, or is a copy from when the member was running, or had crashed */
     bool lacks_restored_snapshot; /* a restore has written the raft state, but there is neither snapshot nor segment */
     char state_problem[ERROR_TEXT_BYTES];    /* why the raft state can't be read, or "" */
     char metadata_problem[ERROR_TEXT_BYTES]; /* the same for the WAL metadata, if that was needed */
@@ -68,6 +78,10 @@ struct identity_verdict {
  */
 enum error inspect_identity(const struct inspection *inspection, struct raft_state *state, struct identity_verdict *out,
                             char text[static ERROR_TEXT_BYTES]);
+
+/* The same, for a caller that has no readers, and goes no further. It needs no lock. */
+enum error inspect_identity_only(const struct member_files *files, struct raft_state *state,
+                                 struct identity_verdict *out, char text[static ERROR_TEXT_BYTES]);
 
 /* ---- what do they hold? ---- */
 

@@ -10,6 +10,7 @@
 #include "replog/peers/peers.h"
 #include "replog/recovery/inspection.h"
 #include "replog/recovery/stale_disk.h"
+#include "replog/recovery/start_decision.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -92,16 +93,16 @@ static enum error fail_as_corrupt(char text[static ERROR_TEXT_BYTES])
 }
 
 /* Completes the raft state in memory if its file couldn't be read. Changes no file. */
-static enum error rebuild_raft_state(const struct startup *startup, const struct identity_verdict *verdict,
-                                     struct raft_state *state, char text[static ERROR_TEXT_BYTES])
+static void rebuild_raft_state(const struct startup *startup, const struct identity_verdict *verdict,
+                               struct raft_state *state)
 {
     const struct member_config *config = startup->config;
     switch (verdict->source) {
     case IDENTITY_RAFT_STATE:
-        return ERR_OK;
+        return;
     case IDENTITY_NEVER_SAVED:
         init_fresh_state(startup, state);
-        return ERR_OK;
+        return;
     case IDENTITY_LOG_METADATA:
         PROBE(STATE_LOST);
         logger_error(startup->ports->logger,
@@ -109,14 +110,6 @@ static enum error rebuild_raft_state(const struct startup *startup, const struct
                      "cluster_id=%016" PRIx64 " cause=\"%s\"", state->cluster_id, verdict->state_problem);
         break;
     case IDENTITY_LOST:
-        if (is_sole_voter(startup, state)) {
-            disk_text_format(
-                text,
-                "the raft state is missing or corrupt (%.120s). So is the WAL metadata, from which it could "
-                "be rebuilt (%.120s), and there is no other member to recover from",
-                verdict->state_problem, verdict->metadata_problem);
-            return fail_as_corrupt(text);
-        }
         PROBE(STATE_AND_IDENTITY_LOST);
         state_without_identity(startup, state);
         logger_error(startup->ports->logger,
@@ -130,7 +123,6 @@ static enum error rebuild_raft_state(const struct startup *startup, const struct
     bool gets_new_id = state->cluster_id == 0 && config->members.joins;
     CHECK(state->term > 0);
     CHECK((state->recovering && state->no_vote_before_term > 0) || is_sole_voter(startup, state) || gets_new_id);
-    return ERR_OK;
 }
 
 static enum error quarantine_raft_state(const struct startup *startup, char text[static ERROR_TEXT_BYTES])
@@ -147,31 +139,102 @@ static enum error quarantine_raft_state(const struct startup *startup, char text
     return error;
 }
 
-/* Returns true if this is a copy of a single node's files, on a machine that is meant to be one of several members. Each
-   machine that is made from the same image would become a store of its own. A copy by blocks shows only in its name, so
-   a new name counts too, unless the node is what remains of a larger cluster. Pods never start like this (node/pod.h). */
-static bool is_copied_single_node(const struct startup *startup, const struct raft_state *state, bool is_other_file)
+static enum start_decision decide_start(const struct member_config *config, const struct identity_verdict *verdict,
+                                        const struct raft_state *state)
 {
-    const struct member_config *config = startup->config;
-    bool has_run_alone = state->members.count == 1 && state->file_identity != 0;
-    if (!has_run_alone || config->members.count == 1 || config->may_join || startup_wants_fork(config, state))
-        return false;
-    bool has_new_name = strcmp(state->node_id, config->node_id) != 0 && state->members.removed_count == 0;
-    return has_new_name || is_other_file;
+    return start_decide(&(struct start_facts){
+        .files = start_files_of(verdict, state),
+        .origin = start_origin_of(verdict, state),
+        .company = start_company_of(state),
+        .settings = start_settings_of(&config->members, config->names_initial_members),
+        .name = start_name_of(state, config->node_id, &config->members),
+        .request = startup_wants_fork(config, state) ? REQUEST_FORK : REQUEST_START_OR_CREATE,
+        .is_pod = config->may_join,
+    });
 }
 
-/* Called when the configured node name differs from the name in the raft state. Returns true if the node may have been
-   renamed. Returns false if the two names belong to different nodes, which suggests a wrong data directory. */
-static bool is_renamed(const struct startup *startup, const struct raft_state *state)
+/* Returns ERR_OK if the decision is no rejection. */
+static enum error explain_rejection(enum start_decision decision, const struct member_config *config,
+                                    const struct identity_verdict *verdict, const struct raft_state *state,
+                                    char text[static ERROR_TEXT_BYTES])
 {
-    const struct member_config *config = startup->config;
-    const struct configured_member *namesake = configuration_find_name(&state->members, config->node_id);
-    if (state->cluster_id == 0 || (namesake != NULL && namesake->id != state->member)) return false;
-    if (configuration_find_name(&config->members, state->node_id) != NULL) return false;
-    /* Don't assume a rename if a node that is configured to join a cluster has the data of a sole voter. The directory
-       may have been copied from the single-member cluster that this node is meant to join. That isn't so if
-       the other members were removed. */
-    return !(config->members.joins && is_sole_voter(startup, state) && state->members.removed_count == 0);
+    const char *file = config->raft_state_file;
+    switch (decision) {
+    case REJECT_IDENTITY_LOST:
+        disk_text_format(text,
+                         "the raft state is missing or corrupt (%.120s). So is the WAL metadata, from which it could "
+                         "be rebuilt (%.120s), and there is no other member to recover from",
+                         verdict->state_problem, verdict->metadata_problem);
+        return fail_as_corrupt(text);
+    case REJECT_OTHER_NODE:
+        return error_format(text, ERR_CONFIG,
+                            "%s belongs to node \"%.100s\", not to \"%.100s\": check node_id and the paths", file,
+                            state->node_id, config->node_id);
+    case REJECT_COPIED_SINGLE_NODE:
+        return error_format(
+            text, ERR_CONFIG,
+            "%s is from the single-node cluster of \"%.100s\", and was copied or renamed, but the settings list other "
+            "members. To keep the data, start the node once with only itself in the list, and let the others join it. "
+            "If this machine was made from an image, or the others have newer data, move the data directory away",
+            file, state->node_id);
+    case REJECT_WAS_JOINING:
+        return error_format(
+            text, ERR_CONFIG,
+            "%s shows that this node was stopped before it finished joining its cluster. To continue, start it "
+            "again with the settings that named a member to join. To run it as a single node, use an empty "
+            "directory",
+            file);
+    case REJECT_WAS_BOOTSTRAPPING:
+        return error_format(
+            text, ERR_CONFIG,
+            "%s shows that this node hasn't finished bootstrapping a cluster with other nodes: list them in the "
+            "configuration, or use an empty directory to run it as a single node",
+            file);
+    case REJECT_SINGLE_NODE_IN_LIST:
+        return error_format(
+            text, ERR_CONFIG,
+            "%s shows that this node is a single-node cluster, but the configuration lists %u members. To add the "
+            "others, start this node without that list, and start them with the settings that `coracle member add` "
+            "prints. If the data was restored or imported, repeat the restore or import with this configuration",
+            file, config->members.count);
+    case REJECT_NO_SNAPSHOT:
+        return error_format(text, ERR_CONFIG,
+                            "%s was written by a restore, but %s has no snapshot. Mount that directory, or check "
+                            "snapshot_path. Otherwise move the data directory away, and repeat the restore",
+                            file, config->snapshot_directory);
+    default:
+        CHECK(decision <= START_STAY_OUT); /* the others follow from requests and files that never get here */
+        return ERR_OK;
+    }
+}
+
+static enum error fail_as_removed(const struct startup *startup, struct raft_state *state,
+                                  char text[static ERROR_TEXT_BYTES])
+{
+    /* This counts as a start without the flag. Otherwise a flag that was once forgotten could never act again. */
+    if (state->had_force_flag && !startup->config->force_new_cluster) {
+        state->had_force_flag = false;
+        enum error error = state_file_save_now(startup->state_file, state, text);
+        if (error != ERR_OK) return error;
+    }
+    return error_format(
+        text, ERR_REMOVED,
+        "%s shows that this node was removed from its cluster. To add it again as a new member, move its data "
+        "directory away and start it with the settings that `coracle member add` prints",
+        startup->config->raft_state_file);
+}
+
+/* Call it once the suspicion is saved. If a crash comes in between, the marker merely acts again. */
+static enum error remove_rollback_marker(const struct startup *startup, char text[static ERROR_TEXT_BYTES])
+{
+    struct disk *disk = startup->ports->disk;
+    char *directory = path_directory(startup->config->raft_state_file),
+         *marker = path_join(directory, ROLLBACK_MARKER_FILE);
+    enum error error = disk_remove(disk, marker);
+    if (error == ERR_OK) error = disk_sync_directory(disk, directory);
+    mem_free(marker);
+    mem_free(directory);
+    return error == ERR_OK ? ERR_OK : error_format(text, error, "%s", disk->error_text);
 }
 
 /*
@@ -185,77 +248,23 @@ enum error startup_recover_state(struct startup *startup, struct raft_state *sta
     struct inspection inspection = inspection_of(startup);
     struct identity_verdict verdict;
     enum error error = inspect_identity(&inspection, state, &verdict, text);
-    if (error == ERR_OK) error = rebuild_raft_state(startup, &verdict, state, text);
     if (error != ERR_OK) return error;
-    if (state->removed && !config->outlives_removal && !startup_wants_fork(config, state)) {
-        /* This counts as a start without the flag. Otherwise a flag that was once forgotten could never act again. */
-        if (state->had_force_flag && !config->force_new_cluster) {
-            state->had_force_flag = false;
-            error = state_file_save_now(startup->state_file, state, text);
-            if (error != ERR_OK) return error;
-        }
-        return error_format(
-            text, ERR_REMOVED,
-            "%s shows that this node was removed from its cluster. To add it again as a new member, move its data "
-            "directory away and start it with the settings that `coracle member add` prints",
-            config->raft_state_file);
-    }
-    bool has_other_name = strcmp(state->node_id, config->node_id) != 0;
-    if (has_other_name && !is_renamed(startup, state)) {
-        return error_format(text, ERR_CONFIG,
-                            "%s belongs to node \"%.100s\", not to \"%.100s\": check node_id and the paths",
-                            config->raft_state_file, state->node_id, config->node_id);
-    }
-    if (is_copied_single_node(startup, state, verdict.is_other_file)) {
-        return error_format(
-            text, ERR_CONFIG,
-            "%s is from the single-node cluster of \"%.100s\", and was copied or renamed, but the settings list other "
-            "members. To keep the data, start the node once with only itself in the list, and let the others join it. "
-            "If this machine was made from an image, move the data directory away",
-            config->raft_state_file, state->node_id);
-    }
-    if (has_other_name) {
+    enum start_decision decision = decide_start(config, &verdict, state);
+    error = explain_rejection(decision, config, &verdict, state, text);
+    if (error != ERR_OK) return error;
+
+    rebuild_raft_state(startup, &verdict, state);
+    if (decision == START_STAY_OUT && state->removed && !config->outlives_removal)
+        return fail_as_removed(startup, state, text);
+    if (strcmp(state->node_id, config->node_id) != 0) {
         logger_info(startup->ports->logger, "this node was renamed", "before=%s", state->node_id);
         snprintf(state->node_id, sizeof state->node_id, "%s", config->node_id);
     }
-    bool named_alone = config->members.count == 1 && !config->members.joins;
-    if (state->cluster_id == 0 && named_alone && state->member != name_hash(state->node_id)) {
-        /* The member ID is random, so this node was joining a cluster. Its files don't record which members it
-           contacted, so the operator must name one again. */
-        return error_format(
-            text, ERR_CONFIG,
-            "%s shows that this node was stopped before it finished joining its cluster. To continue, start it "
-            "again with the settings that named a member to join. To run it as a single node, use an empty "
-            "directory",
-            config->raft_state_file);
-    }
-    if (state->cluster_id == 0 && !named_alone) state->members = (struct configuration){0};
-    if (state->cluster_id == 0 && named_alone && state->members.count == 0) {
-        return error_format(
-            text, ERR_CONFIG,
-            "%s shows that this node hasn't finished bootstrapping a cluster with other nodes: list them in the "
-            "configuration, or use an empty directory to run it as a single node",
-            config->raft_state_file);
-    }
-    bool bootstrapped_alone = state->cluster_id != 0 && state->members.count == 1 && state->members.index == 0;
-    if (bootstrapped_alone && config->names_initial_members && config->members.count > 1 &&
-        !startup_wants_fork(config, state)) {
-        return error_format(
-            text, ERR_CONFIG,
-            "%s shows that this node is a single-node cluster, but the configuration lists %u members. To add the "
-            "others, start this node without that list, and start them with the settings that `coracle member add` "
-            "prints. If the data was restored or imported, repeat the restore or import with this configuration",
-            config->raft_state_file, config->members.count);
-    }
+    if (state->cluster_id == 0 && decision != START_CREATE) state->members = (struct configuration){0};
     /* Check that this release is compatible with the cluster before writing any file. If it isn't, the error message
        tells the operator to run another release, and that release must find the files unchanged. */
     if (!member_config_is_compatible(config, &state->members, state->member, text)) return ERR_BAD_VERSION;
-    if (verdict.lacks_restored_snapshot && !member_config_self(config)->witness) {
-        return error_format(text, ERR_CONFIG,
-                            "%s was written by a restore, but %s has no snapshot. Mount that directory, or check "
-                            "snapshot_path. Otherwise move the data directory away, and repeat the restore",
-                            config->raft_state_file, config->snapshot_directory);
-    }
+
     if (verdict.is_state_corrupt) error = quarantine_raft_state(startup, text);
     if (error != ERR_OK) return error;
     bool was_loaded = verdict.source == IDENTITY_RAFT_STATE;
@@ -275,17 +284,19 @@ enum error startup_recover_state(struct startup *startup, struct raft_state *sta
     if (verdict.is_live_copy) {
         PROBE(COPIED_FILES);
         logger_info(startup->ports->logger,
-                    "the data directory was copied while the member was running, and may lack the last writes",
+                    verdict.has_marker
+                        ? "the data directory is marked as rolled back, so it may lack the last writes"
+                        : "the data directory was copied while the member was running, and may lack the last writes",
                     "file=%s", config->raft_state_file);
     }
-    startup->listens_alone = config->listens_first && verdict.is_other_file && is_sole_voter(startup, state) &&
-                             !startup_wants_fork(config, state);
+    startup->listens_alone = config->listens_first && decision == START_LISTEN_AND_RESUME;
     startup->was_stopped = state->stopped;
     state->file_identity = disk_identity(startup->ports->disk, config->raft_state_file);
     state->stopped = false;
     stale_disk_begin_incarnation(state, (uint64_t)(loop_wall_clock(startup->ports->loop) / TIME_NS_PER_S),
                                  random_nonzero(startup));
-    return state_file_save_now(startup->state_file, state, text);
+    error = state_file_save_now(startup->state_file, state, text);
+    return error == ERR_OK && verdict.has_marker ? remove_rollback_marker(startup, text) : error;
 }
 
 void startup_abandon(const struct startup *startup)

@@ -20,7 +20,8 @@
  *      lock ──▶ raft state ──▶ new incarnation ──▶ snapshot ──▶ WAL ──▶ recovering? ──▶ connect to peers
  *               └─── startup_recover_state ───┘    └───── startup_recover_log ─────┘
  *
- * Each of the two steps first has the files judged (inspection.h), and only then changes them.
+ * Each of the two steps first has the files judged (inspection.h), and only then changes them. Whether the node may
+ * start at all is decided in start_decision.h.
  *
  * Everything runs synchronously on the core thread. Reads bypass the page cache, which after a failed fsync can show
  * data that isn't on disk. Whatever is kept is synced again, since the previous process may have died before its fsync.
@@ -39,7 +40,8 @@
  *    restored, but the snapshot is missing    fail to start                      fail to start
  *    files copied while the member ran        suspected; truncate at a gap       the same, and so it jumps (raft.h)
  *
- * A wiped or rolled-back disk looks healthy, so it is detected later, in the handshake with the peers (stale_disk.h).
+ * Files that an operator has marked as rolled back count as such a copy (inspection.h). Without that marker, a wiped or
+ * rolled-back disk looks healthy, so it is detected later, in the handshake with the peers (stale_disk.h).
  *
  * WHY THIS IS SAFE
  *

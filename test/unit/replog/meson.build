@@ -31,6 +31,7 @@ replog_tests = [
     'membership_change',
     'node_scripts',
     'stale_disk',
+    'start_decision',
     'peer_codec',
     'peer_connections',
     'peer_message',

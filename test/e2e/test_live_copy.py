@@ -3,6 +3,7 @@
 
 # suite: ci
 
+import re
 import shutil
 import socket
 import subprocess
@@ -10,6 +11,7 @@ import threading
 import time
 
 from support import cluster as e2e
+from support.guide import Page
 
 ROUNDS = 10 if e2e.QUICK else 100
 WRITERS = 4
@@ -126,6 +128,26 @@ class LiveCopyTest(e2e.TestCase):
         self.assertEqual([node for node in cluster.nodes if (node.data / "rolled-back").exists()], [])
         cluster.start()
         self.assertLess(put_and_stop(), jumped + 1000)
+
+    def test_one_node_that_is_marked_as_the_manual_says_catches_up_without_a_jump(self):
+        cluster = self.cluster(3).start()
+        cluster.wait_until_writable()
+        marked, other, _ = cluster.nodes
+        self.assertEqual(marked.stop(), 0)
+        copy = shutil.copytree(marked.data, marked.directory / "copy")
+        marked.start()
+        cluster.wait_until_writable()
+        revision = other.request("PUT", "/v1/data/key", b"old").json()["revision"]
+        self.assertEqual(marked.stop(), 0)
+
+        shutil.rmtree(marked.data)
+        copy.rename(marked.data)
+        (command,) = re.findall(r"`(touch .*?)`", Page(None, "guides/troubleshooting", "A node's disk was rolled back").text)
+        e2e.run("sh", "-c", command.replace("/var/lib/coracle", str(marked.data_dir)))
+        marked.start()
+        cluster.wait_until_writable()
+        self.assertIn("the data directory is marked as rolled back", marked.log())
+        self.assertEqual(marked.request("GET", f"/v1/data/key?revision={revision}").json()["v"], "old")
 
     def test_a_cluster_that_was_shrunk_to_one_member_can_be_moved(self):
         cluster = self.cluster(3).start()

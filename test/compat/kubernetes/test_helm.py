@@ -31,6 +31,7 @@ S3_PORT = 7070
 APP = {"name": "app", "password": "the app's password", "permissions": [{"prefix": PREFIX, "access": "readwrite"}]}
 GENERATED_APP = {"name": "app", "permissions": APP["permissions"]}  # the chart generates its password
 APP_USER = f"{APP['name']}:{APP['password']}"
+VOLUME_RESTORE_BLOCKS = "statefulset/coracle --replicas=0", "member/rolled-back", "statefulset/coracle --replicas=3"
 
 cluster = None
 images = {}  # the value `image`, by binary
@@ -469,6 +470,8 @@ class OtherValuesTest(OwnReleasesTest):
         page, terminal = Page(self, "guides/kubernetes-restore"), Terminal(self.namespace, self.directory())
         for containing in "grep replace-lost-data", "podAnnotations":  # test_all_volumes_lost runs these
             page.block(containing)
+        for containing in VOLUME_RESTORE_BLOCKS:  # test_all_volumes_rolled_back runs these
+            page.block(containing)
         server = s3_servers.Server(self, flags=[f"--port={NODE_IP}:{S3_PORT}"])
         terminal.environment.update(AWS_ACCESS_KEY_ID=s3_servers.KEY_ID, AWS_SECRET_ACCESS_KEY=s3_servers.SECRET)
         paste = lambda containing: terminal.paste(page.block(containing).replace("https://s3.example.org", f"http://{NODE_IP}:{S3_PORT}"))
@@ -495,7 +498,7 @@ class OtherValuesTest(OwnReleasesTest):
         when = datetime.datetime.fromisoformat(terminal.paste(page.block("when=") + 'echo "$when"').strip())
         self.assertTrue(chosen < when + datetime.timedelta(minutes=10) <= now(), when)
         terminal.environment["when"] = chosen.strftime("%Y-%m-%dT%H:%M:%SZ")
-        paste("--replicas=0")  # the test's own writer goes on, to show what a client loses that isn't stopped
+        paste("deployment/shop --replicas=0")  # the test's own writer goes on, to show what a client loses that isn't stopped
 
         paste("helm install")
         new = Release(self.namespace, "coracle-restored")
@@ -870,6 +873,35 @@ class DisasterTest(OwnReleasesTest):
         release.install()
         self.start_writer(release, "deleted for good, and installed again")
         release.wait_for_record()
+
+    def test_all_volumes_rolled_back(self):
+        page, terminal = Page(None, "guides/kubernetes-restore"), Terminal(self.namespace, self.directory())
+        stop, mark, start = (page.block(containing).replace("image: busybox", f"image: {TOOLS_IMAGE}") for containing in VOLUME_RESTORE_BLOCKS)
+        release, writer = self.install()
+        writer.stop()
+        volumes, copies = [self.namespace.volume(f"data-coracle-{i}") for i in range(3)], self.directory()
+
+        def stop_all():
+            terminal.paste(stop)
+            e2e.wait_until(lambda: not release.pods(), "the pods are gone", interval=0.5)
+
+        def start_and_put():
+            terminal.paste(start)
+            return eventually(lambda: release.request("POST", "/v1/data", {"k": "/token", "v": "1"}))["revision"]
+
+        stop_all()
+        run("cp", "-a", *volumes, copies)
+        lost = start_and_put()
+
+        # These copies are from a clean stop, so only the marker shows the rollback.
+        stop_all()
+        for volume in volumes:
+            run("rm", "-r", volume / "data")
+            run("cp", "-a", copies / volume.name / "data", volume)
+        terminal.paste(mark)
+        self.assertGreater(start_and_put(), lost + 1000)
+        self.assertEqual([volume for volume in volumes if (volume / "data/member/rolled-back").exists()], [])
+        self.start_writer(release, "all volumes rolled back", writer.acknowledged)
 
     def copy_volume(self, original, copy):
         """Copies the files of pod 0 while it runs. The copy's other pods start empty."""

@@ -643,6 +643,76 @@ class BinaryTest(e2e.TestCase):
             self.assertEqual(flags - set(re.findall(r"--[a-z-]+", known)), set(), command)
 
 
+class RolledBackVolumesTest(e2e.TestCase):
+    """The guide's commands that mark restored volumes. A script stands in for kubectl, and directories for the volumes."""
+
+    # A member's pod exists while there is a file of its name.
+    KUBECTL = """#!/bin/sh
+case "$1 $2" in
+"wait --for=delete") [ ! -e "${3#pod/}" ] ;;
+"create -f") echo --- && cat ;;
+"wait --for=jsonpath={.status.phase}=Succeeded") ;;
+delete*) echo "${2#pod/}" >>deleted ;;
+*) exit 2 ;;
+esac
+"""
+
+    def setUp(self):
+        self.home = self.directory()
+        (self.home / "kubectl").write_text(self.KUBECTL)
+        (self.home / "kubectl").chmod(0o755)
+        self.statefulset = release("default")["StatefulSet", "coracle"]["spec"]
+        self.member = self.statefulset["template"]["spec"]
+
+    def paste(self):
+        """Returns the pods that the commands have created."""
+        block = Page(None, "guides/kubernetes-restore").block("member/rolled-back")
+        return parse_yaml(e2e.run("env", f"--chdir={self.home}", f"PATH={self.home}:{os.environ['PATH']}", "bash", "-euc", block))
+
+    def run_pod(self, pod):
+        ((container,), (volume,)) = pod["spec"]["containers"], pod["spec"]["volumes"]
+        (mount,) = container["volumeMounts"]
+        self.assertEqual(mount["name"], volume["name"])
+        claim = self.home / volume["persistentVolumeClaim"]["claimName"]
+        e2e.run(*(word.replace(mount["mountPath"], str(claim)) for word in container["command"]))
+
+    def test_the_members_jump_once(self):
+        (container,), (template,) = self.member["containers"], self.statefulset["volumeClaimTemplates"]
+        (mount,) = [mount["mountPath"] for mount in container["volumeMounts"] if mount["name"] == template["metadata"]["name"]]
+        (data_dir,) = [flag.partition("=")[2] for flag in container["args"] if flag.startswith("--data-dir=")]
+        cluster = self.cluster(self.statefulset["replicas"])
+        for i, node in enumerate(cluster.nodes):
+            node.data_dir = self.home / f"{template['metadata']['name']}-coracle-{i}" / os.path.relpath(data_dir, mount)
+
+        def start_put_and_stop():
+            cluster.start().wait_until_writable()
+            revision = cluster.nodes[0].request("PUT", "/v1/data/key", b"value").json()["revision"]
+            cluster.wait_until_equal()
+            self.assertEqual([node.stop() for node in cluster.nodes], [0, 0, 0])
+            return revision
+
+        before = start_put_and_stop()
+        for pod in self.paste() + self.paste():
+            self.run_pod(pod)
+        jumped = start_put_and_stop()
+        self.assertGreater(jumped, before + 1000)
+        self.assertLess(start_put_and_stop(), jumped + 1000)
+
+    def test_the_volume_of_a_running_member_is_not_marked(self):
+        for i in range(3):
+            (self.home / f"coracle-{i}").touch()
+        self.assertEqual(self.paste(), [])
+
+    def test_the_pods_are_as_restricted_as_a_member_and_cannot_act_again(self):
+        created = self.paste()
+        self.assertEqual((self.home / "deleted").read_text().split(), [pod["metadata"]["name"] for pod in created])
+        self.assertEqual(len(created), 3)
+        for spec in (pod["spec"] for pod in created):
+            self.assertEqual(spec["restartPolicy"], "Never")
+            self.assertEqual(spec["securityContext"], {key: value for key, value in self.member["securityContext"].items() if "fsGroup" not in key})
+            self.assertEqual(spec["containers"][0]["securityContext"], self.member["containers"][0]["securityContext"])
+
+
 class MonitoringTest(e2e.TestCase):
     def test_alerts_fire_only_for_their_release(self):
         objects, directory = release("everything"), self.directory()

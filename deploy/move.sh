@@ -215,8 +215,9 @@ to='' data='' ready='' command_line='' stop='' start=''
 . "$(dirname "$1")/$(basename "$1")" # without a directory, the shell would search PATH
 [[ $data && $ready && $stop && $start ]] || fail "$1 must set data, ready, stop and start"
 case $to in
-coracle) restore="coracle etcdutl" files="test ! -e $data/member/state && ls $data/member/wal/0*.wal" ;;
-etcd) restore=etcdutl files="test -e $data/member/state" ;;
+# Nothing is written after the backup, so clients may keep their revisions. etcd's own tool keeps them by default.
+coracle) restore="coracle etcdutl" keep=--bump-revision=0 files="test ! -e $data/member/state && ls $data/member/wal/0*.wal" ;;
+etcd) restore=etcdutl keep='' files="test -e $data/member/state" ;;
 *) fail "$1 must set to=coracle or to=etcd" ;;
 esac
 
@@ -263,7 +264,7 @@ on "$newest" "cat $work/last.db" </dev/null >"$copy"
 echo "5. Restoring it for each member"
 on_all "cat >$work/last.db
     $restore snapshot restore $work/last.db --data-dir=$work/new --name=\"\$name\" --initial-advertise-peer-urls=\"\$url\" \
-        --initial-cluster=$(printf %q "$cluster") --initial-cluster-token=$move
+        --initial-cluster=$(printf %q "$cluster") --initial-cluster-token=$move $keep
     chown -R --reference=$data $work/new/member" "$copy"
 [ "$(last_entries)" = "$entries" ] || fail "a member was started meanwhile"
 

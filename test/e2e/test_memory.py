@@ -199,7 +199,8 @@ class MemoryTest(memory_limits.TestCase):
         self.assertEqual(self.run_command(node, "backup", directory / "backup", "--format=etcd").returncode, 0)
         node.kill()
         self.limit(node, LIMIT // 4)
-        restored = e2e.coracle("etcdutl", "snapshot", "restore", directory / "backup", f"--data-dir={directory / 'new'}", prefix=node.prefix)
+        flags = "--bump-revision=0", f"--data-dir={directory / 'new'}"
+        restored = e2e.coracle("etcdutl", "snapshot", "restore", directory / "backup", *flags, prefix=node.prefix)
         self.assertIn(f"{2000 * batch + 1} keys", restored.stdout, restored.stderr)
 
     def test_deleted_data_does_not_overflow_after_a_restart(self):

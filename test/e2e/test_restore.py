@@ -35,6 +35,14 @@ class RevisionsTest(e2e.TestCase):
             e2e.run(e2e.BINARY, "restore", file, *flags, *node.command()[2:])
         return nodes
 
+    def restore_with_etcdutl(self, file, *flags):
+        """Returns a single node, which isn't started."""
+        (node,) = self.cluster(1).nodes
+        url = f"http://127.0.0.1:{node.rpc_port}"
+        member = f"--name={node.name}", f"--initial-cluster={node.name}={url}", f"--initial-advertise-peer-urls={url}"
+        e2e.run(e2e.BINARY, "etcdutl", "snapshot", "restore", file, f"--data-dir={node.data_dir}", *member, *flags)
+        return node
+
     def assert_starts_above(self, seen, nodes):
         """The very first response must be above `seen`, and a watch must learn that it has missed something. Returns a later revision."""
 
@@ -61,6 +69,18 @@ class RevisionsTest(e2e.TestCase):
         seen = put(node)
         for file in (of_a_restored_cluster, of_a_restored_cluster, self.first, self.save(self.original)):
             seen = self.assert_starts_above(seen, self.restore(file))
+
+    def test_etcdutl_jumps_by_default(self):
+        seen = put(self.original)
+        for flags in [], ["--mark-compacted"], ["--bump-revision=1"]:
+            seen = self.assert_starts_above(seen, [self.restore_with_etcdutl(self.first, *flags)])
+
+    def test_etcdutl_keeps_the_revisions_with_a_bump_of_0(self):
+        old_revision = put(self.original, value="old")
+        node = self.restore_with_etcdutl(self.save(self.original), "--bump-revision=0")
+        node.start()
+        self.assertLess(put(node), self.saved_revision + 1000)
+        self.assertEqual(node.request("GET", f"/v1/data/key?revision={old_revision}").json()["v"], "old")
 
     def test_a_forgotten_force_new_cluster_does_not_split_the_restored_cluster(self):
         nodes = self.restore(self.first, size=3)

@@ -3,6 +3,7 @@
 10.0.0.11 becomes 127.0.0.11, and /etc and /var become directories of each machine. Scripts stand in for ssh and systemctl.
 """
 
+import json
 import os
 import re
 import shutil
@@ -137,6 +138,15 @@ class Machines(Hosts):
         pattern = output_pattern(block.replace("10.0.0.", "127.0.0."))
         self.test.assertRegex(normalized(output), rf"\A{pattern}")
         return output
+
+    def overwrite_a_key(self):
+        """Leaves a version that only the history has. The key is below /app/, because `Clients` must see every revision."""
+        put = json.loads(self.computer.paste("coracle etcdctl put /app/versioned old --write-out=json"))
+        self.old_revision = put["header"]["revision"]
+        self.computer.paste("coracle etcdctl put /app/versioned new")
+
+    def assert_old_revision_is_readable(self):
+        self.test.assertEqual(self.computer.paste(f"coracle etcdctl get /app/versioned --rev={self.old_revision} --print-value-only"), "old\n")
 
     def cpu_of_steps(self):
         """Returns the CPU seconds that the commands of each step of the last run took, on all machines together."""

@@ -1,6 +1,7 @@
 """Follows docs/guides/from-etcd.md and docs/guides/to-etcd.md with a real etcd that has random contents. etcd's own tools check the
 result: `bbolt check`, `etcdutl`, and an etcd that starts from it."""
 
+import json
 import random
 import re
 import shutil
@@ -111,6 +112,7 @@ class Migration(coracle.TestCase):
         list_members, delete_old_data = page.block("member list"), page.block("rm -r")
         blocks = {"coracle": page.block("move.sh"), "etcd": way_back.block("move.sh")}
         machines.save_settings(way_back)
+        machines.overwrite_a_key()
 
         def assert_script_changes_nothing(*programs):
             for program in programs:
@@ -134,6 +136,7 @@ class Migration(coracle.TestCase):
             self.assertRegex(output, rf"newest log\nlast_entry .* https://{deposed.address}:")
             self.assertNotIn(f"Converting the data of https://{deposed.address}:", output)
             clients.check()
+            machines.assert_old_revision_is_readable()
             self.assertEqual(computer.paste(page.block("endpoint health")).count("is healthy"), 3)
             assert_script_changes_nothing(*blocks)
 
@@ -153,8 +156,12 @@ class Migration(coracle.TestCase):
         old = self.etcd()
         self.hosts.ports["10.0.0.11:2379"] = old.api_port
         self.fill(old.start(), 1)
+        put = f"etcdctl --endpoints={old.endpoint} put /versioned"
+        old_revision = json.loads(self.run_text(f"{put} old --write-out=json"))["header"]["revision"]
+        self.run_text(f"{put} new")
         computer.paste(page.block('etcd="--endpoints=http://'))
         self.move(page)
+        self.assertEqual(computer.paste(f"coracle get /versioned --rev={old_revision}"), "old\n")
 
         self.run_text(f"export ETCDCTL_ENDPOINTS={old.endpoint}; {ETCD_USERS}")
         old.end()

@@ -142,6 +142,6 @@ class Store(e2e.Cluster):
         e2e.run(e2e.BINARY, "backup", self.directory / "last.db", f"--data-dir={newest.data_dir}")
         for node in self.nodes:
             node.data_dir.rename(node.directory / "etcd.old")
-            e2e.run(e2e.BINARY, "etcdutl", "snapshot", "restore", self.directory / "last.db", *node.identity())
+            e2e.run(e2e.BINARY, "etcdutl", "snapshot", "restore", self.directory / "last.db", "--bump-revision=0", *node.identity())
             node.binary = [e2e.BINARY, "etcd"]
         self.heal()

@@ -50,7 +50,7 @@ class Backups:
             etcd_status = functools.cache(lambda: measure_command([], [survey.programs.etcdutl, *status]))
             own_restore = ["restore", self.own_file, "--id=one", "--keep-revisions", f"--data-dir={nodes}/cli"]
             survey.command([], f"{name}.restore.cli", n, own_restore, ETCD, etcd_restore)
-            survey.command([], f"{name}.restore.etcdutl", n, ["etcdutl", *restore, f"--data-dir={nodes}/etcdutl"], ETCD, etcd_restore)
+            survey.command([], f"{name}.restore.etcdutl", n, ["etcdutl", *restore, "--bump-revision=0", f"--data-dir={nodes}/etcdutl"], ETCD, etcd_restore)
             survey.command([], f"{name}.status.etcdutl", n, ["etcdutl", *status], ETCD, etcd_status)
             survey.command([], f"{name}.status.cli", n, ["backup", self.own_file, "--check"], ETCD, etcd_status)
         get = ["get", "/none", "--prefix", f"--archive={self.etcd_file}"]

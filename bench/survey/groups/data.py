@@ -144,7 +144,7 @@ class Data:
             return
         backup, copy = survey.directory / "copy.snap", survey.new_store(is_coracle=True)
         survey.coracle([], ["backup", backup, ours.endpoints])
-        survey.coracle([], ["etcdutl", "snapshot", "restore", backup, *copy.identity_flags(0)])
+        survey.coracle([], ["etcdutl", "snapshot", "restore", backup, "--bump-revision=0", *copy.identity_flags(0)])
         backup.unlink()
         with survey.started(copy):
             one_list = self.load(ours, "list")

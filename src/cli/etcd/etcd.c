@@ -773,10 +773,12 @@ static bool redirect_log(struct etcd_given *given)
     return good;
 }
 
+#define BUMP_NOT_GIVEN UINT64_MAX
+
 /* The arguments of `etcdutl snapshot restore` that etcd itself doesn't have. */
 struct etcdutl_restore {
     const char *file, *root_password_file;
-    uint64_t bump;
+    uint64_t bump; /* 0 keeps the revisions. Unlike in etcd, that isn't the default, since it would reuse them */
     bool skips_hash_check, without_users;
 };
 
@@ -788,7 +790,7 @@ static int restore_etcd_member(const struct etcdutl_restore *flags, struct confi
     unsigned what = (flags->bump == 0 ? RESTORE_HISTORY : 0) | (flags->without_users ? RESTORE_WITHOUT_USERS : 0);
     int exit_code = restore_node(&(struct restore_request){.source = flags->file,
                                                            .what = what,
-                                                           .bump = flags->bump,
+                                                           .bump = flags->bump != BUMP_NOT_GIVEN ? flags->bump : 0,
                                                            .skips_hash_check = flags->skips_hash_check,
                                                            .config = config,
                                                            .cluster = members,
@@ -910,14 +912,16 @@ int etcd_restore_command(int argument_count, char **arguments)
     static const enum etcd_flag_number taken[] = {FLAG_NAME, FLAG_DATA_DIR, FLAG_INITIAL_CLUSTER, FLAG_ADVERTISE_PEER};
     static const char *const also[] = {"initial-cluster-token", "wal-dir"};
     struct etcd_given given;
-    struct etcdutl_restore flags = {0};
+    struct etcdutl_restore flags = {.bump = BUMP_NOT_GIVEN};
     bool mark_compacted = false;
     uint64_t map_bytes = 0;
     const char *format = NULL;
     struct option_row rows[ARRAY_COUNT(taken) + ARRAY_COUNT(also) + 7] = {
         OPT_NUMBER("bump-revision", &flags.bump, "N",
-                   "Start at least N revisions above FILE's, and above the revisions of earlier restores. All older "
-                   "revisions are compacted, so that clients notice the restore."),
+                   "Start at least N revisions above FILE's, and above the revisions of earlier restores. 0 keeps the "
+                   "revisions and the older versions of keys. Use 0 only if nothing was written after FILE was saved, "
+                   "as in a move from etcd. Use the same N for all members.",
+                   .high = INT64_MAX),
         OPT_SWITCH("mark-compacted", &mark_compacted, NULL),
         OPT_SWITCH("skip-hash-check", &flags.skips_hash_check,
                    "Accept a member's database file, which has no checksum, and may lack the newest writes."),
@@ -946,7 +950,9 @@ int etcd_restore_command(int argument_count, char **arguments)
         .usage = "etcdutl snapshot restore FILE [flags]",
         .description = "Restores one member's data from a backup, like `coracle restore` but with\n"
                        "etcdutl's flags. Start the member with the same flags. FILE may also be the\n"
-                       "data directory of a stopped etcd.\n",
+                       "data directory of a stopped etcd.\n\n"
+                       "Unlike with etcd's tool, the revision jumps ahead by default, and all older\n"
+                       "revisions are compacted. Clients thus notice the restore, and read again.\n",
         .rows = rows,
         .row_count = row_count,
         .positional_min = 1,

@@ -44,6 +44,7 @@ class MoveScript(e2e.TestCase):
     def test_the_pauses_to_coracle_back_and_to_coracle_again(self):
         """The clients log in as a user, and write all the time. Each check fails if an acknowledged write is missing."""
         clients = Clients(self.machines, MEGABYTES)
+        self.machines.overwrite_a_key()
         for program in "coracle", "etcd", "coracle":
             self.machines.computer.paste(self.list_members)
             self.prepare(program)
@@ -53,6 +54,7 @@ class MoveScript(e2e.TestCase):
             script_s = time.monotonic() - began
             print(f"\n{MEGABYTES} MB to {program}: {clients.check()}; the script took {script_s:.1f} s", flush=True)
             print(f"CPU seconds of its steps, on all machines together: {self.machines.cpu_of_steps()}", flush=True)
+            self.machines.assert_old_revision_is_readable()
             for member in self.machines.members:
                 self.assertEqual((member.root / "var/lib/etcd/member/state").exists(), program == "coracle")
 

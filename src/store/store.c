@@ -592,6 +592,7 @@ enum error store_compact(struct store *store, store_revision revision)
 }
 
 #define START_OF_2020 (1577836800 * TIME_NS_PER_S)
+#define JUMP_KEY_BYTES (1 + sizeof(uint32_t))
 
 bool store_jump(struct store *store, time_ns wall_clock, store_revision distance)
 {
@@ -601,7 +602,7 @@ bool store_jump(struct store *store, time_ns wall_clock, store_revision distance
 
     /* Every revision from the compacted one on needs a change (store_snapshot.h). As in a restore, the new revision
        deletes a key that nobody uses. The put before it is compacted at once. */
-    uint8_t placeholder[1 + sizeof(uint32_t)] = {0};
+    uint8_t placeholder[JUMP_KEY_BYTES] = {0};
     struct bytes key = bytes_of(placeholder, sizeof placeholder);
     const struct store_record *record;
     for (uint32_t number = 1; store_get(store, key, 0, &record) == ERR_OK; number++) put_u32(placeholder + 1, number);
@@ -615,6 +616,17 @@ bool store_jump(struct store *store, time_ns wall_clock, store_revision distance
     store_delete(store, key, NULL);
     CHECK(store_compact(store, store_end(store)) == ERR_OK);
     return uses_clock;
+}
+
+bool store_begins_at_jump(const struct store *store)
+{
+    /* The history of an imported etcd may begin with such a placeholder too, but not at so high a revision. */
+    if (store->compacted_revision < STORE_RECOVERY_DISTANCE) return false;
+
+    static const uint8_t placeholder[JUMP_KEY_BYTES] = {0};
+    const struct store_record *record =
+        store_last_change(store, bytes_of(placeholder, sizeof placeholder), store->compacted_revision);
+    return record != NULL && store_record_is_tombstone(record) && record->mod_revision == store->compacted_revision;
 }
 
 /* Returns the revision up to which superseded versions may be freed: the compacted revision, or the oldest pin if that

@@ -162,6 +162,9 @@ bool store_jump(struct store *store, time_ns wall_clock, store_revision distance
    that a restore of an older backup also gets past it. */
 #define STORE_RESTORE_DISTANCE 1000000000000
 #define STORE_RECOVERY_DISTANCE (STORE_RESTORE_DISTANCE / 100)
+/* Returns true if the history was last compacted by store_jump, also before a snapshot was saved and loaded. It is
+   meant only for messages: it looks for the jump's placeholder, and misses it if a client has stored that key. */
+bool store_begins_at_jump(const struct store *store);
 /* Frees the memory of up to `max` compacted changes. Returns true if more can be freed now. Versions that a pin retains
    aren't freed, so after store_unpin, call this function again even if it had returned false. No transaction may be
    open. */

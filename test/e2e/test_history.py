@@ -202,6 +202,38 @@ class HistoryTest(HistoryCase):
         self.all.start().wait_until_writable()
         self.assertEqual(self.changes("a"), changes)
 
+    def test_the_history_says_that_a_restore_has_discarded_the_older_versions(self):
+        self.begin()
+        self.out("put", "a", "1")
+        self.out("put", "a", "2")
+        saved = self.directory() / "saved.snap"
+        self.out("backup", saved)
+        self.node.stop()
+        self.node.wipe()
+        e2e.coracle("restore", saved, *self.node.command()[2:]).check_returncode()
+        self.all.start().wait_until_writable()
+
+        def assert_names_the_restore(*flags, code=0):
+            note = self.run_command("history", "a", *flags, code=code).stderr
+            self.assertRegex(note, "A restore has discarded the older versions.*--keep-revisions.*--bump-revision=0`")
+            self.assertNotIn("--auto-compaction-retention", note)
+
+        self.assertEqual(len(self.changes("a")), 1)
+        assert_names_the_restore()
+        assert_names_the_restore("--at=-1h", code=1)
+
+        self.assertEqual(self.node.request("POST", "/v1/snapshot").status, 200)
+        self.node.stop()
+        self.all.start().wait_until_writable()
+        assert_names_the_restore("--prefix")
+
+        # After a later compaction, the restore is no longer what limits the history.
+        self.out("del", "a")
+        self.out("compact", str(self.changes("a")[0]["revision"]))
+        self.out("put", "a", "3")
+        note = self.run_command("history", "a").stderr
+        self.assertEqual(("restore" in note, "--auto-compaction-retention" in note), (False, True), note)
+
     def test_each_key_takes_one_line(self):
         self.begin()
         for key in ("a%00b", "a%0Ab", "a%FF"):

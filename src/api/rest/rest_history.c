@@ -95,8 +95,8 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
                            "change after a restore, an upgrade, or a clock correction. " BY_REVISION);
     }
     if (second < reach) {
-        return rest_reject(why, ERR_COMPACTED, "the history reaches back only to %s. " RETENTION_ADVICE,
-                           calendar_format(reach, text));
+        return rest_reject(why, ERR_COMPACTED, "the history reaches back only to %s. %s", calendar_format(reach, text),
+                           store_begins_at_jump(kv_store(api->kv)) ? RETENTION_JUMP_ADVICE : RETENTION_ADVICE);
     }
 
     /* Fail if the revision after the one that was found has a timestamp in the future. Its real time is then unknown,
@@ -163,6 +163,7 @@ static void history_append_head(struct history_query *listing, store_revision re
     page.oldest_revision = listing->timeline->compacted > 1 ? listing->timeline->compacted : 1;
     page.oldest_time_s = known_time_s(timeline_oldest_second(listing->timeline));
     if (listing->is_protobuf) {
+        page.begins_at_jump = store_begins_at_jump(kv_store(listing->kv));
         protobuf_pack(&page.base, &listing->body);
         return;
     }

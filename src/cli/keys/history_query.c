@@ -149,8 +149,9 @@ void history_append_extent(const Coracle__HistoryPage *page, struct buffer *out)
     int64_t oldest = page->oldest_revision;
     const char *since = page->oldest_time_s != 0 ? timestamp_format(page->oldest_time_s, text) : NULL;
     if (oldest > 1) {
-        buffer_append_format(out, "The history goes back to revision %" PRId64 "%s%s. " RETENTION_ADVICE ".\n", oldest,
-                             since != NULL ? ", with timestamps since " : "", since != NULL ? since : "");
+        buffer_append_format(out, "The history goes back to revision %" PRId64 "%s%s. %s.\n", oldest,
+                             since != NULL ? ", with timestamps since " : "", since != NULL ? since : "",
+                             page->begins_at_jump ? RETENTION_JUMP_ADVICE : RETENTION_ADVICE);
     } else {
         buffer_append_format(out, "The history goes back to the first change%s%s.\n",
                              since != NULL ? ", with timestamps since " : "", since != NULL ? since : "");

@@ -41,6 +41,18 @@ class ArchiveTest(archiver.TestCase):
         self.assertEqual(done.returncode, 0, done)
         return done.stderr
 
+    def test_older_versions_stay_in_the_archive_as_the_help_says(self):
+        self.start()
+        writer = self.archiver().wait_for_base_backups(1)
+        old, new = put(self.node, "key", "old"), put(self.node, "key", "new")
+        writer.wait_until_safe().stop()
+
+        restored = self.restored(self.target, "--keep-revisions")
+        self.assertEqual(contents(restored, new), contents(self.node))
+        self.assertIn("compacted", e2e.coracle("get", "key", f"--rev={old}", f"--endpoints={restored.endpoint()}").stderr)
+        self.assertEqual(self.command("get", "key", f"--rev={old}", f"--archive={self.target}"), "old\n")
+        self.assertIn("An archive's older versions aren't restored", " ".join(self.succeeds("restore", "--help").split()))
+
     def test_a_mistake_is_read_undone_and_restored(self):
         self.start()
         put(self.node, "app/old", "from the base backup")

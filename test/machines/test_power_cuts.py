@@ -350,7 +350,7 @@ class PowerCutTest(e2e.TestCase):
             recording = self.disk.recording()
 
         def check(cut):
-            copy = self.directory()
+            copy = self.disk_directory()  # a cut may have left no archive, and then the archiver begins one
             e2e.run("scp", "-qr", *self.guest.ssh_options, f"{self.guest.address}:/mnt", copy)
             archive = copy / "mnt/archive"
             if safe := max((revision for revision, first_cut in reported.items() if first_cut <= cut), default=0):

@@ -49,6 +49,7 @@ SANITIZED = any(marker in pathlib.Path(BINARY).read_bytes() for marker in (b"__a
 
 WAIT_S = int(os.environ.get("CORACLE_TEST_WAIT_S", "90"))
 LOG_TAIL_LINES = 25
+TEMPORARY_ON_DISK = tempfile.gettempdir()  # ./dev sees to that; some modules later point tempfile to /dev/shm
 TRUSTED_NETWORK = {"CORACLE_TRUSTED_NETWORK": "true"}  # unlike the flag, the variable doesn't stop an older release
 
 # Below the ephemeral port range, and far from the ports of ./dev run and of etcd's own tests.
@@ -810,10 +811,14 @@ class TestCase(unittest.TestCase):
         self.addCleanup(network.close)
         return network
 
-    def directory(self):
-        directory = pathlib.Path(tempfile.mkdtemp(prefix="coracle-e2e-"))
+    def directory(self, parent=None):
+        directory = pathlib.Path(tempfile.mkdtemp(prefix="coracle-e2e-", dir=parent))
         self.addCleanup(shutil.rmtree, directory, ignore_errors=True)
         return directory
+
+    def disk_directory(self):
+        """For a new archive or `--init`, in a test whose other directories are in memory."""
+        return self.directory(TEMPORARY_ON_DISK)
 
     def make_certificates(self, name="certs", client="bob"):
         """Creates a CA with certificates for three nodes, the user root, and a client."""

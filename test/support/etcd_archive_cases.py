@@ -63,7 +63,7 @@ class ArchiveTest(archiver.TestCase):
         self.both("auth/role/add", {"name": "before"})
         for _ in range(REQUESTS // 4):
             self.change()
-        targets = [self.directory() / "archive" for _ in range(2)]
+        targets = [self.disk_directory() / "archive" for _ in range(2)]
         self.writers = [Archiver(self, *pair).wait_for_base_backups(1) for pair in zip(targets, (self.etcd.endpoint, self.node.endpoint()))]
         revisions = [self.change() for _ in range(REQUESTS // 2)]
         self.etcd.end()
@@ -91,7 +91,7 @@ class ArchiveTest(archiver.TestCase):
 
     def test_only_the_archivers_query_about_users_enters_etcds_log(self):
         """Each entry costs every member an fsync, and one of a kind that an older member doesn't know would crash that member."""
-        target, endpoints = self.directory() / "archive", f"--endpoints={self.etcd.endpoint}"
+        target, endpoints = self.disk_directory() / "archive", f"--endpoints={self.etcd.endpoint}"
         put(self.etcd, "leased", lease=call(self.etcd, "lease/grant", {"ID": 7, "TTL": 1000})["ID"])
 
         def log_index():
@@ -105,7 +105,7 @@ class ArchiveTest(archiver.TestCase):
         self.assertEqual(int(log_index()), int(before) + 1)
 
     def test_a_deleted_user_stays_deleted(self):
-        target, etcd = self.directory() / "archive", self.etcd
+        target, etcd = self.disk_directory() / "archive", self.etcd
         for name in "deleted", "kept":
             call(etcd, "auth/user/add", {"name": name, "options": {"no_password": True}})
         writer = Archiver(self, target, etcd.endpoint).wait_for_base_backups(1)
@@ -120,7 +120,7 @@ class ArchiveTest(archiver.TestCase):
             self.assertEqual(call(etcd, "auth/user/list", {})["users"], ["kept"], flags)
 
     def test_a_running_archiver_waits_at_an_empty_target_although_etcd_keeps_no_record(self):
-        target = self.directory() / "archive"
+        target = self.disk_directory() / "archive"
         writer = Archiver(self, target, self.etcd.endpoint).wait_until_safe()
         target.rename(target.with_name("share"))
         target.mkdir()
@@ -129,7 +129,7 @@ class ArchiveTest(archiver.TestCase):
         Archiver(self, target, self.etcd.endpoint).wait_until_safe().stop()
 
     def test_an_undo_notices_that_the_etcd_was_wiped_although_it_has_the_same_id(self):
-        target, etcd = self.directory() / "archive", self.etcd
+        target, etcd = self.disk_directory() / "archive", self.etcd
         writer = Archiver(self, target, etcd.endpoint).wait_for_base_backups(1)
         then = max(put(etcd, f"/registry/{path}") for path in ("clusterroles/admin", "namespaces/shop", "secrets/shop/key"))
         writer.wait_until_safe().stop()
@@ -149,7 +149,7 @@ class ArchiveTest(archiver.TestCase):
         self.succeeds("undo", "--namespace=shop", f"--rev={then}", "--yes", "--timeline=1", f"--archive={target}", f"--endpoints={etcd.endpoint}")
 
     def test_a_restore_with_a_small_bump_is_distinguished_from_a_compaction(self):
-        target, etcd = self.directory() / "archive", self.etcd
+        target, etcd = self.disk_directory() / "archive", self.etcd
         put(etcd, "before")
         Archiver(self, target, etcd.endpoint).wait_until_safe().stop()
         call(etcd, "kv/compaction", {"revision": max(put(etcd, "missed") for _ in range(20)), "physical": True})
@@ -181,7 +181,7 @@ class ArchiveTest(archiver.TestCase):
         for _ in range(40):
             put(self.etcd, "large", "", ignore_value=True)
         small_files = "sh", "-c", 'trap "" XFSZ; exec prlimit --fsize=1000000 "$@"', "sh"
-        writer = Archiver(self, self.directory() / "archive", self.etcd.endpoint, prefix=small_files)
+        writer = Archiver(self, self.disk_directory() / "archive", self.etcd.endpoint, prefix=small_files)
         writer.wait_until(lambda: "base backup failed" in writer.log(), "the download fails")
 
         def open_snapshots():
@@ -192,7 +192,7 @@ class ArchiveTest(archiver.TestCase):
         writer.wait_until(lambda: not any(open_snapshots() for _ in range(10)), "no snapshot is open between two attempts")
 
     def test_a_backlog_is_read_in_fragments_although_it_exceeds_the_archivers_memory(self):
-        target, etcd, prefix = self.directory() / "archive", self.etcd, self.cgroup_prefix(64 << 20)
+        target, etcd, prefix = self.disk_directory() / "archive", self.etcd, self.cgroup_prefix(64 << 20)
         put(etcd, "large", e2e.incompressible(1_000_000))
         Archiver(self, target, etcd.endpoint).wait_until_safe().stop()
         for _ in range(100):
@@ -205,7 +205,7 @@ class ArchiveTest(archiver.TestCase):
 
     def test_a_backlog_is_not_requested_again_if_a_member_dies_while_it_sends_it(self):
         """The backlog may be what has killed it. The first endpoint plays that member, and the second one the next."""
-        target, etcd = self.directory() / "archive", self.etcd
+        target, etcd = self.disk_directory() / "archive", self.etcd
         first = put(etcd, "large", e2e.incompressible(100_000))
         Archiver(self, target, etcd.endpoint).wait_until_safe().stop()
         for _ in range(100):
@@ -229,7 +229,7 @@ class ArchiveTest(archiver.TestCase):
 
     def test_a_backlog_is_not_requested_a_third_time_if_two_members_stall(self):
         """All endpoints but the last respond to pings and reads, and never send the backlog. The archiver waits a minute for each that it asks."""
-        target, etcd = self.directory() / "archive", self.etcd
+        target, etcd = self.disk_directory() / "archive", self.etcd
         first = put(etcd, "large", e2e.incompressible(10_000))
         Archiver(self, target, etcd.endpoint).wait_until_safe().stop()
         for _ in range(100):
@@ -262,7 +262,7 @@ class ArchiveTest(archiver.TestCase):
         self.assertEqual([span["last_revision"] for span in self.check(target)["spans"]], [first, last])
 
     def test_a_revision_in_several_fragments_is_archived(self):
-        target, etcd, prefix = self.directory() / "archive", self.etcd, self.cgroup_prefix(64 << 20)
+        target, etcd, prefix = self.disk_directory() / "archive", self.etcd, self.cgroup_prefix(64 << 20)
         Archiver(self, target, etcd.endpoint).wait_until_safe().stop()
         for number in range(70):
             put(etcd, f"large/{number}" + "k" * 50_000)
@@ -279,7 +279,7 @@ class ArchiveTest(archiver.TestCase):
         return {"key": encoded("small/"), "range_end": encoded("small0")}
 
     def test_a_delete_of_many_small_keys_is_archived_at_once(self):
-        target, keys = self.directory() / "archive", self.put_small_keys()
+        target, keys = self.disk_directory() / "archive", self.put_small_keys()
         writer = Archiver(self, target, self.etcd.endpoint).wait_until_safe()
         watch_count = self.watch_count()
         call(self.etcd, "kv/deleterange", keys)
@@ -288,7 +288,7 @@ class ArchiveTest(archiver.TestCase):
         self.assertEqual(len(self.check(target)["spans"]), 1)
 
     def test_a_delete_of_many_small_keys_in_a_backlog_leaves_no_gap(self):
-        target, keys = self.directory() / "archive", self.put_small_keys()
+        target, keys = self.disk_directory() / "archive", self.put_small_keys()
         Archiver(self, target, self.etcd.endpoint).wait_until_safe().stop()
         call(self.etcd, "kv/deleterange", keys)
         last = max(put(self.etcd, "later") for _ in range(100))
@@ -324,7 +324,7 @@ class ArchiveTest(archiver.TestCase):
         self.assertIn("don't fit into one response", mirror_until_equal())
 
     def test_a_base_backup_has_the_revision_of_a_deletion_that_was_compacted(self):
-        target, etcd = self.directory() / "archive", self.etcd
+        target, etcd = self.disk_directory() / "archive", self.etcd
         put(etcd, "kept")
         put(etcd, "deleted")
         revision = int(call(etcd, "kv/deleterange", {"key": encoded("deleted")})["header"]["revision"])
@@ -348,7 +348,7 @@ class ArchiveTest(archiver.TestCase):
         self.assertIn("required revision has been compacted", subprocess.run(watch, capture_output=True, text=True, timeout=e2e.WAIT_S).stderr)
 
     def test_an_etcd_goes_back_to_a_second_and_its_watchers_notice(self):
-        target, etcd = self.directory() / "archive", self.etcd
+        target, etcd = self.disk_directory() / "archive", self.etcd
         call(etcd, "auth/user/add", {"name": "ann", "options": {"no_password": True}})
         put(etcd, "color", "red")
         writer = Archiver(self, target, etcd.endpoint).wait_for_base_backups(1)

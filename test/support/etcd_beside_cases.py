@@ -37,7 +37,7 @@ class Beside(e2e.TestCase):
         """Starts an etcd with users, and follows the page up to the start of the mirror."""
         page = Page(self, "guides/beside-etcd")
         self.blocks = Blocks(*page.remaining(), nightly=page.block("compare", "crontab").removeprefix("0 3 * * * "))
-        self.home = self.directory()
+        self.home = self.disk_directory()  # the page begins an archive there
         self.trial = self.home / "coracle-trial"
         (self.home / "bin").mkdir()
         (self.home / "bin/coracle").symlink_to(e2e.BINARY)

@@ -138,7 +138,7 @@ class SnapshotTest(archiver.TestCase):
         self.assertEqual(contents(self.store), before)
 
     def test_the_history_of_an_archive_advises_no_audit_log(self):
-        target = self.directory() / "archive"
+        target = self.disk_directory() / "archive"
         writer = Archiver(self, target, f"{self.store.api_host}:{self.store.api_port}").wait_for_base_backups(1)
         put(self.store, "app/color", "black")
         writer.wait_until_safe().stop()

@@ -45,7 +45,7 @@ class ArchiveDuringUpgrade(e2e.TestCase):
 
         before = call(new, "maintenance/status", {})["raftIndex"]
         for member in members:
-            Archiver(self, self.directory(), member.endpoint).wait_until_safe().stop()
+            Archiver(self, self.disk_directory(), member.endpoint).wait_until_safe().stop()
         self.assertEqual(call(new, "maintenance/status", {})["raftIndex"], before)
         put(old, "alive")
 

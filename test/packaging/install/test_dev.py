@@ -97,6 +97,13 @@ class Checkout(unittest.TestCase):
         file.chmod(0o755)
 
 
+class TemporaryDirectoryTest(Checkout):
+    def test_only_one_on_tmpfs_is_replaced(self):
+        for given, expected in ("/dev/shm", "/var/tmp"), (str(REPOSITORY), str(REPOSITORY)):
+            self.environment["TMPDIR"] = given
+            self.assertEqual(self.succeed("./dev", "python", "-c", "import os; print(os.environ['TMPDIR'])"), f"{expected}\n")
+
+
 class NewFilesTest(Checkout):
     """mypy and ESLint, in a repository without a commit."""
 

@@ -53,6 +53,21 @@ class ArchiveTest(archiver.TestCase):
         self.assertEqual(self.command("get", "key", f"--rev={old}", f"--archive={self.target}"), "old\n")
         self.assertIn("An archive's older versions aren't restored", " ".join(self.succeeds("restore", "--help").split()))
 
+    def test_tmpfs_gets_no_new_archive_but_an_existing_one_continues(self):
+        self.start()
+        on_disk, memory = self.target, self.directory("/dev/shm")
+        for target in memory, memory / "not/yet":
+            self.target = target
+            self.assertRegex(self.archiver().wait_for_failure(), "is on tmpfs.*a directory on a disk")
+        self.assertEqual(os.listdir(memory), [])
+
+        self.target = on_disk
+        self.archiver().wait_until_safe().stop()
+        self.target = shutil.move(on_disk, memory)
+        put(self.node, "later")
+        self.archiver().wait_until_safe().stop()
+        self.assertEqual(contents(self.restored(self.target)), contents(self.node))
+
     def test_a_mistake_is_read_undone_and_restored(self):
         self.start()
         put(self.node, "app/old", "from the base backup")

@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import types
 import unittest
@@ -53,6 +54,12 @@ class DiskTest(ResourcesTest):
         (self.disk / "filler").write_bytes(b"")
         (self.disk / "filler").write_bytes(bytes(int((self.free_mib() - mib) * MIB)))
 
+    def begin_archive_on_the_small_disk(self):
+        """That disk is a tmpfs, where no archive may begin. So one begins elsewhere, and is moved before it has a base backup."""
+        writer = self.archiver(environment={"TMPDIR": str(self.disk / "missing")})
+        writer.wait_until(lambda: list(self.target.glob("changes-*")), "the first change file").stop()
+        self.target = shutil.move(self.target, self.disk)
+
     def test_a_base_backup_waits_until_one_snapshot_fits_beside_the_reserve(self):
         self.put_mib(20)
         self.leave_free(25)
@@ -92,7 +99,7 @@ class DiskTest(ResourcesTest):
     def test_a_target_on_the_scratch_disk_keeps_the_download_until_it_fits(self):
         self.put_mib(20)
         self.leave_free(32)
-        self.target = self.disk / "archive"
+        self.begin_archive_on_the_small_disk()
         writer = self.archiver(environment=self.environment)
         writer.wait_until(lambda: writer.log().count("retrying with the same snapshot") >= 2, "two uploads are rejected")
         self.assertGreater(self.free_mib(), 8)
@@ -102,7 +109,7 @@ class DiskTest(ResourcesTest):
         self.assertNotIn("can't write a change file", writer.log())
 
     def test_change_files_dont_fill_the_disk(self):
-        self.target = self.disk / "archive"
+        self.begin_archive_on_the_small_disk()
         writer = self.archiver().wait_until_safe()
         self.leave_free(10)
         self.put_mib(20)

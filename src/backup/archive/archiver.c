@@ -77,6 +77,13 @@ static bool may_begin_archive(struct archiver *archiver, const struct feed_statu
     if (!has_record) return false;
 
     struct archive *archive = archiver->archive;
+    if (target_is_in_memory(archive->target)) {
+        archiver_fail(archiver,
+                      "%.200s is on tmpfs or ramfs, so a reboot would lose a new archive there. Choose a directory on "
+                      "a disk, or mount one there",
+                      options->location);
+        return false;
+    }
     if (target_lacks_directory(archive->target) && target_create_directory(archive->target, archive->text) != ERR_OK) {
         archiver_fail(archiver, "%s", archive->text);
         return false;

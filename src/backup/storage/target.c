@@ -13,6 +13,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/types.h"
+#include "os/disk.h"
 #include "os/thread.h"
 
 #define CONCURRENT_READS_MAX 16u
@@ -86,6 +87,11 @@ enum error target_create_directory(struct target *target, char text[static ERROR
     enum error error = target_open(target->location, &(struct target_options){.writes = true}, &created, text);
     target_close(created);
     return error;
+}
+
+bool target_is_in_memory(const struct target *target)
+{
+    return target->is_directory && os_disk_is_in_memory(target->location);
 }
 
 enum error target_pin(struct target *target, char text[static ERROR_TEXT_BYTES])

@@ -61,6 +61,8 @@ void target_close(struct target *target);
 bool target_lacks_directory(const struct target *target);
 /* Creates that directory, and its parents. */
 enum error target_create_directory(struct target *target, char text[static ERROR_TEXT_BYTES]);
+/* Returns true if the target is a directory on tmpfs or ramfs, or would be created there. */
+bool target_is_in_memory(const struct target *target);
 
 /*
  * Pins the archive's directory: until target_unpin, all operations use the same directory, even if another file system

@@ -550,7 +550,8 @@ int archive_command(int argument_count, char **arguments)
         .usage = "coracle archive TARGET [flags]",
         .description =
             "Backs up a cluster continuously: a base backup every day, and the changes every second.\n"
-            "TARGET is a directory or s3://BUCKET/PREFIX. The cluster may also be etcd.\n\n"
+            "TARGET is a directory or s3://BUCKET/PREFIX. The cluster may also be etcd. A new archive can't\n"
+            "be on tmpfs.\n\n"
             "Runs until it is stopped, and resumes after a crash. If several archivers share a TARGET, one writes\n"
             "and the others stand by. An archive belongs to one cluster, and the archiver rejects any other\n"
             "cluster. After an error that retrying can't fix, the exit code is 1. With authentication, the user\n"

@@ -90,6 +90,7 @@ struct api_host {
     const struct member_config *member_config;
     struct member_stats member;
     struct disk_space disk_space;
+    bool is_in_memory; /* files of the node are on tmpfs or ramfs */
     /* The replog's status; api.refresh_log updates it and log_peers, which is empty except on the leader. */
     struct replog_status log;
     struct raft_peer_status log_peers[MEMBERS_MAX];

@@ -67,6 +67,7 @@ struct context {
     struct os_disk writer_disk;
     struct os_disk_queue *disk_queue;
     struct data_dir_marks marks; /* held while the disk queue exists */
+    const char *path_in_memory;  /* one of the node's paths that is on tmpfs or ramfs, or NULL */
     struct os_net *net;
     struct net *member_net;
     const char *partition_file;                       /* a file that exists during a simulated network partition */
@@ -306,6 +307,7 @@ static void context_refresh_host(void *user, struct api_host *host)
     host->open_files = usage.open_files;
     host->thread_headroom = usage.threads_left == OS_NO_LIMIT ? 0 : usage.threads_left + 1;
     host->machine = usage.machine;
+    host->is_in_memory = context->path_in_memory != NULL;
     if (context->disk_queue != NULL) host->disk_space = os_disk_queue_space(context->disk_queue);
     host->cpu_seconds = (double)usage.cpu_time / (double)TIME_NS_PER_S;
     if (getrlimit(RLIMIT_NOFILE, &files) == 0) host->open_files_max = files.rlim_cur;
@@ -424,6 +426,16 @@ static enum error context_start_loop(void *user, char text[static ERROR_TEXT_BYT
 
 /* ---- disk ---- */
 
+static const char *find_path_in_memory(const struct config *config)
+{
+    const char *const paths[] = {config->log_directory, config->snapshot_directory, config->raft_state_file,
+                                 config->log_metadata_file};
+    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
+        if (os_disk_is_in_memory(paths[i])) return paths[i];
+    }
+    return NULL;
+}
+
 static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
@@ -441,6 +453,7 @@ static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYT
         return ERR_CONFIG;
     enum error error = data_dir_create(context->config, disk);
     if (error != ERR_OK) return error_format(text, error, "%s", disk->error_text);
+    context->path_in_memory = find_path_in_memory(context->config);
     return ERR_OK;
 }
 
@@ -611,9 +624,9 @@ static void context_on_server_ready(void *user)
     if (context->pod != NULL) pod_on_ready(context->pod, context->logger);
     char *directory = path_directory(context->config->raft_state_file);
     os_disk_watch_for_copies(&context->bootstrap_disk, directory);
-    if (os_disk_is_in_memory(context->config->log_directory)) {
+    if (context->path_in_memory != NULL) {
         logger_warn(context->logger, "the data is on tmpfs or ramfs, and won't survive a reboot", "path=%s",
-                    context->config->log_directory);
+                    context->path_in_memory);
     }
     mem_free(directory);
     os_notify(context_is_witness(context) ? "READY=1\nSTATUS=running as a witness" : "READY=1\nSTATUS=serving clients");

@@ -188,6 +188,20 @@ class DoctorTest(CommandLine):
         filler.unlink()
         e2e.wait_until(lambda: not warns(), "no warning")
 
+    def test_a_member_on_tmpfs(self):
+        memory, cluster = self.directory("/dev/shm"), self.cluster(3, STEADY)
+        entirely, partly, on_disk = cluster.nodes
+        entirely.data_dir = memory / "data"
+        partly.flags = [*partly.flags, f"--log-entry-path={memory}/log"]
+        cluster.start().wait_until_writable()
+
+        def warning():
+            done = e2e.coracle("doctor", "--json", f"--endpoints={on_disk.endpoint()}")
+            return [(done.returncode, found["level"], found["what"]) for found in json.loads(done.stdout)["findings"] if "tmpfs" in found["what"]]
+
+        expected = [(1, "warning", f"The data of {entirely.name} and {partly.name} is on tmpfs or ramfs")]
+        e2e.wait_until(lambda: warning() == expected, "a warning about both")
+
     def test_a_bug_report_has_no_keys_of_slow_or_audited_requests(self):
         for log_format in "text", "json":
             audit = self.directory() / "audit"

@@ -176,6 +176,7 @@ static struct member_report build_own_report(const struct api *api)
         .is_recovering = host->log.recovering,
         .is_disk_full = host->log.disk_full,
         .lacks_inodes = host->disk_space.lacks_inodes,
+        .is_in_memory = host->is_in_memory,
         .lacks_files = host->member.lacks_files,
         .is_unavailable = api->caught_up && api_is_unavailable(api),
         .write_age_ns = (uint64_t)host->slow.write_age,

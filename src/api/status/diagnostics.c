@@ -239,6 +239,16 @@ static void check_deleted_files(const struct cluster_state *cluster, const struc
     diagnostic_suggest_backup(cluster, diagnostic);
 }
 
+static void check_tmpfs(const struct member_state *state, struct diagnostics *out)
+{
+    static const struct symptom in_memory = {DIAGNOSTIC_WARNING, "The data of ", .after = " is on tmpfs or ramfs"};
+    if (state->report->is_in_memory == 0) return;
+    struct diagnostic *diagnostic =
+        symptom_add(out, &in_memory, state, 0, "The data of %s is on tmpfs or ramfs", member_label(state));
+    WHY(diagnostic, "A reboot wipes such a member, so acknowledged writes can be lost. One member at a time, stop it, "
+                    "move its data directory to a disk, and start it with the new path.");
+}
+
 #define DISKS_OF_A_MAJORITY "Writes wait for a slow disk only if the other members aren't a majority. "
 
 static void check_disk(const struct cluster_state *cluster, const struct member_state *state, struct diagnostics *out)
@@ -902,6 +912,7 @@ void diagnostics_evaluate(const struct cluster_state *cluster, struct diagnostic
         if (state->report == NULL) continue;
         check_deleted_files(cluster, state, out);
         check_disk(cluster, state, out);
+        check_tmpfs(state, out);
         check_audit_losses(cluster, state, out);
         check_audit_level(cluster, state, out);
         check_memory(cluster, state, out);

@@ -29,6 +29,7 @@
     FIELD(is_recovering)                                                                                               \
     FIELD(lacks_inodes)                                                                                                \
     FIELD(is_disk_full)                                                                                                \
+    FIELD(is_in_memory)                                                                                                \
     FIELD(lacks_files)                                                                                                 \
     FIELD(durable_index)                                                                                               \
     FIELD(unguarded_ports)                                                                                             \

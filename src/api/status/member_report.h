@@ -58,6 +58,7 @@ struct member_report {
     uint64_t is_recovering; /* the member may have lost data, and doesn't count toward a quorum */
     uint64_t is_disk_full;
     uint64_t lacks_inodes; /* see struct disk_space */
+    uint64_t is_in_memory; /* files of the member are on tmpfs or ramfs */
     uint64_t lacks_files;
     uint64_t memory_limit_bytes, memory_used_bytes, memory_overflow_bytes, is_memory_full; /* see struct kv_status */
     uint64_t snapshot_estimate_bytes; /* see kv_snapshot_estimate_bytes; 0 for a witness */

@@ -502,9 +502,9 @@ TEST(test_reports)
     report.serves_as_learner = report.requires_auth = report.is_unavailable = report.lost_leadership = report.sheds = 1;
     report.slow_cause = report.slow_hold = report.audit_level = report.exposed_ports = report.unguarded_ports = 127;
     report.staying_returned = report.staying_unchecked = report.staying_other = report.priority = UINT32_MAX;
-    report.lacks_files = report.lacks_inodes = 1;
+    report.lacks_files = report.lacks_inodes = report.is_in_memory = 1;
     report.certificate_days = 10000 * 366; /* X.509 has no date after the year 9999 */
-    report.early_bound = 127;
+    report.early_bound = report.login_need = 127;
     report.missing_links = (1u << MEMBERS_MAX) - 1;
     report.slow_time_ns = report.slow_reference_ns = HEALTH_DOWN;
     for (int role = 0; role < REPORTED_ROLE_COUNT; role++)

@@ -4,7 +4,6 @@
 #include <sys/queue.h>
 
 #include "api/audit/audit_fields.h"
-#include "api/etcd/etcd.h"
 #include "api/etcd/etcd_error.h"
 #include "base/bytes.h"
 #include "base/hash_table.h"
@@ -298,12 +297,17 @@ static struct audit_call *audit_call_new(struct audit *audit, const struct audit
 /* Returns the action of a request that is audited although it changes no replicated state, or NULL. */
 static const char *action_at(struct bytes path)
 {
+#define MAINTENANCE(method, json, action)                                                                              \
+    {"/etcdserverpb.Maintenance/" method, action}, {"/v3/maintenance/" json, action},                                  \
+    {                                                                                                                  \
+        "/v3beta/maintenance/" json, action                                                                            \
+    }
     static const struct {
         const char *path, *action;
     } actions[] = {{"/v1/snapshot", "snapshot"},
-                   {"/etcdserverpb.Maintenance/Snapshot", "backup"},
-                   {"/etcdserverpb.Maintenance/MoveLeader", "move_leader"},
-                   {"/etcdserverpb.Maintenance/Defragment", "defragment"}};
+                   MAINTENANCE("Snapshot", "snapshot", "backup"),
+                   MAINTENANCE("MoveLeader", "transfer-leadership", "move_leader"),
+                   MAINTENANCE("Defragment", "defragment", "defragment")};
     for (size_t i = 0; i < ARRAY_COUNT(actions); i++) {
         if (bytes_equal(path, bytes_of_string(actions[i].path))) return actions[i].action;
     }
@@ -315,8 +319,7 @@ void audit_begin_http(struct audit *audit, const struct audit_client *client, co
 {
     struct audit_call *call = caller->audit = audit_call_new(audit, client, caller);
     audit_append_http(&call->who, &call->subject, request);
-    const struct etcd_method *method = etcd_method_of_json(request->path);
-    call->action = action_at(method != NULL ? bytes_of_string(method->path) : request->path);
+    call->action = action_at(request->path);
 }
 
 void audit_begin_grpc(struct audit *audit, const struct audit_client *client, const char *path, struct caller *caller)

@@ -60,9 +60,8 @@
     "To keep more history, raise --auto-compaction-retention, or add what `coracle doctor` says is short"
 /* Takes its place if the history begins at a jump (store_begins_at_jump), which no retention would have prevented. */
 #define RETENTION_JUMP_ADVICE                                                                                          \
-    "A restore has discarded the older versions, or a recovery from a lost quorum or from copied files has. If "       \
-    "nothing "                                                                                                         \
-    "was written after a backup, `coracle restore --keep-revisions` keeps its versions, and so does `coracle etcdutl " \
-    "snapshot restore --bump-revision=0`"
+    "A restore has discarded the older versions, or a recovery from a lost quorum or from copied files has. "          \
+    "If nothing was written after a backup, `coracle restore --keep-revisions` keeps its versions, and so does "       \
+    "`coracle etcdutl snapshot restore --bump-revision=0`"
 
 #endif

@@ -426,16 +426,6 @@ static enum error context_start_loop(void *user, char text[static ERROR_TEXT_BYT
 
 /* ---- disk ---- */
 
-static const char *find_path_in_memory(const struct config *config)
-{
-    const char *const paths[] = {config->log_directory, config->snapshot_directory, config->raft_state_file,
-                                 config->log_metadata_file};
-    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
-        if (os_disk_is_in_memory(paths[i])) return paths[i];
-    }
-    return NULL;
-}
-
 static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
@@ -453,7 +443,7 @@ static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYT
         return ERR_CONFIG;
     enum error error = data_dir_create(context->config, disk);
     if (error != ERR_OK) return error_format(text, error, "%s", disk->error_text);
-    context->path_in_memory = find_path_in_memory(context->config);
+    context->path_in_memory = data_dir_find_in_memory(context->config);
     return ERR_OK;
 }
 

@@ -166,10 +166,14 @@ enum start_files data_dir_default_files(const char *data_dir)
     return found;
 }
 
-static bool is_any_in_memory(const struct config *config)
+const char *data_dir_find_in_memory(const struct config *config)
 {
-    return os_disk_is_in_memory(config->raft_state_file) || os_disk_is_in_memory(config->log_directory) ||
-           os_disk_is_in_memory(config->log_metadata_file) || os_disk_is_in_memory(config->snapshot_directory);
+    const char *const paths[] = {config->log_directory, config->snapshot_directory, config->raft_state_file,
+                                 config->log_metadata_file};
+    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
+        if (os_disk_is_in_memory(paths[i])) return paths[i];
+    }
+    return NULL;
 }
 
 enum start_decision data_dir_decide(const struct config *config, const struct configuration *listed,
@@ -178,7 +182,7 @@ enum start_decision data_dir_decide(const struct config *config, const struct co
     struct start_facts facts = {.files = classify_files(data_dir_member_files(config, NULL), text),
                                 .request = request,
                                 .is_pod = config->cluster_mode == CLUSTER_MODE_K8S,
-                                .is_in_memory = is_any_in_memory(config)};
+                                .is_in_memory = data_dir_find_in_memory(config) != NULL};
     if (listed != NULL) facts.settings = start_settings_of(listed, config->cluster_config_path != NULL);
     return start_decide(&facts);
 }

@@ -37,6 +37,9 @@ enum start_files data_dir_files(const struct config *config);
 /* The same before the settings are known, for the default paths below `data_dir`. */
 enum start_files data_dir_default_files(const char *data_dir);
 
+/* Returns one of the node's paths that is on tmpfs or ramfs, or NULL. */
+const char *data_dir_find_in_memory(const struct config *config);
+
 /*
  * Decides a request before any file is created, and without a lock. It compares no names and detects no copies, which the
  * member does when it starts. `listed` are the members in the settings, and may be NULL for a restore. If the files are

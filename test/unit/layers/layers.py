@@ -56,6 +56,7 @@ FACE = {
         "replog/host/member.h",
         "replog/recovery/own_files.h",
         "replog/recovery/recover_mailbox.h",
+        "replog/recovery/start_decision.h",
     },
 }
 

@@ -92,7 +92,7 @@ class Selection(unittest.TestCase):
         return set(tests.select(str(BUILD_DIR), parts, suites))
 
     def test_a_name_selects_whole_words(self):
-        self.assertEqual(self.select("e2e/rest"), {"e2e/rest", "e2e/rest_leases", "e2e/rest_locks"})
+        self.assertEqual(self.select("e2e/rest"), {"e2e/rest", "e2e/rest_headers", "e2e/rest_leases", "e2e/rest_locks"})
         self.assertEqual(self.select("rest_locks", "s3-servers/"), {"e2e/rest_locks", "compat/s3-servers/moto", "compat/s3-servers/seaweedfs"})
         with self.assertRaisesRegex(SystemExit, "no test has the words e2e/resto in its name; try e2e/restore$"):
             self.select("e2e/rest", "e2e/resto")

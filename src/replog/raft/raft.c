@@ -418,7 +418,16 @@ struct incarnation_record raft_own_incarnation_record(const struct raft *raft)
 {
     struct incarnation_record incarnation_record = {
         .term = raft->term, .last_term = raft_log_last_term(&raft->log), .last_index = raft->log.last_index};
-    if (!raft->recovering || raft->suspected) return incarnation_record;
+    if (!raft->recovering) return incarnation_record;
+
+    /* Members are copied one after the other, so the leader's copy may remember entries that this one lacks. If that
+       counted as a stale disk, this member couldn't vote, and copies of all members would never elect a leader. A
+       suspected member's vote is safe although it lacks entries (raft.h, 'Suspected'). */
+    if (raft->suspected) {
+        incarnation_record.last_term = UINT64_MAX;
+        return incarnation_record;
+    }
+
     if (!raft->extent_known) {
         incarnation_record.last_term = UINT64_MAX;
     } else if (incarnation_log_is_newer(raft->known_last_term, raft->known_last_index, incarnation_record.last_term,

@@ -392,7 +392,8 @@ struct raft_peer_status raft_peer_status(const struct raft *raft, member_id id);
 bool raft_is_connected(const struct raft *raft, member_id id);
 
 /* Returns this member's term and last entry; the `incarnation` field isn't set. If this member has lost data, the
-   values are upper bounds that include whatever it may have lost. */
+   values are upper bounds that include whatever it may have lost. If it is only suspected, the entry is such a bound,
+   but the term is exact. */
 struct incarnation_record raft_own_incarnation_record(const struct raft *raft);
 /* Returns what this member knows about the current run (incarnation) of a peer's process: the peer's highest durable
    term, and the last entry that the peer acknowledged to this member in that term. */

@@ -209,6 +209,8 @@ void member_meet_fork(struct member *member, const struct peer_identity *peer, u
 /* ---- member_obstacle.c ---- */
 
 void member_log_obstacle(struct member *member);
+/* Returns true for a sole voter that has started on copied files, and has yet to campaign. */
+bool member_is_listening_alone(const struct member *member);
 
 /* ---- recover_request.c ---- */
 

@@ -197,7 +197,7 @@ static void describe_other_fork(const struct member *member, struct obstacle *ou
     obstacle_explain(out, "The %sfork runs at %.100s. ", out->reason == OBSTACLE_SPLIT ? "other " : "", address);
 }
 
-static bool member_is_listening_alone(const struct member *member)
+bool member_is_listening_alone(const struct member *member)
 {
     struct raft_status status = replog_consensus(member->replog);
     return member->startup.listens_alone && status.role == RAFT_FOLLOWER &&

@@ -141,6 +141,12 @@ static bool member_adopt_members(struct member *member, const struct configurati
         member_require_compatible(member, members);
         return true;
     }
+
+    /* A report that arrived while a sole voter listened may be verified only after it has campaigned. */
+    struct admission_rules rules = membership_rules(&member->membership);
+    bool ends_lone_claim = lone_claim_is_made(&rules, &member->state) && members->index > rules.latest->index;
+    if (ends_lone_claim && !member_is_listening_alone(member)) return false;
+
     PROBE(MEMBERS_LEARNED);
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_MEMBERS_LEARNED, .members = members}});
     return true;
@@ -322,13 +328,13 @@ static void log_policy_change(const struct member *member, const struct configur
                 next->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials", secret);
 }
 
-/* Stops a refuted sole voter as soon as it has campaigned. Until then, it may still learn a newer configuration. */
+/* Stops a refuted sole voter, unless it still listens, and so may yet learn a newer configuration. */
 static void member_settle_lone_claim(struct member *member)
 {
     if (!member->is_refuted || member->removal_state != REMOVAL_NONE) return;
     struct admission_rules rules = membership_rules(&member->membership);
     member->is_refuted = lone_claim_is_made(&rules, &member->state);
-    if (!member->is_refuted || replog_consensus(member->replog).role == RAFT_FOLLOWER) return;
+    if (!member->is_refuted || member_is_listening_alone(member)) return;
 
     PROBE(LONE_CLAIM_DISPUTED);
     member->state.is_disputed = true;
@@ -425,9 +431,9 @@ static enum handshake_state member_evaluate_peer(void *user, const struct peer_i
     struct member *member = user;
     struct admission_rules rules = membership_rules(&member->membership);
     member->is_refuted |= lone_claim_is_refuted_by_peer(&rules, &member->state, peer);
-    /* Once it has campaigned, it must not catch up: that would silently discard the writes that it has acknowledged. */
-    if (member->is_refuted && lone_claim_is_made(&rules, &member->state) &&
-        replog_consensus(member->replog).role != RAFT_FOLLOWER) {
+    /* Once it may have led, it must not catch up: that would silently discard the writes that it has acknowledged. */
+    bool is_in_doubt = member->is_refuted || lone_claim_is_contradicted(&rules, &member->state, &peer->hello);
+    if (is_in_doubt && lone_claim_is_made(&rules, &member->state) && !member_is_listening_alone(member)) {
         rejection->reason = ERR_WRONG_CLUSTER;
         return HANDSHAKE_CLOSED;
     }
@@ -446,6 +452,9 @@ static enum handshake_state member_evaluate_peer(void *user, const struct peer_i
     if (member->replog == NULL) return state;
     if (state == HANDSHAKE_WAITING) member_add_joining_node(member, peer);
     if (state != HANDSHAKE_COMPARING) return state;
+
+    rules = membership_rules(&member->membership);
+    if (lone_claim_is_contradicted(&rules, &member->state, &peer->hello)) return HANDSHAKE_WAITING;
 
     struct last_seen_comparison comparison = last_seen_compare(&member->last_seen, peer, member->replog);
     if (comparison.needs_new_incarnation) member_begin_incarnation(member, &comparison);

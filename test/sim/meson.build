@@ -37,6 +37,7 @@ sim_sources = files(
     'faults/sim_fault_budget.c',
     'faults/sim_faults.c',
     'faults/sim_files.c',
+    'faults/sim_first_member.c',
     'faults/sim_insider.c',
     'faults/sim_live_copy.c',
     'faults/sim_middle_box.c',

@@ -150,6 +150,12 @@
     X(ACKNOWLEDGES_WITHOUT_FILES, "a member that has noticed that its files were deleted still counts for a commit")   \
     X(COPIES_REUSE_REVISIONS, "a cluster that starts from copied files continues with its old revision")               \
     X(WOKEN_WAITER_TAKES_LOCK, "a waiter takes the lock when its predecessor leaves the queue")                        \
+    X(LONE_LEADER_IGNORES_VOUCHERS, "a member that leads alone on old files doesn't recognize its later peers")        \
+    X(LONE_CLAIM_IGNORES_PROOF, "a sole voter doesn't stop when a member has a newer configuration")                   \
+    X(LONE_CLAIM_IGNORES_CALLERS, "a wiped first member doesn't stop when its old peers dial it by its name")          \
+    X(LONE_CLAIM_HEEDS_ANY_CALLER, "a sole voter that has had other members stops when one dials it by its name")      \
+    X(LONE_COPY_DOESNT_LISTEN, "a sole voter on copied files campaigns without listening first")                       \
+    X(DISPUTE_ENDS_AT_RESTART, "a member that has met its real cluster serves again after a restart")                  \
     X(WATCH_OUTLIVES_PERMISSION, "a watch continues after its permission was removed")
 
 #define MUTANT_ENUM(name, text) MUTANT_##name,

@@ -38,6 +38,15 @@ static void save_log_line(char corruption_log[512], const char *event, const cha
     snprintf(corruption_log, 512, "%.100s: %.400s", event, text);
 }
 
+/* A clone is an old copy of its original, so its peers may rightly refute it. */
+static void check_dispute(const struct sim_node *node, const char *event)
+{
+    if (node->may_be_disputed || sim_node_is_clone(node)) return;
+    if (strcmp(event, obstacle_sentence(OBSTACLE_SECOND_CLUSTER)) != 0) return;
+    sim_checker_failed(&node->cluster->checker, SIM_FAILURE_OUTAGE,
+                       "node-%u stops as a second cluster, although no fault has made it one", node->number + 1);
+}
+
 static void node_log(struct logger *logger, enum logger_level level, const char *event, const char *fields)
 {
     struct sim_node *node = CONTAINER_OF(logger, struct sim_node, logger);
@@ -48,6 +57,7 @@ static void node_log(struct logger *logger, enum logger_level level, const char 
         sim_log_counts_add(node->cluster->log_counts, event, 1);
         node->has_obeyed |= strcmp(event, obstacle_sentence(OBSTACLE_FORKED)) == 0;
         node->is_too_corrupt_to_fork |= strstr(event, "doesn't fork") != NULL && strstr(fields, "corrupt") != NULL;
+        check_dispute(node, event);
         const struct sim_cluster_hooks *hooks = node->cluster->hooks;
         if (hooks != NULL && hooks->logged != NULL && !sim_node_is_clone(node)) {
             hooks->logged(node->cluster->hooks_user, node->number, level, event, fields);

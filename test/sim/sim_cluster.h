@@ -3,6 +3,7 @@
  *
  * Starts, stops and crashes nodes, and writes their log lines to the trace. It is a violation if a node fails to start
  * or exits and no fault explains it, or if it fails to start because of corruption without naming the file.
+ * So is a node that stops as a second cluster, unless a fault has made it one.
  */
 #ifndef CORACLE_SIM_CLUSTER_H
 #define CORACLE_SIM_CLUSTER_H
@@ -74,10 +75,11 @@ struct sim_node {
     struct join_token token;
     bool awaits_token; /* stays down until the operator has created its join token (sim_join_tokens.h) */
 
-    bool has_force_flag; /* passes --force-new-cluster to subsequent starts */
-    bool fork_requested; /* the next start is the restart of `coracle recover --run` */
-    bool may_fork;       /* the operator has asked for a fork, which hasn't happened yet */
-    bool is_left_behind; /* its files are from before the fork that the checker follows */
+    bool has_force_flag;  /* passes --force-new-cluster to subsequent starts */
+    bool fork_requested;  /* the next start is the restart of `coracle recover --run` */
+    bool may_fork;        /* the operator has asked for a fork, which hasn't happened yet */
+    bool is_left_behind;  /* the checker follows a fork that its files predate, or it may be a second cluster */
+    bool may_be_disputed; /* its disk was wiped or rolled back, so that it may run alone beside its cluster */
     struct sim_seen_fork seen;
 
     /* State of the current process. */

@@ -73,15 +73,17 @@ bool sim_draw_slow_only(const struct sim_world *world, const struct sim_run_opti
     return true;
 }
 
-/* Share of the seeds that end with sim_crowd.h. */
-#define CROWD_PER_MILLE 50u
+/* Share of the seeds that end with each of the faults that need a new cluster. */
+#define EPILOGUE_PER_MILLE 50u
 
-bool sim_draw_crowd(const struct sim_world *world, const struct sim_run_options *options)
+bool sim_draw_epilogue(const struct sim_world *world, const struct sim_run_options *options, enum sim_fault fault)
 {
+    char part[32];
+    text_format(part, sizeof part, "has %s", sim_fault_name(fault));
     struct random random;
-    sim_world_random(world, "has crowd", 0, &random);
-    if (options->faults == (sim_fault_set)1 << SIM_FAULT_CROWD) return true;
-    return sim_faults_have(options->faults, SIM_FAULT_CROWD) && random_chance(&random, CROWD_PER_MILLE);
+    sim_world_random(world, part, 0, &random);
+    if (options->faults == (sim_fault_set)1 << fault) return true;
+    return sim_faults_have(options->faults, fault) && random_chance(&random, EPILOGUE_PER_MILLE);
 }
 
 /* The average log size of an operation, and its size in the file if it is alone in a block. */
@@ -245,6 +247,21 @@ void sim_draw_priorities(struct sim_cluster *cluster, bool is_slow_only)
     cluster->config.member.steady_time = (time_ns)SIM_PICK(&random, 0, 100, 1000) * TIME_NS_PER_MS;
     for (unsigned i = 0; i < cluster->node_count; i++)
         cluster->nodes[i].priority = (uint32_t)SIM_PICK(&random, 0, 1, 50, 100);
+}
+
+/* Share of the seeds whose nodes listen first, as on a network. The others start at once, as on loopback, which leaves
+   more time for faults. */
+#define LISTENING_PER_MILLE 100u
+
+void sim_draw_listening(struct sim_cluster *cluster, bool may_listen)
+{
+    struct member_config *config = &cluster->config.member;
+    if (config->expected_nodes != NULL) return; /* pods have their own rule */
+
+    struct random random;
+    sim_world_random(cluster->world, "listening", 0, &random);
+    config->heeds_callers = true;
+    config->listens_first = may_listen && random_chance(&random, LISTENING_PER_MILLE);
 }
 
 /* Share of the seeds with a witness that have small segments and frequent snapshots. */

@@ -52,8 +52,8 @@ bool sim_draw_slow_only(const struct sim_world *world, const struct sim_run_opti
                         struct sim_run_options *options);
 /* Shortens the fault phase of a narrow seed. */
 void sim_draw_length(const struct sim_world *world, struct sim_run_options *options);
-/* Returns true if the seed ends with sim_crowd.h. */
-bool sim_draw_crowd(const struct sim_world *world, const struct sim_run_options *options);
+/* Returns true if the seed ends with this fault, on a new cluster: SIM_FAULT_CROWD or SIM_FAULT_FIRST_MEMBER. */
+bool sim_draw_epilogue(const struct sim_world *world, const struct sim_run_options *options, enum sim_fault fault);
 
 /* ---- the nodes ---- */
 void sim_draw_config(struct random *random, uint32_t load, struct server_config *config);
@@ -65,6 +65,8 @@ unsigned sim_draw_members(const struct sim_world *world, const struct sim_run_op
 bool sim_draw_second_site(const struct sim_world *world, const struct sim_run_options *options,
                           const struct sim_workload_options *load);
 void sim_draw_priorities(struct sim_cluster *cluster, bool is_slow_only);
+/* Call it once the admission is drawn. */
+void sim_draw_listening(struct sim_cluster *cluster, bool may_listen);
 void sim_draw_witness(struct sim_cluster *cluster, const struct sim_run_options *options, bool is_last);
 
 /* ---- the clients; call these in this order ---- */

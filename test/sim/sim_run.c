@@ -21,6 +21,7 @@
 #include "test/sim/clients/sim_watchers.h"
 #include "test/sim/faults/sim_attacker.h"
 #include "test/sim/faults/sim_crowd.h"
+#include "test/sim/faults/sim_first_member.h"
 #include "test/sim/faults/sim_insider.h"
 #include "test/sim/faults/sim_panic.h"
 #include "test/sim/faults/sim_setting_changes.h"
@@ -331,19 +332,26 @@ static bool check_contents(struct run *run, struct sim_run_report *report)
     return !verdict.violated;
 }
 
-static void run_crowd(const struct sim_run_options *options, struct sim_log_counts *logged,
-                      struct sim_run_report *report)
+/* Runs a fault that needs a new cluster, if the seed has been clean so far. */
+static void run_epilogue(enum sim_fault fault, const struct sim_run_options *options, struct sim_log_counts *logged,
+                         struct sim_run_report *report)
 {
+    if (report->outcome != SIM_RUN_CLEAN) return;
+
     struct sim_world *world = mem_alloc_zero(sizeof *world);
     sim_world_init(world, options->seed);
     world->trace = options->trace;
-    sim_world_note(world, SIM_NO_PROCESS, "fault, on a new cluster: %s", sim_fault_text(SIM_FAULT_CROWD));
-    if (!sim_crowd_run(world, options->node_count, logged, &report->failure_class, report->text, sizeof report->text))
+    sim_world_note(world, SIM_NO_PROCESS, "fault, on a new cluster: %s", sim_fault_text(fault));
+    if (fault == SIM_FAULT_FIRST_MEMBER) {
+        sim_first_member_run(world, options->node_count, logged, report);
+    } else if (!sim_crowd_run(world, options->node_count, logged, &report->failure_class, report->text,
+                              sizeof report->text)) {
         report->outcome = SIM_RUN_VIOLATED;
+    }
 
     report->trace_hash ^= world->trace_hash;
     report->events += world->event_count;
-    report->faults[SIM_FAULT_CROWD]++;
+    report->faults[fault]++;
     sim_world_free(world);
     mem_free(world);
 }
@@ -903,7 +911,8 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     sim_world_init(&run->world, options.seed);
     run->world.trace = options.trace;
     sim_draw_options(&run->world, &options);
-    bool has_crowd = sim_draw_crowd(&run->world, &options);
+    bool has_crowd = sim_draw_epilogue(&run->world, &options, SIM_FAULT_CROWD);
+    bool has_first_member = sim_draw_epilogue(&run->world, &options, SIM_FAULT_FIRST_MEMBER);
     run->is_slow_only = sim_draw_slow_only(&run->world, given, &options);
     if (!run->is_slow_only) sim_draw_length(&run->world, &options);
     sim_world_random(&run->world, "run", 0, &random);
@@ -970,6 +979,8 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     sim_world_random(&run->world, "attacked", 0, &own);
     if (has_process && sim_faults_have(options.faults, SIM_FAULT_ATTACKER) && random_chance(&own, ATTACKED_PER_MILLE))
         sim_attacker_init(&run->attacker, &run->cluster, last);
+    /* A listening node believes any caller that claims to have a log (membership.h), and the attacker claims that. */
+    sim_draw_listening(&run->cluster, !run->is_slow_only && run->attacker.cluster == NULL);
     if (extra_nodes > 0 && sim_faults_have(options.faults, SIM_FAULT_INSIDER) &&
         random_chance(&own, INSIDER_PER_MILLE)) {
         sim_insider_init(&run->insider, &run->nemesis.budget);
@@ -1035,5 +1046,6 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
     sim_world_free(&run->world);
     mem_free(run);
     sim_overflow_end();
-    if (has_crowd && report->outcome == SIM_RUN_CLEAN) run_crowd(&options, logged, report);
+    if (has_crowd) run_epilogue(SIM_FAULT_CROWD, &options, logged, report);
+    if (has_first_member) run_epilogue(SIM_FAULT_FIRST_MEMBER, &options, logged, report);
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs seeds whose only faults are slow members."""
+"""Runs seeds whose only faults are slow members, or a first member that is wiped or rolled back."""
 
 # suite: ci
 
@@ -19,6 +19,12 @@ class Scenarios(unittest.TestCase):
         for cluster in (["--nodes=3", "--witness=no"], ["--nodes=5", "--witness=no"], ["--nodes=3", "--witness=yes"]):
             with self.subTest(cluster):
                 self.assert_clean(sim(f"--seeds={4 if simulator.QUICK else 100}", "--faults=slow-only", *cluster))
+
+    def test_first_member(self):
+        """No second cluster lasts, and some seeds get as far as a stop."""
+        outcome = sim(f"--seeds={40 if simulator.QUICK else 2000}", "--faults=first-member", "--seconds=1", "--probes")
+        self.assert_clean(outcome)
+        self.assertRegex(outcome.out, r"(?m)^ *[1-9].*ran alone met its real cluster")
 
 
 if __name__ == "__main__":

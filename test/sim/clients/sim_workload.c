@@ -409,6 +409,21 @@ void sim_workload_cancel(struct sim_workload *workload, unsigned number)
     sim_world_schedule(workload->world, &client->next, workload->world->now);
 }
 
+void sim_workload_set_endpoints(struct sim_workload *workload, const struct client_endpoint *endpoints,
+                                uint32_t endpoint_count)
+{
+    CHECK(workload->phase == SIM_WORKLOAD_RUNNING && endpoint_count <= SIM_NODES_MAX);
+    memcpy(workload->endpoints, endpoints, endpoint_count * sizeof *endpoints);
+    workload->endpoint_count = endpoint_count;
+    for (unsigned i = 0; i < workload->options.client_count; i++) {
+        if (workload->clients[i].busy) {
+            sim_workload_cancel(workload, i);
+        } else {
+            switch_node(&workload->clients[i]);
+        }
+    }
+}
+
 void sim_workload_quiet(struct sim_workload *workload)
 {
     workload->phase = SIM_WORKLOAD_IDLE;

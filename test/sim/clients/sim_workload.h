@@ -84,6 +84,9 @@ void sim_workload_free(struct sim_workload *workload);
 void sim_workload_run(struct sim_workload *workload);
 /* The client abandons its current request, and closes its connection in the middle of it. */
 void sim_workload_cancel(struct sim_workload *workload, unsigned client);
+/* Makes the running clients abandon their requests, and use only these endpoints, which are copied. */
+void sim_workload_set_endpoints(struct sim_workload *workload, const struct client_endpoint *endpoints,
+                                uint32_t endpoint_count);
 /* Starts no new operations. Operations that are in flight can finish. */
 void sim_workload_quiet(struct sim_workload *workload);
 bool sim_workload_is_quiet(const struct sim_workload *workload);

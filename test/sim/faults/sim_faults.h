@@ -80,6 +80,7 @@
     X(LIST, "list", OPERATOR, "a node restarted with a partial or outdated member list")                               \
     X(MEMBERS, "members", OPERATOR, "a member that joined, or was removed")                                            \
     X(PANIC, "panic", OPERATOR, "a fork: interrupted, of the wrong member, or after a renumbering")                    \
+    X(FIRST_MEMBER, "first-member", PROCESS, "a first member wiped, or rolled back to when it was alone")              \
     X(CROWD, "crowd", PROCESS, "a crowd of clients, beside one whose writes expire in the log")
 
 #define SIM_FAULT_ENUM(name, word, group, text) SIM_FAULT_##name,
@@ -90,9 +91,9 @@ enum sim_fault_group { SIM_FAULT_GROUPS(SIM_FAULT_GROUP_ENUM) SIM_FAULT_GROUP_CO
 #undef SIM_FAULT_GROUP_ENUM
 
 /* A set of kinds, with one bit for each. */
-typedef uint64_t sim_fault_set;
-_Static_assert(SIM_FAULT_COUNT <= 64, "a set has one bit for each kind");
-#define SIM_FAULTS_ALL (UINT64_MAX >> (64 - SIM_FAULT_COUNT))
+typedef unsigned __int128 sim_fault_set;
+_Static_assert(SIM_FAULT_COUNT < 128, "a set has one bit for each kind");
+#define SIM_FAULTS_ALL (((sim_fault_set)1 << SIM_FAULT_COUNT) - 1)
 
 static inline bool sim_faults_have(sim_fault_set set, enum sim_fault fault)
 {

@@ -509,10 +509,11 @@ static void inject_fault(struct sim_nemesis *nemesis, enum sim_fault fault)
     case SIM_FAULT_INSIDER:       /* sim_insider.h */
     case SIM_FAULT_MAJORITY_ONLY: /* sim_liveness.h */
     case SIM_FAULT_ALL_DISKS_SLOW:
-    case SIM_FAULT_CROWD:     /* sim_crowd.h */
-    case SIM_FAULT_PANIC:     /* sim_panic.h */
-    case SIM_FAULT_SLOW_ONLY: /* sim_slow_check.h */
-    case SIM_FAULT_MEMBERS:   /* sim_members.h */
+    case SIM_FAULT_FIRST_MEMBER: /* sim_first_member.h */
+    case SIM_FAULT_CROWD:        /* sim_crowd.h */
+    case SIM_FAULT_PANIC:        /* sim_panic.h */
+    case SIM_FAULT_SLOW_ONLY:    /* sim_slow_check.h */
+    case SIM_FAULT_MEMBERS:      /* sim_members.h */
     case SIM_FAULT_COUNT:
         CHECK(false);
     }
@@ -631,7 +632,8 @@ static bool has_weight(const struct sim_nemesis *nemesis, unsigned fault)
     if (fault == SIM_FAULT_ALTERNATE_OUTAGE) return sim_cluster_had_witness(nemesis->cluster);
     return fault != SIM_FAULT_ATTACKER && fault != SIM_FAULT_INSIDER && fault != SIM_FAULT_MEMBERS &&
            fault != SIM_FAULT_MAJORITY_ONLY && fault != SIM_FAULT_ALL_DISKS_SLOW && fault != SIM_FAULT_LOST_MAJORITY &&
-           fault != SIM_FAULT_SLOW_ONLY && fault != SIM_FAULT_PANIC && fault != SIM_FAULT_CROWD;
+           fault != SIM_FAULT_SLOW_ONLY && fault != SIM_FAULT_PANIC && fault != SIM_FAULT_CROWD &&
+           fault != SIM_FAULT_FIRST_MEMBER;
 }
 
 /* Gives most of the weight to one scenario, to crash points or to alternating outages, and disables some other
@@ -730,7 +732,10 @@ void sim_nemesis_narrow(struct sim_nemesis *nemesis, time_ns duration)
     nemesis->network->named_port = nemesis->weights[SIM_FAULT_DNS] > 0 ? SIM_RPC_PORT : 0;
     nemesis->interval = MIN(nemesis->interval, duration / NARROW_FAULTS_MIN);
 
-    bool is_short_list = __builtin_popcountll(nemesis->allowed) <= SIM_FAULT_COUNT / 2;
+    unsigned allowed_count = 0;
+    for (enum sim_fault fault = 0; fault < SIM_FAULT_COUNT; fault++)
+        allowed_count += sim_faults_have(nemesis->allowed, fault);
+    bool is_short_list = allowed_count <= SIM_FAULT_COUNT / 2;
     if (!is_short_list) return;
     nemesis->will_corrupt_all = sim_faults_have(nemesis->allowed, SIM_FAULT_CORRUPT_ALL) &&
                                 random_chance(&nemesis->random, NAMED_ENDING_PER_MILLE);

@@ -479,7 +479,7 @@ paths:
                            last_index, last_term, snapshot_index, recovering, diverged, disk_full, unencrypted_ports, admission, members]
                 properties:
                   cluster_id: {$ref: '#/components/schemas/Id'}
-                  fork_id: {type: integer, format: int64, description: 'Distinguishes the forks of a cluster (see `coracle recover`), and the restores of one backup to several members. They all have the same `cluster_id`. 0 if the cluster was never forked or restored that way'}
+                  fork_id: {type: integer, format: int64, description: 'Distinguishes the forks of a cluster (see `coracle recover`), and the restores of one backup. They all have the same `cluster_id`. 0 if the cluster was never forked or restored'}
                   node_id: {type: string, description: This member's name}
                   member_id: {$ref: '#/components/schemas/Id'}
                   version: {type: string, description: Version of this member's binary}

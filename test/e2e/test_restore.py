@@ -142,6 +142,12 @@ class RevisionsTest(e2e.TestCase):
         self.assertEqual([node.request("GET", "/v1/data/key").json()["v"] for node in (first, second)], ["second attempt"] * 2)
         self.assertFalse(is_ready(missed))
 
+    def test_each_restore_onto_one_node_is_a_fork_of_its_own(self):
+        """Otherwise the members that have joined an earlier attempt would stop it."""
+        (node,) = self.restore(self.first)
+        node.start()
+        e2e.wait_until(lambda: (node.cluster() or {}).get("fork_id"), "the node has drawn a fork ID")
+
     def test_the_jump_is_kept_in_a_backup_of_a_node_that_never_ran(self):
         (node,), file = self.restore(self.first), self.directory() / "backup"
         e2e.run(e2e.BINARY, "backup", file, f"--data-dir={node.data_dir}")

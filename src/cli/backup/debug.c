@@ -685,7 +685,7 @@ int debug_command(int argument_count, char **arguments)
             "of its last entry. To find the member that has every acknowledged write, stop all members, and run\n"
             "`log` on each. Choose the member with the highest term, and among equal terms, the one with the\n"
             "highest index. Compare only members with the same cluster_id and fork_id. The fork_id is printed\n"
-            "only if the cluster was ever forked (see `coracle recover`), or restored to several members.\n"
+            "only if the cluster was ever forked (see `coracle recover`) or restored.\n"
             "\n"
             "Exit code 0: the file is intact; 1: it is corrupt or unreadable.\n",
         .examples = "  coracle debug state one.coracle/member/state\n"

@@ -68,7 +68,7 @@ int lone_store_create(const struct config *config, const struct configuration *c
                   directory);
     } else if (decision == REJECT_IN_MEMORY) {
         cli_error("files of the store in %s would be on tmpfs or ramfs, and lost at a reboot. Choose a --data-dir on a "
-                  "disk. For an experiment, start the node with --single-node instead, which needs no --init",
+                  "disk. For an experiment, start the node with --single-node, and without --init or a list of members",
                   directory);
     } else if (decision != START_CREATE) {
         cli_error("%s", text);

@@ -418,11 +418,12 @@ static void fork_if_moved_alone(const struct replog *log, struct configuration *
     next->revocation_count++;
 }
 
-/* The first change after a restore records a key or the policy. Members of an older release would reject the fork. */
+/* The first change after a restore records a key or the policy. A single member forks too, since those that have joined
+   an earlier restore would otherwise refute it (join/lone_claim.h). Members of an older release would reject the fork. */
 static void fork_if_restored(const struct replog *log, struct configuration *next)
 {
     const struct configuration *now = raft_members(log->raft);
-    if (configuration_awaits_fork_id(now) && now->release >= log->config.release)
+    if (now->fork_id == 0 && configuration_is_freshly_restored(now) && now->release >= log->config.release)
         configuration_fork(next, replog_incarnation(log));
 }
 

@@ -691,6 +691,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
                       member->replog == NULL);
     if (member->state.removed || member->state.is_disputed) {
         member->removal_state = REMOVAL_BEFORE_START;
+        peers_set_former_member(member->peers);
     } else if (member->replog != NULL) {
         member_step(member, &(struct replog_event){.type = REPLOG_TICK});
     }

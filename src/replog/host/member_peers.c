@@ -24,6 +24,13 @@ static bool member_wants_vouchers(struct member *member, const struct admission_
     return is_due;
 }
 
+/* The operator must find that machine, which may have been forgotten. */
+static void member_note_refutation(struct member *member, const struct admission_evidence *evidence, const char *why)
+{
+    if (!member->is_refuted) logger_warn(member->ports.logger, why, "caller=%s", admission_evidence_host(evidence));
+    member->is_refuted = true;
+}
+
 static struct admission_decision member_admit_peer(void *user, const struct admission_evidence *evidence,
                                                    const struct admission_claim *claim)
 {
@@ -33,7 +40,8 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
     struct admission_decision decision = admission_decide(&rules, evidence, claim);
     if (decision.error == ERR_PEER_UNAUTHENTICATED && evidence->found_at.count > 0)
         timer_set(&member->membership.distrust, member_now(member) + PEERS_RECONNECT_TIME(member->config->rpc_timeout));
-    member->is_refuted |= lone_claim_is_refuted_by_caller(&rules, &member->state, evidence);
+    if (lone_claim_is_refuted_by_caller(&rules, &member->state, evidence))
+        member_note_refutation(member, evidence, "a member of another cluster has dialed this node by its name");
     decision.wants_vouchers =
         claim == NULL && decision.credential != ADMITTED_BY_KEY && member_wants_vouchers(member, &rules, evidence);
     if (decision.error != ERR_OK || member->replog == NULL || member->verification.phase == VERIFICATION_DONE)
@@ -430,7 +438,8 @@ static enum handshake_state member_evaluate_peer(void *user, const struct peer_i
 {
     struct member *member = user;
     struct admission_rules rules = membership_rules(&member->membership);
-    member->is_refuted |= lone_claim_is_refuted_by_peer(&rules, &member->state, peer);
+    if (lone_claim_is_refuted_by_peer(&rules, &member->state, peer))
+        member_note_refutation(member, peer->evidence, "a member of this node's cluster has a newer list of members");
     /* Once it may have led, it must not catch up: that would silently discard the writes that it has acknowledged. */
     bool is_in_doubt = member->is_refuted || lone_claim_is_contradicted(&rules, &member->state, &peer->hello);
     if (is_in_doubt && lone_claim_is_made(&rules, &member->state) && !member_is_listening_alone(member)) {

@@ -37,8 +37,9 @@ static const char *const advice[OBSTACLE_REASON_COUNT] = {
     [OBSTACLE_FORKED] = "This node's files are unchanged, and may have writes that the fork lacks. " SEE_SPLIT,
     [OBSTACLE_SECOND_CLUSTER] =
         "Its disk may have been wiped or rolled back. Its files are unchanged, and may have writes that the others "
-        "lack. To rejoin the others, move its data directory away, and restart it. To keep this data instead, stop the "
-        "others, and restart it once with --force-new-cluster. "
+        "lack. "
+        "To rejoin the others, move its data directory away, and restart it with settings that name them. "
+        "To keep this data instead, stop the others, and restart it once with --force-new-cluster. "
         "See 'A node became a second cluster' in docs/guides/troubleshooting.md.",
     [OBSTACLE_ADDRESSES_CHANGED] =
         "This node's settings have other addresses than its list of members. The others may have a leader. "

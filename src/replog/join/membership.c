@@ -123,8 +123,13 @@ void membership_notice_caller(struct membership *membership, const struct admiss
     bool is_uncalled =
         membership->empty_start == EMPTY_START_LISTENING || membership->empty_start == EMPTY_START_UNCALLED;
     if (!is_uncalled || !evidence->lists_this_node) return;
+
+    struct admission_rules rules = membership_rules(membership);
+    bool needs_secret = membership->config->secret != NULL && membership->config->members.count > 1;
+    if (needs_secret && !admission_is_credible(&rules, evidence)) return;
     membership->empty_start = EMPTY_START_LISTED;
-    logger_warn(membership->ports->logger, "a running cluster lists this node, so it won't create a new one", "");
+    logger_warn(membership->ports->logger, "a running cluster lists this node, so it won't create a new one",
+                "caller=%s", admission_evidence_host(evidence));
 }
 
 static void continue_listening(struct membership *membership)

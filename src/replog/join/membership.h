@@ -26,7 +26,8 @@
  *
  * A caller counts if it passes the peer TLS, has a log, and doesn't list another name at this address. It needn't be
  * admitted, nor admit this node: a cluster that demands a credential reveals nothing more, and is still this node's
- * cluster. After such a call, this process never creates a cluster, even if the calls stop. It rejoins as any wiped
+ * cluster. But initial members that share a secret demand it, or anybody could keep them from ever bootstrapping.
+ * After such a call, this process never creates a cluster, even if the calls stop. It rejoins as any wiped
  * member does, or waits. If its settings list no peers, it treats its callers like such peers. A restart listens again.
  *
  * The transcripts are in wiped_first_member*.txt.

@@ -188,7 +188,9 @@ static void send_authenticate(struct peer_connection *connection, bool with_cred
     }
     if (with_credentials) message.authenticate.vouchers = peers->vouchers;
     message.authenticate.is_empty = peers->assumed;
-    if (connection->outgoing) message.authenticate.callee_name_hash = listed_name_hash(peers, &connection->url);
+    message.authenticate.is_former_member = peers->is_former_member;
+    if (connection->outgoing && !peers->is_unconfirmed)
+        message.authenticate.callee_name_hash = listed_name_hash(peers, &connection->url);
     handshake_encode(&message, &connection->out);
 }
 
@@ -228,8 +230,10 @@ static void collect_evidence(struct peer_connection *connection, const struct pe
     evidence->has_log = !verified->is_empty;
     uint64_t callee = verified->callee_name_hash;
     bool seeks_other_member = callee != 0 && callee != name_hash(peers->config->node_id);
-    evidence->lists_this_node = !connection->outgoing && evidence->has_log && !seeks_other_member;
+    evidence->lists_this_node =
+        !connection->outgoing && evidence->has_log && !verified->is_former_member && !seeks_other_member;
     evidence->names_this_node = evidence->lists_this_node && callee != 0;
+    evidence->remote = &connection->url;
     evidence->has_node_certificate = peers->config->only_nodes_connect;
 
     if (connection->outgoing) location_record_found(connection);

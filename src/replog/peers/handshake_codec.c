@@ -80,6 +80,7 @@ static void encode_authenticate(const struct peer_authenticate *from, struct buf
     to.version_max = from->version_max;
     to.is_empty = from->is_empty;
     to.callee_name_hash = from->callee_name_hash;
+    to.is_former_member = from->is_former_member;
     to.member_key = pack_proof(&from->proofs[PROOF_OF_MEMBER_KEY], &member_key);
     to.cluster_secret = pack_proof(&from->proofs[PROOF_OF_CLUSTER_SECRET], &cluster_secret);
     to.join_token = pack_proof(&from->proofs[PROOF_OF_JOIN_TOKEN], &join_token);
@@ -253,6 +254,7 @@ static bool decode_authenticate(const Coracle__Peer__Authenticate *from, struct 
     out->version_max = from->version_max;
     out->is_empty = from->is_empty;
     out->callee_name_hash = from->callee_name_hash;
+    out->is_former_member = from->is_former_member;
     return decode_peer_vouchers(from, &out->vouchers) &&
            decode_proof(from->member_key, &out->proofs[PROOF_OF_MEMBER_KEY]) &&
            decode_proof(from->cluster_secret, &out->proofs[PROOF_OF_CLUSTER_SECRET]) &&

@@ -24,8 +24,9 @@ struct peer_authenticate {
     struct vouchers vouchers; /* those of the sender's latest configuration (join/admission.h) */
     bool is_empty;            /* the sender has no log */
     /* From the side that dials: the name_hash of the member that it lists at the dialed address. 0 if that member has no
-       name yet, and from release 0.10. */
+       name yet, or if a restore has written the list, which no leader has confirmed since. */
     uint64_t callee_name_hash;
+    bool is_former_member; /* the sender has left its cluster, so its list of members may be long out of date */
 };
 
 enum peer_cluster_state {

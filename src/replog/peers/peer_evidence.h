@@ -13,14 +13,20 @@ struct admission_evidence {
     char common_name[NODE_ID_BYTES_MAX + 1]; /* from a certificate issued by the operator's CA; "" if none */
     bool has_node_certificate;               /* the peer's certificate is of a kind that is issued only to nodes */
     bool has_log;                            /* the peer's own word; it admits nothing */
-    /* Also the peer's own word: it has a log, and has dialed this node for a member that may be this one. */
+    /* Also the peer's own word: it is a member with a log, and has dialed this node for a member that may be this one. */
     bool lists_this_node;
     bool names_this_node; /* likewise, and it has said this node's name, which a member that never started lacks */
+    const struct member_url *remote; /* for messages: the connection's other end; borrowed, and may be NULL */
     /* Addresses that this node dialed recently, and at which the holder of `key` responded. */
     struct member_urls found_at;
     struct voucher_claim vouchers[VOUCHERS_MAX]; /* each has the signature of its issuer, whoever that is */
     uint32_t voucher_count;
 };
+
+static inline const char *admission_evidence_host(const struct admission_evidence *evidence)
+{
+    return evidence != NULL && evidence->remote != NULL ? evidence->remote->host : "unknown";
+}
 
 /* The identity that the peer claims in the Hello message of the handshake. */
 struct admission_claim {

@@ -311,10 +311,16 @@ static void remove_peer(struct peers *peers, uint32_t number)
     peers->peers[number] = peers->peers[--peers->count];
 }
 
+void peers_set_former_member(struct peers *peers)
+{
+    peers->is_former_member = true;
+}
+
 void peers_set_members(struct peers *peers, member_id self, const struct configuration *members, bool assumed)
 {
     peers->self = self;
     peers->assumed = assumed;
+    peers->is_unconfirmed = configuration_awaits_fork_id(members);
     const struct configured_member *listed = configuration_find(members, self);
     peers->unnamed = listed != NULL && !configured_member_has_started(listed);
     peers->vouchers = members->vouchers;

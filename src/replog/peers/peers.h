@@ -113,6 +113,8 @@ void peers_free(struct peers *peers);
  * because this node isn't in a cluster yet. Don't call this from a peers_handler callback.
  */
 void peers_set_members(struct peers *peers, member_id self, const struct configuration *members, bool assumed);
+/* From now on, a node that this one dials doesn't take that for the call of a running cluster. */
+void peers_set_former_member(struct peers *peers);
 
 /* Returns when a process with this node's own key last connected. */
 struct copy_sighting peers_own_copy(const struct peers *peers);

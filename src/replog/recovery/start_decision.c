@@ -97,7 +97,7 @@ enum start_files start_files_of(const struct identity_verdict *verdict, const st
 
 enum start_origin start_origin_of(const struct identity_verdict *verdict, const struct raft_state *state)
 {
-    if (verdict->is_live_copy) return ORIGIN_LIVE_COPY;
+    if (verdict->is_live_copy || state->suspected) return ORIGIN_LIVE_COPY;
     if (verdict->is_other_file) return ORIGIN_CLEAN_COPY;
     return state->file_identity == 0 ? ORIGIN_UNKNOWN : ORIGIN_OWN;
 }

@@ -37,7 +37,7 @@ enum start_origin {
     ORIGIN_UNKNOWN, /* the node has never run on these files, or its file system can't identify one */
     ORIGIN_OWN,
     ORIGIN_CLEAN_COPY, /* made after a clean stop */
-    ORIGIN_LIVE_COPY,  /* made while it ran, or put back by an operator who has said so */
+    ORIGIN_LIVE_COPY,  /* made while it ran, or marked as rolled back; until the member has caught up or led */
     ORIGIN_COUNT
 };
 

@@ -291,6 +291,7 @@ enum error startup_recover_state(struct startup *startup, struct raft_state *sta
     }
     startup->listens_alone = config->listens_first && decision == START_LISTEN_AND_RESUME;
     startup->was_stopped = state->stopped;
+    startup->file_identity_before = state->file_identity;
     state->file_identity = disk_identity(startup->ports->disk, config->raft_state_file);
     state->stopped = false;
     stale_disk_begin_incarnation(state, (uint64_t)(loop_wall_clock(startup->ports->loop) / TIME_NS_PER_S),
@@ -305,6 +306,7 @@ void startup_abandon(const struct startup *startup)
     struct raft_state *state = mem_alloc(sizeof *state);
     *state = *state_file_saved(startup->state_file);
     state->stopped = true;
+    state->file_identity = startup->file_identity_before;
 
     /* The start has already failed, and says why. Without this save, the files merely look like those of a crash. */
     char text[ERROR_TEXT_BYTES];

@@ -76,6 +76,7 @@ struct startup {
     const struct replog_machine *functions;
     void *machine; /* the state machine for the new replog */
     /* Set by startup_recover_state: */
+    uint64_t file_identity_before;
     bool was_stopped;         /* the previous run has ended with a clean stop */
     bool listens_alone;       /* see raft_config */
     bool is_fork_interrupted; /* set by startup_recover_log */

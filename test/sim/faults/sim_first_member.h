@@ -3,9 +3,9 @@
  * (replog/join/lone_claim.h).
  *
  * It runs on a new cluster, after the rest of the seed, which it therefore doesn't change. The cluster begins with one
- * member, whose settings never list another one, and grows. Then that member's disk is wiped, or replaced by a copy from
- * when it was the only voter, by files or by blocks. Its peers are reachable, cut off or down. In half of the runs, nodes
- * crash and links fail meanwhile. One client writes through the first member, and all others use its peers.
+ * member, whose settings never list another one, and grows. Then that member's disk is wiped, or replaced by a copy
+ * from when it was the only voter, by files or by blocks. Its peers are reachable, cut off or down. In half of the
+ * runs, nodes crash and links fail meanwhile. One client writes through the first member, and all others use its peers.
  *
  * - Once all nodes run and reach each other, the first member catches up, or stops as a second cluster.
  * - If it has served alone, it stops. Catching up would silently discard what it has acknowledged.

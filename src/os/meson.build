@@ -1,4 +1,5 @@
 os_sources = files(
+    'child.c',
     'confinement.c',
     'crypto/bcrypt.c',
     'crypto/certificate.c',

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -15,8 +16,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/types.h"
+#include "os/child.h"
 #include "os/file.h"
-#include "os/limits.h"
 
 /*
  * The supervisor is a small process between this process (the parent) and the child. It ensures that the child
@@ -37,6 +38,8 @@
  *
  * It then exits once no supervised process is left. If the child exits on its own, its descendants keep running.
  *
+ * process.h says how a service differs.
+ *
  * If the supervisor itself gets SIGKILL, the child is killed too, but its descendants aren't. The supervisor can't
  * signal other users' processes.
  */
@@ -48,6 +51,8 @@ struct supervisor_command {
 
 /* SIGCHLD only covers direct children, so the supervisor polls for other descendants at this interval. */
 #define POLL_INTERVAL (100 * TIME_NS_PER_MS)
+/* If a service exits by itself, its parent should soon know that. */
+#define ORPHAN_GRACE TIME_NS_PER_S
 /* The maximum number of processes or sessions that are tracked. */
 #define IDS_MAX 4096u
 /* The maximum number of steps when walking up a process's ancestors. A limit is needed because the walk restarts
@@ -66,8 +71,14 @@ struct supervisor {
     sigset_t sent;  /* signals that the parent has asked us to forward */
     bool stopping;  /* SIGTERM was sent to all supervised processes */
     time_ns stop_at, kill_at;
+    time_ns grace;           /* 0 unless the child is a service */
     struct pid_set sessions; /* sessions in which a supervised process was seen */
 };
+
+static bool is_service(const struct supervisor *supervisor)
+{
+    return supervisor->grace != 0;
+}
 
 /* ---- the supervisor: finding the child's descendants ---- */
 
@@ -113,7 +124,8 @@ static bool is_supervised(const struct supervisor *supervisor, pid_t pid, pid_t 
     pid_t at = pid;
     for (unsigned step = 0; step < STEPS_MAX && process.parent > 0; step++) {
         if (process.parent == supervisor->self)
-            return at == supervisor->child || pid_set_contains(&supervisor->sessions, process.session);
+            return at == supervisor->child || is_service(supervisor) ||
+                   pid_set_contains(&supervisor->sessions, process.session);
         at = process.parent;
         if (read_proc_stat(at, &process)) continue;
         at = pid; /* an ancestor has just exited, so start again from the process itself */
@@ -157,6 +169,16 @@ static void signal_supervised(struct supervisor *supervisor, int signal_number)
     }
 }
 
+/* A service looks after its own descendants, for as long as it runs. */
+static void deliver_signal(struct supervisor *supervisor, int signal_number)
+{
+    if (is_service(supervisor) && supervisor->exit_code < 0) {
+        kill(supervisor->child, signal_number);
+    } else {
+        signal_supervised(supervisor, signal_number);
+    }
+}
+
 /* ---- the supervisor: signals and commands ---- */
 
 static void wait_for_command_or_exit(const struct supervisor *supervisor)
@@ -191,7 +213,7 @@ static void read_commands(struct supervisor *supervisor)
            (got = read(supervisor->command_fd, &command, sizeof command)) == sizeof command) {
         if (command.signal_number != 0) {
             sigaddset(&supervisor->sent, command.signal_number);
-            if (!terminal_sent(command.signal_number)) signal_supervised(supervisor, command.signal_number);
+            if (!terminal_sent(command.signal_number)) deliver_signal(supervisor, command.signal_number);
         } else if (!supervisor->stopping) {
             supervisor->stop_at = command.stop_at;
             supervisor->kill_at = command.kill_at;
@@ -220,8 +242,12 @@ static void reap_children(struct supervisor *supervisor)
     pid_t pid;
     while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
         if (pid != supervisor->child) continue;
-        supervisor->exit_code = WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
-        if (was_signal_sent(supervisor, SIGTERM)) {
+        supervisor->exit_code = os_child_exit_code(status);
+        if (is_service(supervisor)) {
+            bool was_asked = was_signal_sent(supervisor, SIGTERM) || was_signal_sent(supervisor, SIGINT);
+            if (!was_asked) supervisor->grace = MIN(supervisor->grace, ORPHAN_GRACE);
+            supervisor->stop_at = 0;
+        } else if (was_signal_sent(supervisor, SIGTERM)) {
             supervisor->stopping = true; /* don't resend: some processes exit uncleanly on a second SIGTERM */
         } else if (WIFSIGNALED(status) || was_signal_sent(supervisor, SIGINT) || was_signal_sent(supervisor, SIGHUP)) {
             supervisor->stop_at = 0;
@@ -239,7 +265,8 @@ static void supervise(struct supervisor *supervisor)
         time_ns now = clock_now();
         if (!supervisor->stopping && now >= supervisor->stop_at) {
             supervisor->stopping = true;
-            signal_supervised(supervisor, SIGTERM);
+            if (is_service(supervisor)) supervisor->kill_at = now + supervisor->grace;
+            deliver_signal(supervisor, SIGTERM);
         }
         if (now >= supervisor->kill_at) signal_supervised(supervisor, SIGKILL);
     }
@@ -262,46 +289,27 @@ static void interrupt_ppoll(int signal_number)
     (void)signal_number;
 }
 
-static _Noreturn void exit_with_errno(int failure)
-{
-    int reason = errno;
-    if (write(failure, &reason, sizeof reason) < 0) _exit(126);
-    _exit(127);
-}
+/* What a supervisor runs, and how. */
+struct supervision {
+    struct os_child child;
+    time_ns stop_at, kill_at, grace;
+};
 
-static _Noreturn void exec_child(char *const *arguments, char **environment, pid_t parent, int failure)
+/* Call it after fork, with all signals blocked. Exits with the child's exit code. `command_fd` is the read end of a
+   non-blocking pipe. If the child can't be started, errno is written to `failure`; otherwise `failure` is closed. */
+static _Noreturn void supervisor_run(const struct supervision *supervision, int command_fd, int failure)
 {
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != parent) _exit(1);
-    /* Restores the default action of the signals that Coracle handles or ignores. Signals that were ignored at startup,
-       as under nohup, stay ignored. */
-    for (int number = 1; number < NSIG; number++) {
-        struct sigaction action;
-        bool ours = number == SIGPIPE || number == SIGXFSZ;
-        if (ours || (sigaction(number, NULL, &action) == 0 && action.sa_handler != SIG_IGN)) signal(number, SIG_DFL);
-    }
-    sigset_t none;
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
-    os_restore_core_dumps();
-    execvpe(arguments[0], arguments, environment);
-    exit_with_errno(failure);
-}
-
-/* Runs `arguments` with `environment` under supervision. Call it after fork, with all signals blocked. Exits with the
-   child's exit code, or 128 plus the number of the signal that killed it. `command_fd` is the read end of a
-   non-blocking pipe. If exec fails, errno is written to `failure`; otherwise `failure` is closed. */
-static _Noreturn void supervisor_run(char *const *arguments, char **environment, time_ns stop_at, time_ns kill_at,
-                                     int command_fd, int failure)
-{
-    struct supervisor supervisor = {
-        .self = getpid(), .exit_code = -1, .command_fd = command_fd, .stop_at = stop_at, .kill_at = kill_at};
+    struct supervisor supervisor = {.self = getpid(),
+                                    .exit_code = -1,
+                                    .command_fd = command_fd,
+                                    .stop_at = supervision->stop_at,
+                                    .kill_at = supervision->kill_at,
+                                    .grace = supervision->grace};
     sigemptyset(&supervisor.sent);
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     signal(SIGCHLD, interrupt_ppoll); /* install a handler, so that SIGCHLD interrupts ppoll */
-    supervisor.child = fork();
-    if (supervisor.child == 0) exec_child(arguments, environment, supervisor.self, failure);
-    if (supervisor.child < 0) exit_with_errno(failure);
+    int reason = os_child_start(&supervision->child, &supervisor.child);
+    if (reason != 0) _exit(write(failure, &reason, sizeof reason) < 0 ? 126 : 127);
     pid_set_add(&supervisor.sessions, getsid(0));
     pid_set_add(&supervisor.sessions, supervisor.child); /* if the child calls setsid, its pid becomes its session id */
     close(failure);                                      /* the parent waits for EOF on this pipe */
@@ -326,39 +334,8 @@ struct os_process {
     bool has_exited;
 };
 
-static size_t count_strings(char *const *list)
-{
-    size_t count = 0;
-    while (list[count] != NULL) count++;
-    return count;
-}
-
-static bool defines_variable(char *const *variables, const char *variable)
-{
-    size_t size = strcspn(variable, "=");
-    for (; *variables != NULL; variables++) {
-        if (strcspn(*variables, "=") == size && strncmp(*variables, variable, size) == 0) return true;
-    }
-    return false;
-}
-
-static char **environment_with(char *const *variables)
-{
-    size_t count = 0;
-    char **all = mem_alloc((count_strings(variables) + count_strings(environ) + 1) * sizeof *all);
-    for (char *const *variable = variables; *variable != NULL; variable++) {
-        if (strchr(*variable, '=') != NULL) all[count++] = *variable;
-    }
-    for (char **inherited = environ; *inherited != NULL; inherited++) {
-        if (!defines_variable(variables, *inherited)) all[count++] = *inherited;
-    }
-    all[count] = NULL;
-    return all;
-}
-
 /* Returns 0, or the errno of the failed pipe, fork or exec. */
-static int spawn_supervisor(struct os_process *process, char *const *arguments, char **environment, time_ns stop_at,
-                            time_ns kill_at)
+static int spawn_supervisor(struct os_process *process, const struct supervision *supervision)
 {
     int failure[2], command_fd[2], reason = 0;
     if (pipe2(failure, O_CLOEXEC) != 0) return errno;
@@ -374,7 +351,7 @@ static int spawn_supervisor(struct os_process *process, char *const *arguments, 
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     process->supervisor = fork();
-    if (process->supervisor == 0) supervisor_run(arguments, environment, stop_at, kill_at, command_fd[0], failure[1]);
+    if (process->supervisor == 0) supervisor_run(supervision, command_fd[0], failure[1]);
     if (process->supervisor < 0) reason = errno;
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     process->command_fd = command_fd[1];
@@ -397,11 +374,11 @@ static void on_sigchld(uv_signal_t *children, int signal_number)
     if (process->has_exited || waitpid(process->supervisor, &status, WNOHANG) != process->supervisor) return;
     os_loop_note_event(process->loop);
     process->has_exited = true;
-    process->ended(process->user, WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status));
+    process->ended(process->user, os_child_exit_code(status));
 }
 
-enum error os_process_start(struct os_loop *loop, char *const *arguments, char *const *variables, time_ns stop_at,
-                            time_ns kill_at, os_process_exited *ended, void *user, struct os_process **out)
+static enum error start_process(struct os_loop *loop, struct supervision supervision, os_process_exited *ended,
+                                void *user, struct os_process **out)
 {
     struct os_process *process = mem_alloc_zero(sizeof *process);
     process->loop = loop;
@@ -411,15 +388,37 @@ enum error os_process_start(struct os_loop *loop, char *const *arguments, char *
     CHECK(uv_signal_init(os_loop_uv(loop), &process->children) == 0);
     /* Watch for SIGCHLD before the fork, so that no exit is missed. */
     CHECK(uv_signal_start(&process->children, on_sigchld, SIGCHLD) == 0);
-    char **environment = environment_with(variables);
-    int reason = spawn_supervisor(process, arguments, environment, stop_at, kill_at);
-    mem_free(environment);
+    supervision.child.parent_death_signal = SIGKILL;
+    int reason = spawn_supervisor(process, &supervision);
     if (reason == 0) {
         *out = process;
         return ERR_OK;
     }
     uv_close((uv_handle_t *)&process->children, os_free_handle_data);
+    if (reason == E2BIG) return ERR_TOO_LARGE;
     return reason == ENOENT ? ERR_NO_FILE : reason == EACCES ? ERR_NO_PERMISSION : ERR_IO;
+}
+
+enum error os_process_start(struct os_loop *loop, char *const *arguments, char *const *variables, time_ns stop_at,
+                            time_ns kill_at, os_process_exited *ended, void *user, struct os_process **out)
+{
+    char **environment = os_child_environment(variables);
+    struct supervision supervision = {
+        .child = {.arguments = arguments, .environment = environment}, .stop_at = stop_at, .kill_at = kill_at};
+    enum error error = start_process(loop, supervision, ended, user, out);
+    mem_free(environment);
+    return error;
+}
+
+enum error os_process_start_service(struct os_loop *loop, char *const *arguments, char *const *environment,
+                                    time_ns grace, os_process_exited *ended, void *user, struct os_process **out)
+{
+    CHECK(grace > 0);
+    struct supervision supervision = {.child = {.arguments = arguments, .environment = environment},
+                                      .stop_at = TIME_NS_NEVER,
+                                      .kill_at = TIME_NS_NEVER,
+                                      .grace = grace};
+    return start_process(loop, supervision, ended, user, out);
 }
 
 /* Writes a message to the supervisor's pipe. Errors are ignored. The pipe has space for hours of messages, so a write
@@ -438,6 +437,11 @@ void os_process_signal(struct os_process *process, int signal_number)
 void os_process_set_deadlines(struct os_process *process, time_ns stop_at, time_ns kill_at)
 {
     send_supervisor_command(process, (struct supervisor_command){.stop_at = stop_at, .kill_at = kill_at});
+}
+
+void os_process_stop_service(struct os_process *process)
+{
+    os_process_set_deadlines(process, 0, TIME_NS_NEVER);
 }
 
 void os_process_free(struct os_process *process)

@@ -17,10 +17,21 @@ typedef void os_process_exited(void *user, int exit_code);
 /*
  * Runs `arguments`, searching PATH, with this process's environment plus `variables` ("NAME=VALUE", or "NAME" to unset one). Both lists are
  * NULL-terminated. `stop_at` and `kill_at` are the initial deadlines (os_process_set_deadlines), or TIME_NS_NEVER.
- * Errors: ERR_NO_FILE if the executable doesn't exist, ERR_NO_PERMISSION if it can't be executed, otherwise ERR_IO.
+ * Errors: ERR_NO_FILE if the executable doesn't exist, ERR_NO_PERMISSION if it can't be executed, ERR_TOO_LARGE if the
+ * arguments and variables don't fit, otherwise ERR_IO.
  */
 enum error os_process_start(struct os_loop *loop, char *const *arguments, char *const *variables, time_ns stop_at,
                             time_ns kill_at, os_process_exited *ended, void *user, struct os_process **out);
+/*
+ * Like os_process_start, for a *service*, with exactly this environment. A service manages its own descendants, so
+ * signals go to it alone. But its successor may need their ports, so none of them outlives it, not even a daemon. Those
+ * that are left `grace` after it was stopped, or a second after it has exited by itself, get SIGKILL. Only then is the
+ * exit reported.
+ */
+enum error os_process_start_service(struct os_loop *loop, char *const *arguments, char *const *environment,
+                                    time_ns grace, os_process_exited *ended, void *user, struct os_process **out);
+/* Sends SIGTERM, and begins the grace period. */
+void os_process_stop_service(struct os_process *process);
 /* Signals the child and its descendants, unless a terminal has already sent this signal to the foreground process
    group. Does nothing once the child has exited. */
 void os_process_signal(struct os_process *process, int signal_number);

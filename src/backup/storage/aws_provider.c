@@ -7,7 +7,6 @@
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
-#include <spawn.h>
 #include <strings.h>
 #include <sys/param.h>
 #include <sys/wait.h>
@@ -22,6 +21,7 @@
 #include "base/error.h"
 #include "base/types.h"
 #include "codec/json.h"
+#include "os/child.h"
 
 /* ---- running credential_process ---- */
 
@@ -59,33 +59,20 @@ char **credential_process_split(const char *command, struct arena *arena)
 /* Returns 0 or an errno. */
 static int spawn_command(const char *command, int output_fd, pid_t *pid)
 {
-    posix_spawn_file_actions_t actions;
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, output_fd, STDOUT_FILENO);
-    posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-    posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
-    posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1); /* libcurl's sockets lack FD_CLOEXEC */
+    struct os_child child = {.program = "/bin/sh",
+                             .arguments = (char *[]){(char[]){"sh"}, (char[]){"-c"}, strdupa(command), NULL},
+                             .fds = {OS_CHILD_NULL, output_fd, OS_CHILD_NULL},
+                             .fd_count = 3,
+                             .group = OS_CHILD_OWN_GROUP};
+    int problem = os_child_start(&child, pid);
+    if (problem != ENOENT) return problem;
 
-    /* Reset the signal mask and dispositions, since the calling thread may block all signals. */
-    sigset_t none, all;
-    sigemptyset(&none);
-    sigfillset(&all);
-    posix_spawnattr_t attributes;
-    posix_spawnattr_init(&attributes);
-    posix_spawnattr_setsigmask(&attributes, &none);
-    posix_spawnattr_setsigdefault(&attributes, &all);
-    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP);
-
-    char *arguments[] = {(char[]){"sh"}, (char[]){"-c"}, strdupa(command), NULL};
-    int problem = posix_spawn(pid, "/bin/sh", &actions, &attributes, arguments, environ);
-    if (problem == ENOENT) { /* as in the container image */
-        struct arena arena = {0};
-        char **words = credential_process_split(command, &arena);
-        problem = words != NULL ? posix_spawnp(pid, words[0], &actions, &attributes, words, environ) : EINVAL;
-        arena_free(&arena);
-    }
-    posix_spawnattr_destroy(&attributes);
-    posix_spawn_file_actions_destroy(&actions);
+    /* The container image has no shell. */
+    struct arena arena = {0};
+    child.program = NULL;
+    child.arguments = credential_process_split(command, &arena);
+    problem = child.arguments != NULL ? os_child_start(&child, pid) : EINVAL;
+    arena_free(&arena);
     return problem;
 }
 
@@ -114,7 +101,7 @@ static enum error collect_output(pid_t pid, int fd, unsigned timeout_ms, struct 
             break;
         poll(&(struct pollfd){.fd = is_open ? fd : -1, .events = POLLIN}, 1, POLL_INTERVAL_MS);
     }
-    if (!has_exited && kill(-pid, SIGKILL) == 0) TEMP_FAILURE_RETRY(waitpid(pid, NULL, 0));
+    if (!has_exited && kill(-pid, SIGKILL) == 0) os_child_wait(pid);
 
     if (out->size > CREDENTIAL_PROCESS_OUTPUT_BYTES_MAX) {
         return error_format(text, ERR_CONFIG, "credential_process printed more than %u bytes; check the command",
@@ -124,7 +111,7 @@ static enum error collect_output(pid_t pid, int fd, unsigned timeout_ms, struct 
         return error_format(text, ERR_NETWORK, "credential_process timed out after %g s; run it by hand to see why",
                             timeout_ms / 1000.0);
     }
-    int code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+    int code = os_child_exit_code(status);
     if (code == 126 || code == 127) {
         return error_format(text, ERR_CONFIG, "credential_process wasn't found or isn't executable; check the command");
     }

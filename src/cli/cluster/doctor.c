@@ -4,6 +4,7 @@
  * and adds what only a comparison of the endpoints shows.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -25,12 +26,12 @@
 #include "cli/terminal.h"
 #include "codec/json.h"
 #include "node/config.h"
+#include "os/child.h"
 
 /* ==== the support bundle ==== */
 
 /* At most this much of the end of a log file is included. */
 #define LOG_BYTES (2l * 1024 * 1024)
-#define JOURNAL "journalctl --unit=coracle --lines=10000 --no-pager --output=cat 2>/dev/null"
 
 /* ---- the tar format (POSIX.1-2017, pax, "ustar Interchange Format") ---- */
 
@@ -270,10 +271,21 @@ static bool bundle_append_log_file(struct new_file *tar, const char *path)
 
 static bool bundle_append_journal(struct new_file *tar)
 {
-    FILE *log = popen(JOURNAL, "re");
-    if (log == NULL) return true;
+    int output[2];
+    if (pipe2(output, O_CLOEXEC) != 0) return true;
+    struct os_child child = {
+        .arguments = (char *[]){"journalctl", "--unit=coracle", "--lines=10000", "--no-pager", "--output=cat", NULL},
+        .fds = {OS_CHILD_NULL, output[1], OS_CHILD_NULL},
+        .fd_count = 3};
+    pid_t pid;
+    bool is_running = os_child_start(&child, &pid) == 0;
+    close(output[1]);
+
+    FILE *log = fdopen(output[0], "r");
+    CHECK(log != NULL);
     bool good = bundle_append_log(tar, log);
-    pclose(log);
+    fclose(log);
+    if (is_running) os_child_wait(pid);
     return good;
 }
 

@@ -11,8 +11,8 @@
 #include "base/shell_word.h"
 #include "base/types.h"
 #include "cli/cli.h"
+#include "os/child.h"
 #include "os/file.h"
-#include "os/limits.h"
 
 #define NAME_BYTES_MAX 64u
 /* No server can be configured to accept a larger value. */
@@ -85,17 +85,6 @@ const char *draft_editor(void)
     return NULL;
 }
 
-static _Noreturn void exec_editor(const char *script, const char *path, const sigset_t *mask)
-{
-    set_fatal_signal_handler(SIG_DFL);
-    signal(SIGPIPE, SIG_DFL); /* the event loop ignores these two */
-    signal(SIGXFSZ, SIG_DFL);
-    sigprocmask(SIG_SETMASK, mask, NULL);
-    os_restore_core_dumps();
-    execl("/bin/sh", "sh", "-c", script, "sh", path, (char *)NULL);
-    _exit(127);
-}
-
 /* Returns a script that runs the editor on its argument. The caller frees it. As in Git, the shell interprets the
    editor's command line. */
 static char *format_editor_script(const char *editor)
@@ -112,10 +101,14 @@ int draft_run_editor(const struct draft *draft, const char *editor, int *signal_
     char *script = format_editor_script(editor);
     signal(SIGCHLD, SIG_DFL); /* if the caller ignores it, there would be no exit status */
     sigset_t mask = block_fatal_signals();
-    pid_t pid = fork();
-    if (pid == 0) exec_editor(script, draft->path, &mask);
-    if (pid < 0) cli_error("can't start the editor: %s", strerror(errno));
-    shared.editor = pid > 0 ? pid : 0;
+    char *arguments[] = {(char[]){"sh"}, (char[]){"-c"}, script, (char[]){"sh"}, draft->path, NULL};
+    pid_t pid;
+    int reason = os_child_start(&(struct os_child){.program = "/bin/sh", .arguments = arguments}, &pid);
+    if (reason != 0) {
+        cli_error("can't start the editor with /bin/sh: %s", strerror(reason));
+        pid = 0;
+    }
+    shared.editor = pid;
     shared.forwarded_signal = 0;
     sigprocmask(SIG_SETMASK, &mask, NULL);
     mem_free(script);

@@ -1,15 +1,13 @@
 #include "cli/config/text_diff.h"
 
-#include <errno.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/utf8.h"
+#include "os/child.h"
 #include "os/file.h"
 
 #define DIFF_HEADER_LINES 2
@@ -99,26 +97,13 @@ static int open_memory_file(struct bytes content)
 /* Returns true if `diff` has found differences, and has written them to `output_fd`. */
 static bool run_diff(char *program, int old_fd, int new_fd, int output_fd)
 {
-    posix_spawn_file_actions_t actions;
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, old_fd, STDIN_FILENO);
-    posix_spawn_file_actions_adddup2(&actions, output_fd, STDOUT_FILENO);
-    posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
-    posix_spawn_file_actions_adddup2(&actions, new_fd, 3);
-    posix_spawn_file_actions_addclosefrom_np(&actions, 4);
-
-    char *arguments[] = {program, (char[]){"-u"}, (char[]){"-"}, (char[]){"/proc/self/fd/3"}, NULL};
-    char *environment[] = {(char[]){"LC_ALL=C"}, NULL};
+    struct os_child child = {.arguments =
+                                 (char *[]){program, (char[]){"-u"}, (char[]){"-"}, (char[]){"/proc/self/fd/3"}, NULL},
+                             .environment = (char *[]){(char[]){"LC_ALL=C"}, NULL},
+                             .fds = {old_fd, output_fd, OS_CHILD_NULL, new_fd},
+                             .fd_count = 4};
     pid_t pid;
-    int problem = posix_spawn(&pid, program, &actions, NULL, arguments, environment);
-    posix_spawn_file_actions_destroy(&actions);
-    if (problem != 0) return false;
-
-    int status;
-    while (waitpid(pid, &status, 0) < 0) {
-        if (errno != EINTR) return false;
-    }
-    return WIFEXITED(status) && WEXITSTATUS(status) == 1;
+    return os_child_start(&child, &pid) == 0 && os_child_wait(pid) == 1;
 }
 
 static bool append_output_of_diff(char *program, struct bytes old, struct bytes new, struct buffer *out)

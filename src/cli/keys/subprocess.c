@@ -17,7 +17,13 @@ bool subprocess_start(struct subprocess *child, struct session *session, char **
     enum error error = os_process_start(session_loop(session), command, variables, stop_at, kill_at, subprocess_on_exit,
                                         child, &child->process);
     if (error == ERR_OK) return true;
-    return cli_error("can't run %s: %s", command[0], error == ERR_NO_FILE ? "command not found" : error_text(error));
+    return cli_error("can't run %s: %s", command[0], subprocess_error_text(error));
+}
+
+const char *subprocess_error_text(enum error error)
+{
+    if (error == ERR_TOO_LARGE) return "its arguments and variables are too large";
+    return error == ERR_NO_FILE ? "command not found" : error_text(error);
 }
 
 void subprocess_forward_signal(struct subprocess *child)

@@ -21,6 +21,8 @@ struct subprocess {
    `process` with os_process_free. */
 bool subprocess_start(struct subprocess *child, struct session *session, char **command, char *const *variables,
                       time_ns stop_at, time_ns kill_at);
+/* Says why a child wasn't started, given the error from process.h. */
+const char *subprocess_error_text(enum error error);
 /* If the client session has caught a signal, such as SIGINT, forwards it to the child and clears it in the session. */
 void subprocess_forward_signal(struct subprocess *child);
 

@@ -5,7 +5,6 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -18,6 +17,7 @@
 #include "cli/run/cert_files.h"
 #include "codec/json.h"
 #include "node/context.h"
+#include "os/child.h"
 #include "os/crypto/crypto.h"
 #include "os/file.h"
 #include "os/net/socket.h"
@@ -518,43 +518,37 @@ uint32_t local_cluster_connected_count(const struct local_cluster *cluster)
     return count;
 }
 
-/* Runs in the forked child: detaches it, redirects its output, and executes `coracle serve`. */
-static _Noreturn void exec_node(const char *executable, const struct local_node *node, bool bound, pid_t parent)
+/* Runs `coracle serve`, detached, with its output in the node's log. On failure, prints the error and returns false. */
+static bool start_serve(const struct local_node *node, bool bound, pid_t *pid)
 {
-    sigset_t none;
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
-    setsid();
-    if (bound) {
-        prctl(PR_SET_PDEATHSIG, SIGTERM);
-        /* If the parent exited before prctl took effect, no SIGTERM will come, so exit now. */
-        if (getppid() != parent) _exit(CLI_FAILED);
-    }
-    int null = open("/dev/null", O_RDONLY);
-    int log = open(node->log_file, O_WRONLY | O_CREAT | O_APPEND, 0644);
-    if (null < 0 || log < 0 || dup2(null, 0) < 0 || dup2(log, 1) < 0 || dup2(log, 2) < 0) {
-        perror(node->log_file);
-        _exit(CLI_FAILED);
-    }
-    if (null > 2) close(null);
-    if (log > 2) close(log);
-    setenv(PARTITION_FILE_VARIABLE, node->cut_file, 1);
-    execl(executable, "coracle", "serve", "--config-file", node->config_file, (char *)NULL);
-    perror(executable);
-    _exit(CLI_FAILED);
+    int log = open(node->log_file, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+    if (log < 0) return cli_error("%s: %s", node->log_file, strerror(errno));
+
+    char *executable = cli_executable_path(), *variable = mem_format(PARTITION_FILE_VARIABLE "=%s", node->cut_file);
+    char **environment = os_child_environment((char *[]){variable, NULL});
+    struct os_child child = {.program = executable,
+                             .arguments = (char *[]){"coracle", "serve", "--config-file", node->config_file, NULL},
+                             .environment = environment,
+                             .fds = {OS_CHILD_NULL, log, log},
+                             .fd_count = 3,
+                             .group = OS_CHILD_OWN_SESSION,
+                             .parent_death_signal = bound ? SIGTERM : 0};
+    int reason = os_child_start(&child, pid);
+    if (reason != 0) cli_error("can't start %s: %s", executable, strerror(reason));
+    close(log);
+    mem_free(environment);
+    mem_free(variable);
+    mem_free(executable);
+    return reason == 0;
 }
 
 bool local_cluster_start_node(struct local_cluster *cluster, uint32_t i, bool bound)
 {
     struct local_node *node = &cluster->nodes[i];
-    char *executable = cli_executable_path();
-    pid_t parent = getpid();
     unlink(node->cut_file); /* a restarted node isn't partitioned */
     fflush(NULL);
-    pid_t pid = fork();
-    if (pid == 0) exec_node(executable, node, bound, parent);
-    mem_free(executable);
-    if (pid < 0) return cli_error("can't start a process: %s", strerror(errno));
+    pid_t pid = 0;
+    if (!start_serve(node, bound, &pid)) return false;
     node->pid = pid;
     node->is_child = true;
     struct buffer text = {0};

@@ -96,6 +96,7 @@ if unit_tests
             'env',
             'evidence',
             'export',
+            'export_gives_up',
             'export_watch',
             'foreign_files',
             'forgotten_tls',

@@ -35,6 +35,7 @@ cli_sources = files(
     'config/env.c',
     'config/export.c',
     'config/export_watch.c',
+    'config/follower.c',
     'config/import.c',
     'config/import_print.c',
     'config/text_diff.c',

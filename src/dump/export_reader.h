@@ -24,6 +24,7 @@ enum export_outcome {
     EXPORT_EMPTY,        /* there is no key without a lease */
     EXPORT_BAD_KEYS,     /* some keys can't be paths */
     EXPORT_WRITE_FAILED, /* the visitor, or another step that writes files, has failed */
+    EXPORT_CHECK_FAILED, /* the user's check has rejected the files */
 };
 
 /* The caller zeroes it before the first use, and frees `problem`. */

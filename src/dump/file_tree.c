@@ -30,7 +30,7 @@ int file_tree_open_directory(int parent_fd, const char *name)
     return openat(parent_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 }
 
-static mode_t directory_mode_of(mode_t file_mode)
+mode_t file_tree_directory_mode(mode_t file_mode)
 {
     return S_IRWXU | file_mode | (file_mode & (S_IRGRP | S_IROTH)) >> 2;
 }
@@ -40,13 +40,13 @@ static bool set_directory_mode(int parent_fd, const char *name, mode_t file_mode
 {
     struct stat status;
     if (fstatat(parent_fd, name, &status, AT_SYMLINK_NOFOLLOW) != 0) return false;
-    mode_t mode = directory_mode_of(file_mode) | (status.st_mode & S_ISGID);
+    mode_t mode = file_tree_directory_mode(file_mode) | (status.st_mode & S_ISGID);
     return (status.st_mode & MODE_BITS) == mode || fchmodat(parent_fd, name, mode, 0) == 0;
 }
 
 bool file_tree_create_directory(int parent_fd, const char *name, mode_t file_mode)
 {
-    return mkdirat(parent_fd, name, directory_mode_of(file_mode)) == 0 &&
+    return mkdirat(parent_fd, name, file_tree_directory_mode(file_mode)) == 0 &&
            set_directory_mode(parent_fd, name, file_mode);
 }
 
@@ -54,7 +54,7 @@ bool file_tree_restrict_directory(int parent_fd, const char *name, mode_t file_m
 {
     struct stat status;
     if (fstatat(parent_fd, name, &status, AT_SYMLINK_NOFOLLOW) != 0) return false;
-    mode_t excess = status.st_mode & (S_IRWXG | S_IRWXO) & ~directory_mode_of(file_mode);
+    mode_t excess = status.st_mode & (S_IRWXG | S_IRWXO) & ~file_tree_directory_mode(file_mode);
     return !S_ISDIR(status.st_mode) || excess == 0 ||
            fchmodat(parent_fd, name, status.st_mode & MODE_BITS & ~excess, 0) == 0;
 }
@@ -128,6 +128,27 @@ static const char *tree_writer_list(struct tree_writer *writer, struct bytes pat
     return tree->manifest_fd < 0 || os_write_all(tree->manifest_fd, entry) ? (const char *)entry.data : NULL;
 }
 
+/* `name` is "" for the descriptor itself. */
+static bool tree_writer_set_owner(const struct tree_writer *writer, int fd, const char *name)
+{
+    const struct file_owner *owner = writer->tree->owner;
+    return owner == NULL || fchownat(fd, name, owner->user, owner->group, AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+/* Returns true if the base has an equal file, which the new tree now shares. The base's owner may change it at any time,
+   so what counts is the file behind the new link, which only this process can reach. */
+static bool tree_writer_link(const struct tree_writer *writer, const char *name, struct bytes content)
+{
+    const struct file_tree_base *base = writer->tree->base;
+    if (base == NULL || linkat(base->root_fd, name, writer->root_fd, name, 0) != 0) return false;
+
+    struct file_tree_base linked = *base;
+    linked.root_fd = writer->root_fd;
+    if (file_tree_has_file(&linked, bytes_of_string(name), content)) return true;
+    unlinkat(writer->root_fd, name, 0);
+    return false;
+}
+
 static bool tree_writer_create(struct tree_writer *writer, struct bytes path, struct bytes content)
 {
     /* Paths ascend, so a directory exists exactly if the last path is in it. */
@@ -135,13 +156,18 @@ static bool tree_writer_create(struct tree_writer *writer, struct bytes path, st
     for (size_t i = key_path_shared_bytes(buffer_bytes(&writer->last), path); i < path.size; i++) {
         if (path.data[i] != '/') continue;
         const char *name = tree_writer_list(writer, bytes_of(path.data, i + 1));
-        if (name == NULL || !file_tree_create_directory(writer->root_fd, name, mode)) return false;
+        if (name == NULL || !file_tree_create_directory(writer->root_fd, name, mode) ||
+            !tree_writer_set_owner(writer, writer->root_fd, name))
+            return false;
     }
     buffer_set(&writer->last, path);
 
     const char *name = tree_writer_list(writer, path);
-    int fd = name != NULL ? openat(writer->root_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode) : -1;
-    return fd >= 0 && close_after(fd, fchmod(fd, mode) == 0 && os_write_all(fd, content));
+    if (name == NULL) return false;
+    if (tree_writer_link(writer, name, content)) return true;
+    int fd = openat(writer->root_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+    return fd >= 0 &&
+           close_after(fd, fchmod(fd, mode) == 0 && os_write_all(fd, content) && tree_writer_set_owner(writer, fd, ""));
 }
 
 static bool tree_writer_visit(void *user, struct bytes path, struct bytes content, struct export_result *result)
@@ -168,7 +194,8 @@ static bool tree_writer_finish(const struct tree_writer *writer)
         }
     }
     if (tree->manifest_fd >= 0 && fsync(tree->manifest_fd) != 0) return false;
-    return set_directory_mode(tree->parent_fd, tree->name, tree->file_mode) && fsync(writer->root_fd) == 0;
+    return set_directory_mode(tree->parent_fd, tree->name, tree->file_mode) &&
+           tree_writer_set_owner(writer, writer->root_fd, "") && fsync(writer->root_fd) == 0;
 }
 
 static enum export_outcome file_tree_fail(const struct file_tree *tree, struct export_result *result)
@@ -201,19 +228,30 @@ uint64_t file_tree_count_files(struct bytes manifest)
     return count;
 }
 
-bool file_tree_has_file(int root_fd, struct bytes path, struct bytes content, mode_t file_mode)
+bool file_tree_has_file(const struct file_tree_base *base, struct bytes path, struct bytes content)
 {
     char name[KEY_PATH_BYTES_MAX + 1];
     text_format(name, sizeof name, "%.*s", (int)path.size, (const char *)path.data);
-    int fd = openat(root_fd, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    int fd = openat(base->root_fd, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0) return false;
 
     struct stat status;
     struct buffer found = {0};
-    bool is_equal = fstat(fd, &status) == 0 && status.st_mode == (S_IFREG | file_mode) &&
+    bool is_equal = fstat(fd, &status) == 0 && status.st_mode == (S_IFREG | base->file_mode) &&
+                    status.st_uid == base->owner.user && status.st_gid == base->owner.group &&
                     os_read_all(fd, content.size, &found) && bytes_equal(buffer_bytes(&found), content);
     buffer_free(&found);
     return close_after(fd, is_equal);
+}
+
+bool file_tree_has_entries(int root_fd, struct bytes manifest)
+{
+    for (const uint8_t *end; manifest.size > 0 && (end = memchr(manifest.data, 0, manifest.size)) != NULL;) {
+        struct stat status;
+        if (fstatat(root_fd, (const char *)manifest.data, &status, AT_SYMLINK_NOFOLLOW) != 0) return false;
+        manifest = bytes_of(end + 1, manifest.size - (size_t)(end + 1 - manifest.data));
+    }
+    return true;
 }
 
 /* ---- removing ---- */

@@ -17,13 +17,29 @@
 /* The mode of files that only their owner may use. */
 #define FILE_TREE_PRIVATE 0600
 
-/* The caller sets the first five fields, and frees `manifest`. The name and the descriptors are borrowed. */
+/* Each field is FILE_OWNER_UNCHANGED if the files keep what they get at their creation. */
+struct file_owner {
+    uid_t user;
+    gid_t group;
+};
+#define FILE_OWNER_UNCHANGED ((uid_t)-1)
+
+/* A tree that is already there, and the mode and owner that its files must have to count as equal. */
+struct file_tree_base {
+    int root_fd;
+    mode_t file_mode;
+    struct file_owner owner; /* with both fields set */
+};
+
+/* The caller sets the fields before `manifest`, and frees `manifest`. The name and the descriptors are borrowed. */
 struct file_tree {
     int parent_fd;
     const char *name;        /* of the tree's root in `parent_fd` */
     const char *destination; /* the directory that messages name */
     mode_t file_mode;
-    int manifest_fd; /* a file that gets a copy of the manifest, for the cleanup after a crash; or -1 */
+    int manifest_fd;                /* a file that gets a copy of the manifest, for the cleanup after a crash; or -1 */
+    const struct file_owner *owner; /* of the files and directories; may be NULL */
+    const struct file_tree_base *base; /* its equal files are shared through hard links, and not written; may be NULL */
     struct buffer manifest;
 };
 
@@ -38,12 +54,16 @@ bool file_tree_remove(int parent_fd, const char *name, struct bytes manifest);
 
 /* Returns the number of files in a manifest. */
 uint64_t file_tree_count_files(struct bytes manifest);
-/* Returns true if `path` is a regular file with exactly this content and mode. */
-bool file_tree_has_file(int root_fd, struct bytes path, struct bytes content, mode_t file_mode);
+/* Returns true if `path` is a regular file with exactly this content, and with the base's mode and owner. */
+bool file_tree_has_file(const struct file_tree_base *base, struct bytes path, struct bytes content);
+/* Returns true if each entry of the manifest exists. It reads no file. */
+bool file_tree_has_entries(int root_fd, struct bytes manifest);
 
 /* Creates a directory for files with `file_mode`, whatever the umask is. Its owner may do everything. Others may enter
    it if they may read the files: 0640 gives 0750. */
 bool file_tree_create_directory(int parent_fd, const char *name, mode_t file_mode);
+/* Returns the mode of such a directory. */
+mode_t file_tree_directory_mode(mode_t file_mode);
 /* Removes those permissions of a directory that it wouldn't get for files with `file_mode`. Ignores a link. */
 bool file_tree_restrict_directory(int parent_fd, const char *name, mode_t file_mode);
 /* Opens a directory in `parent_fd`, unless it is a link. */

@@ -1,4 +1,5 @@
 os_sources = files(
+    'accounts.c',
     'child.c',
     'confinement.c',
     'crypto/bcrypt.c',

@@ -11,6 +11,7 @@ import os
 import pathlib
 import shutil
 import signal
+import subprocess
 import threading
 import unittest
 
@@ -36,6 +37,39 @@ class Command(WatchTest):
         (self.work / "works").touch()
         self.wait_for(process, (self.work / "succeeded").exists, "the command has run again")
         self.assertEqual(self.runs()[-1], "2")
+
+    def test_a_version_that_fails_its_check_never_becomes_current(self):
+        check = f'--check-command=cd {self.work}; cat "$CORACLE_EXPORT_DIRECTORY/a" >>checks; grep -qv broken "$CORACLE_EXPORT_DIRECTORY/a" && ! test -e off'
+        process = self.watch(check, script='cat "$CORACLE_EXPORT_DIRECTORY/a" >loaded')
+        self.wait_for_runs(process, "1")
+        for value in "broken", "broken again":
+            revision = self.put({"app/a": value})
+            self.wait_for_log(process, f"the keys of revision {revision} failed the check, which exited with code 1")
+            self.assertEqual(files_in(self.current), {b"a": b"1"})
+
+        # A check may also fail for another reason than the files.
+        (self.work / "off").touch()
+        self.wait_for_log(process, f"revision {self.put({'app/a': '2'})} failed the check")
+        (self.work / "off").unlink()
+        self.wait_for(process, lambda: (self.work / "loaded").read_text() == "2", "the command has got the new directory")
+        self.assertEqual((self.runs(), self.entries()), (["1", "2"], [".coracle-export", "current", "version-1", "version-2"]))
+
+    def test_the_last_version_that_was_reloaded_stays(self):
+        for values in ("1", "2", "bad-3"), ("bad-4", "bad-5"):
+            self.put({"app/a": values[0]})
+            process = self.watch(script=f"grep -qv bad {self.current}/a")
+            for value in values:
+                self.put({"app/a": value})
+                self.wait_for(process, lambda value=value: self.runs()[-1:] == [value], f"the command has seen {value}")
+            if value == "bad-5":
+                self.wait_until_pruned(process, "version-2", "version-4", "version-5")
+            self.end(process)
+
+    def test_a_failing_log_stops_no_reload(self):
+        process = self.watch(prefix=["sh", "-c", 'exec "$@" >/dev/full 2>&1', "sh"])
+        self.wait_for_runs(process, "1")
+        self.put({"app/a": "2"})
+        self.wait_for_runs(process, "1", "2")
 
     def test_a_misspelled_command_is_an_error(self):
         self.run_failing(1, "can't run no-such-command: command not found", "export", "app/", self.out, "--watch", "--", "no-such-command")
@@ -130,6 +164,8 @@ class Directory(WatchTest):
         shutil.rmtree(self.current / "d")
         (self.current / "d").symlink_to(self.work)
         self.advance(process, "3", "4")
+        self.age_versions()
+        self.wait_for_log(process, "stays, because it has files", count=2)
 
         self.assertEqual(files_in(self.out / "version-1"), {b"d/mine": b"inside"})
         self.assertEqual(files_in(self.out / "version-2"), {b"a": b"same name"})
@@ -152,7 +188,7 @@ class Directory(WatchTest):
         with (self.out / ".coracle-export/1").open("a") as manifest:
             manifest.write(f"../mine\0../../mine\0{self.out}/mine\0\0/\0{'n/' * 3000}\0cut off")
         self.advance(process, "2", "3")
-        self.assertEqual(self.entries(), [".coracle-export", "current", "mine", "version-2", "version-3"])
+        self.wait_until_pruned(process, "mine", "version-2", "version-3")
 
     def test_a_restart_repairs_the_files_and_applies_a_new_mode(self):
         def restart(*flags):
@@ -167,9 +203,60 @@ class Directory(WatchTest):
         self.assertEqual(restart(), "version-2")
         self.assertEqual(restart("--mode=644"), "version-3")
         self.assertEqual(modes_in(self.current), {"drwxr-xr-x", "-rw-r--r--"})
+        self.assertEqual(self.out.stat().st_mode & 0o777, 0o755)
 
         self.assertEqual(restart("--mode=640"), "version-4")
         self.assertEqual((self.out / "version-3").stat().st_mode & 0o777, 0o750)
+
+    def test_a_directory_of_the_operator_keeps_its_mode(self):
+        self.out.mkdir(0o700)
+        self.wait_for_runs(self.watch("--mode=644"), "1")
+        self.assertEqual(self.out.stat().st_mode & 0o777, 0o700)
+
+    @unittest.skipUnless(os.geteuid() == 0, "only root can give files away")
+    def test_the_owner_gets_the_files_but_not_the_directory(self):
+        def restart(*flags):
+            count = len(self.runs())
+            process = self.watch(*flags)
+            self.wait_for_runs(process, *["1"] * (count + 1))
+            self.end(process)
+            return {(path.stat().st_uid, path.stat().st_gid) for path in (self.current, *self.current.rglob("*"))}
+
+        def can_read(uid, path):
+            command = "setpriv", f"--reuid={uid}", f"--regid={uid}", "--clear-groups", "cat", path
+            return subprocess.run(command, cwd=self.out, capture_output=True).returncode == 0
+
+        self.assertEqual(restart(), {(0, 0)})
+        self.assertEqual(restart("--owner=nobody:4321"), {(65534, 4321)})
+        self.assertEqual((can_read(65534, "current/d/b"), can_read(1234, "current/d/b"), self.out.stat().st_uid), (True, False, 0))
+        self.assertEqual(restart("--owner=1234"), {(1234, 0)})
+        self.assertEqual((can_read(1234, "current/a"), can_read(65534, "current/a"), can_read(65534, "version-2/a")), (True, False, False))
+        self.assertEqual(restart(), {(0, 0)})
+        self.run_failing(2, '"no-such-user" isn\'t in /etc/passwd', "export", "app/", self.out, "--watch", "--owner=no-such-user:root")
+
+    def test_an_unchanged_file_is_not_written_again(self):
+        process = self.watch()
+        self.wait_for_runs(process, "1")
+        self.advance(process, "2")
+        self.assertTrue((self.current / "d/b").samefile(self.out / "version-1/d/b"))
+        self.assertEqual(files_in(self.out / "version-1"), {b"a": b"1", b"d/b": b"1"})
+
+    def test_a_removed_link_or_file_returns_without_a_change(self):
+        process = self.watch()
+        self.wait_for_runs(process, "1")
+        for remove in self.current.unlink, (self.current / "d/b").unlink, lambda: shutil.rmtree(self.current.resolve()):
+            remove()
+            self.wait_for(process, (self.current / "d/b").exists, "the file is back")
+        self.stop_server()
+        self.current.unlink()
+        self.wait_for(process, (self.current / "d/b").exists, "the link is back without the cluster")
+
+    def test_a_replaced_directory_ends_the_export(self):
+        process = self.watch()
+        self.wait_for_runs(process, "1")
+        shutil.copytree(self.out.rename(self.home / "old"), self.out, symlinks=True)
+        self.assertEqual(process.wait(e2e.WAIT_S), 1)
+        self.assertIn("was deleted or replaced", process.log())
 
     def test_a_restart_keeps_the_versions_if_somebody_has_changed_the_link(self):
         process = self.watch()
@@ -187,7 +274,7 @@ class Directory(WatchTest):
         self.wait_for_runs(process, "1", "2", "2")
         self.assertEqual(self.entries(), [".coracle-export", "current", "version-1", "version-2", "version-3"])
         self.advance(process, "3")
-        self.assertEqual(self.entries(), [".coracle-export", "current", "version-3", "version-4"])
+        self.wait_until_pruned(process, "version-3", "version-4")
 
     def test_a_deleted_directory_ends_the_export(self):
         process = self.watch()
@@ -216,7 +303,8 @@ class Directory(WatchTest):
         numbers = itertools.count(2)
 
         def run(*prefix):
-            command = ["--", "sh", "-c", "kill -TERM $(cat pid)"]
+            command = ["--", "sh", "-c", "kill -TERM $(cat pid); exec sleep 60"]
+            self.age_versions()
             starter = [*prefix, "sh", "-c", 'echo $$ > pid; exec "$@"', "sh"]
             environment = self.environment | {"ASAN_OPTIONS": "detect_leaks=0"}  # the leak check doesn't work under strace
             return e2e.coracle("export", "app/", self.out, "--watch", *command, prefix=starter, cwd=self.work, environment=environment)
@@ -239,7 +327,7 @@ class Directory(WatchTest):
                     expected = expected or change()
                     restarted = run()
                     self.assertEqual((restarted.returncode, restarted.stderr, files_in(self.current)), (0, "", expected), (name, nth))
-                self.assertEqual((len(self.entries()), len(os.listdir(self.out / ".coracle-export"))), (4, 3), (name, nth))
+                self.assertEqual((len(self.entries()), len({*os.listdir(self.out / ".coracle-export")} - {"created"})), (4, 3), (name, nth))
                 if result.returncode == 0:
                     self.assertGreater(nth, 1, name)
                     break

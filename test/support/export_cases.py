@@ -1,11 +1,13 @@
 """Helpers for tests of `coracle export`, and the cases that run with both Coracle and etcd."""
 
 import base64
+import contextlib
 import json
 import os
 import shutil
 import signal
 import stat
+import time
 
 from support import cluster as e2e
 from support.command_line import CommandLine
@@ -179,6 +181,16 @@ class WatchTest(ExportTest):
     def entries(self):
         return sorted(path.name for path in self.out.iterdir())
 
+    def age_versions(self):
+        """Makes it seem that the link has left the old versions more than a minute ago."""
+        for manifest in (self.out / ".coracle-export").glob("[0-9]*"):
+            with contextlib.suppress(FileNotFoundError):
+                os.utime(manifest, (time.time() - 70,) * 2)
+
+    def wait_until_pruned(self, process, *entries):
+        self.age_versions()
+        self.wait_for(process, lambda: self.entries() == [".coracle-export", "current", *entries], f"only {entries} are left")
+
 
 class Watch(WatchTest):
     def test_one_run_at_the_start_and_one_for_each_new_state(self):
@@ -192,7 +204,8 @@ class Watch(WatchTest):
         self.wait_for_runs(process, "1", "2", "2")
 
         self.assertEqual(files_in(self.current), {b"a": b"2"})
-        self.assertEqual(self.entries(), [".coracle-export", "current", "version-2", "version-3"])
+        self.assertEqual(files_in(self.out / "version-1"), {b"a": b"1", b"old": b""})
+        self.wait_until_pruned(process, "version-2", "version-3")
         self.assertEqual(len(files_in(self.out / "version-2")), 52)
         self.assertEqual(modes_in(self.out), {"drwx------", "-rw-------"})
         self.assertEqual((self.end(process), process.log()), (0, ""))

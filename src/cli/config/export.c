@@ -13,8 +13,9 @@
 #include "dump/export_json.h"
 #include "dump/file_tree.h"
 #include "dump/new_directory.h"
+#include "os/accounts.h"
 
-static const char *at_time, *mode_text;
+static const char *at_time, *mode_text, *owner_text, *check_command;
 static uint64_t revision;
 static bool watches;
 static struct history_archive archive;
@@ -30,6 +31,16 @@ static mode_t read_file_mode(struct call_run *run)
     return (mode_t)mode;
 }
 
+static struct file_owner read_owner(struct call_run *run)
+{
+    struct file_owner owner = {FILE_OWNER_UNCHANGED, FILE_OWNER_UNCHANGED};
+    struct buffer problem = {0};
+    if (owner_text != NULL && !os_accounts_parse_owner(owner_text, &owner.user, &owner.group, &problem))
+        call_reject(run, CTL_BAD_ARGUMENTS, "--owner: %s", buffer_string(&problem));
+    buffer_free(&problem);
+    return owner;
+}
+
 static void check_export_flags(struct call_run *run, const char *prefix, const char *directory)
 {
     if (at_time != NULL && revision != 0) call_reject(run, CTL_BAD_ARGUMENTS, "--at and --rev are mutually exclusive");
@@ -42,6 +53,8 @@ static void check_export_flags(struct call_run *run, const char *prefix, const c
     }
     if (watches && (at_time != NULL || revision != 0 || archive.location != NULL))
         call_reject(run, CTL_BAD_ARGUMENTS, "--watch follows the cluster, so omit --rev, --at and --archive");
+    if (!watches && (owner_text != NULL || check_command != NULL))
+        call_reject(run, CTL_BAD_ARGUMENTS, "--%s needs --watch", owner_text != NULL ? "owner" : "check-command");
     if (directory == NULL && watches) call_reject(run, CTL_BAD_ARGUMENTS, "--watch needs a DIRECTORY");
     if (directory == NULL && mode_text != NULL) call_reject(run, CTL_BAD_ARGUMENTS, "--mode needs a DIRECTORY");
     const char *extension = directory != NULL ? strrchr(directory, '.') : NULL;
@@ -93,13 +106,15 @@ static int run_export(struct call_run *run)
     const char *prefix = run->arguments[0];
     const char *directory = run->argument_count > 1 && strcmp(run->arguments[1], "-") != 0 ? run->arguments[1] : NULL;
     mode_t file_mode = read_file_mode(run);
+    struct export_watch_options watch_options = {
+        .directory = directory, .file_mode = file_mode, .owner = read_owner(run), .check_command = check_command};
     check_export_flags(run, prefix, directory);
     /* An interrupted export to a directory removes its files before it exits. */
     if (!call_connect(run, directory != NULL)) return run->exit_code;
 
     struct export_source source = {
         .session = run->session, .prefix = bytes_of_string(prefix), .observer = cli_observer()};
-    if (watches) return export_watch_run(run, &source, directory, file_mode);
+    if (watches) return export_watch_run(run, &source, &watch_options);
     if (!choose_export_state(run, &source)) return run->exit_code;
 
     struct export_result result = {0};
@@ -123,7 +138,13 @@ static const struct option_row export_flags[] = {
     OPT_SWITCH("watch", &watches, "Keep DIRECTORY/current up to date, and run COMMAND for each new state."),
     OPT_TEXT("mode", &mode_text, "MODE",
              "The files' mode in octal, whatever the umask is. The default is 0600. Directories get the matching mode, "
-             "such as 0755 for 0644. A DIRECTORY that exists keeps its own mode."),
+             "such as 0755 for 0644. A DIRECTORY that the export hasn't created keeps its own mode."),
+    OPT_TEXT(
+        "owner", &owner_text, "USER:GROUP",
+        "With --watch, give the files to this user and group, by name or number. Either may be left out. DIRECTORY "
+        "keeps its owner."),
+    OPT_TEXT("check-command", &check_command, "COMMAND",
+             "With --watch, test each version with this shell command first. One that fails never becomes current."),
     REVISION_ROW("rev", &revision, "Export the state at this revision. 0 means now."),
     OPT_TEXT("at", &at_time, "TIME", "Export the state as of the start of this second: " TIMESTAMP_EXAMPLES "."),
     HISTORY_ARCHIVE_ROWS(&archive),
@@ -144,13 +165,15 @@ const struct call export_calls[] = {
          "With --watch, the command keeps the files up to date until Ctrl-C. It writes each version of the\n"
          "files to a new subdirectory of DIRECTORY, and then switches the symbolic link DIRECTORY/current to\n"
          "that subdirectory, at most once a second. So a reader that resolves the link once never sees half a\n"
-         "change. The previous version is kept for readers that still use it. When the command deletes older\n"
-         "versions, it deletes only files that it wrote. The link doesn't switch while the cluster is down, or\n"
-         "if the new version is empty or can't be written. You can restart the export with the same DIRECTORY.\n\n"
+         "change. An old version stays for a minute. The previous one, and the last one for which COMMAND has\n"
+         "succeeded, always stay. The export deletes only files that it wrote, and restores those that others\n"
+         "remove. The link doesn't switch while the cluster is down, or if the new version is empty. The export\n"
+         "fails if it can't write a version for a minute, or if DIRECTORY is replaced. You can restart it with\n"
+         "the same DIRECTORY.\n\n"
          "With --watch, COMMAND runs at the start, and after each switch of DIRECTORY/current. It should\n"
          "reload a program and exit, because the next switch waits for COMMAND. That switch then includes all\n"
-         "changes made meanwhile. If COMMAND fails, it is retried after 1 to 30 seconds. It doesn't inherit\n"
-         "Coracle's credentials.\n",
+         "changes made meanwhile. If COMMAND or the check fails, it is retried after 1 to 30 seconds. Both find\n"
+         "their version's directory in $" EXPORT_VERSION_VARIABLE ", and neither inherits Coracle's credentials.\n",
      .examples = "  coracle export app/ > app.json\n"
                  "  coracle export app/ ./config\n"
                  "  coracle export app/ ./before --at=-10m\n"

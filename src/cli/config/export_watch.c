@@ -2,24 +2,24 @@
 
 #include <inttypes.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "cli/cli.h"
-#include "cli/keys/key_requests.h"
+#include "cli/config/follower.h"
 #include "cli/keys/subprocess.h"
-#include "cli/keys/watch.h"
 #include "dump/export_json.h"
+#include "os/file.h"
 
-/* The pause after each read of the keys, and after each run of the command, which may only have sent a signal. It limits
-   the load from a busy prefix. It is also the time that a reader has for a version after the link has left it. */
-#define READ_PAUSE TIME_NS_PER_S
-/* A silent watch doesn't show that nothing has changed, since its node may be cut off. A linearizable read does. */
-#define PROBE_INTERVAL (5 * TIME_NS_PER_S)
 #define RETRY_DELAY_MIN TIME_NS_PER_S
 #define RETRY_DELAY_MAX (30 * TIME_NS_PER_S)
 #define COMMAND_SLOW_TIME (30 * TIME_NS_PER_S)
-/* A failover makes a watch or two fail. More than that is worth a message. */
-#define WATCH_FAILURES_REPORTED 3u
+/* After this long without a version that can be written, the export exits, so that its supervisor notices. The files may
+   hold a secret that was revoked since. */
+#define UNWRITABLE_TIME_MAX (60 * TIME_NS_PER_S)
+/* The directory is inspected at this interval, unless that would take more than this part of the time. */
+#define MAINTENANCE_INTERVAL (2 * TIME_NS_PER_S)
+#define MAINTENANCE_PERCENT_MAX 2
 
 enum command_state {
     COMMAND_DONE, /* it has succeeded for the current version, or there is no command */
@@ -38,23 +38,15 @@ struct export_watch {
     bool is_stopping; /* the export exits with `exit_code`, as soon as no command runs */
     int exit_code;
 
-    /* Reading. */
-    time_ns read_at;       /* TIME_NS_NEVER if the keys needn't be read before they change */
-    time_ns pause_ends_at; /* see READ_PAUSE */
+    struct follower follower;
     time_ns write_retry_delay;
-    time_ns rejected_until; /* the end of the grace period for permanent errors; 0 before the first read has worked */
+    time_ns gives_up_at; /* TIME_NS_NEVER unless the last version couldn't be written */
+    time_ns maintain_at;
     struct export_result result;
     enum export_outcome reported; /* the last outcome that the user knows of */
     struct buffer reported_text;
 
-    /* Watching. */
-    Etcdserverpb__WatchCreateRequest create;
-    struct session_stream *stream; /* NULL once a change is known */
-    struct watch_position position;
-    uint64_t connection_number; /* over which the keys were read */
-    uint64_t watch_failure_count;
-    time_ns probe_at;
-
+    const char *check_command;
     enum command_state command_state;
     struct subprocess child;
     time_ns command_at, command_retry_delay;
@@ -75,21 +67,36 @@ static void export_watch_stop(struct export_watch *watch, int exit_code)
 
 /* ---- messages ---- */
 
-void export_print_summary(const struct call_run *run, const char *destination, const struct export_result *result)
+static struct buffer export_summary(const struct call_run *run, const char *destination,
+                                    const struct export_result *result)
 {
     struct buffer out = {0};
     if (run->remote.json) {
         export_json_append_summary(bytes_of_string(run->arguments[0]), result, &out);
-    } else {
-        buffer_append_format(&out, "exported %" PRIu64 " key%s at revision %" PRId64 " to %s", result->key_count,
-                             cli_plural(result->key_count), result->revision, destination);
-        if (result->leased_count > 0) {
-            buffer_append_format(&out, "; left out %" PRIu64 " key%s with a lease", result->leased_count,
-                                 cli_plural(result->leased_count));
-        }
-        buffer_append_byte(&out, '\n');
+        return out;
     }
-    cli_print_and_free(&out);
+    buffer_append_format(&out, "exported %" PRIu64 " key%s at revision %" PRId64 " to %s", result->key_count,
+                         cli_plural(result->key_count), result->revision, destination);
+    if (result->leased_count > 0) {
+        buffer_append_format(&out, "; left out %" PRIu64 " key%s with a lease", result->leased_count,
+                             cli_plural(result->leased_count));
+    }
+    buffer_append_byte(&out, '\n');
+    return out;
+}
+
+void export_print_summary(const struct call_run *run, const char *destination, const struct export_result *result)
+{
+    struct buffer summary = export_summary(run, destination, result);
+    cli_print_and_free(&summary);
+}
+
+/* Ignores errors, since a full disk or a closed pipe must not come between a switch and its reload. */
+static void export_watch_log_switch(const struct export_watch *watch)
+{
+    struct buffer summary = export_summary(watch->run, watch->link_path, &watch->result);
+    os_write_all(STDOUT_FILENO, buffer_bytes(&summary));
+    buffer_free(&summary);
 }
 
 /* Says why the link isn't up to date, unless that was the last message. The text of a failed request varies from one
@@ -109,130 +116,66 @@ static void export_watch_report_failure(struct export_watch *watch, enum export_
     buffer_free(&lines);
 }
 
-/* ---- watching ---- */
-
-/* Schedules a read of the keys. That sees all changes, so the watch is closed until then. */
-static void export_watch_invalidate(struct export_watch *watch)
+static void export_watch_on_failed_request(void *user, const char *text)
 {
-    session_stream_free(watch->stream);
-    watch->stream = NULL;
-    watch->read_at = watch->pause_ends_at;
-}
-
-static void export_watch_handle_failed_request(struct export_watch *watch)
-{
-    struct session *session = watch->session;
-    if (session_signal(session) != 0) return;
-
-    time_ns now = session_now(session);
-    if (!session_failed_permanently(session)) {
-        if (watch->rejected_until != 0) watch->rejected_until = TIME_NS_NEVER;
-    } else if (now >= watch->rejected_until) {
+    struct export_watch *watch = user;
+    if (watch->follower.is_rejected) {
         export_watch_stop(watch, call_fail(watch->run));
-        return;
     } else {
-        watch->rejected_until = MIN(watch->rejected_until, now + SESSION_PERMANENT_ERROR_GRACE);
+        export_watch_report_failure(watch, EXPORT_READ_FAILED, text);
     }
-
-    char text[SESSION_EXPLANATION_BYTES];
-    export_watch_report_failure(watch, EXPORT_READ_FAILED, session_explain_error(session, "can't read the keys", text));
-    watch->pause_ends_at = now + READ_PAUSE;
-    export_watch_invalidate(watch);
 }
 
-/* Returns true if the cluster serves a linearizable read. Also notices if it was restored. */
-static bool export_watch_probe(struct export_watch *watch)
+/* ---- both commands ---- */
+
+/* On failure, prints the error and returns false. */
+static bool export_watch_start_child(struct export_watch *watch, char **arguments, const char *version)
 {
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = watch->create.key;
-    request.count_only = true;
-    const Etcdserverpb__RangeResponse *response = session_call(watch->session, ETCD_RANGE, &request.base, 0);
-    watch->probe_at = session_now(watch->session) + PROBE_INTERVAL;
-    if (response == NULL) {
-        export_watch_handle_failed_request(watch);
-        return false;
+    size_t count = 0;
+    while (credentials_variables[count] != NULL) count++;
+    char **variables = mem_alloc((count + 2) * sizeof *variables);
+    variables[0] = mem_format(EXPORT_VERSION_VARIABLE "=%s", version);
+    memcpy(variables + 1, credentials_variables, (count + 1) * sizeof *variables);
+
+    bool has_started =
+        subprocess_start(&watch->child, watch->session, arguments, variables, TIME_NS_NEVER, TIME_NS_NEVER);
+    mem_free(variables[0]);
+    mem_free(variables);
+    return has_started;
+}
+
+/* Passes a signal on, and reports a child that still runs at *slow_at. */
+static void export_watch_tend_child(struct export_watch *watch, const char *name, time_ns *slow_at)
+{
+    if (session_signal(watch->session) != 0) export_watch_stop(watch, CLI_OK);
+    subprocess_forward_signal(&watch->child);
+    if (session_now(watch->session) < *slow_at) return;
+    cli_error("%s is still running, and %s isn't updated until it exits", name, watch->link_path);
+    *slow_at = TIME_NS_NEVER;
+}
+
+static bool export_watch_check(void *user, const char *version, struct buffer *problem)
+{
+    struct export_watch *watch = user;
+    char *arguments[] = {(char[]){"/bin/sh"}, (char[]){"-c"}, (char *)watch->check_command, NULL};
+    if (!export_watch_start_child(watch, arguments, version)) return buffer_fail(problem, "the check wasn't started");
+
+    for (time_ns slow_at = session_now(watch->session) + COMMAND_SLOW_TIME; !watch->child.exited;) {
+        export_watch_tend_child(watch, "the check", &slow_at);
+        session_wait(watch->session, slow_at);
     }
-
-    char reason[ERROR_TEXT_BYTES];
-    if (!watch_position_is_continued(&watch->position, response->header, reason)) {
-        cli_error("the cluster was restored or replaced: %s; reading its keys again", reason);
-        watch->position = (struct watch_position){0};
-        export_watch_invalidate(watch);
-    }
-    watch_position_advance(&watch->position, response->header);
-    return true;
-}
-
-/* Watches for changes after the revision that was just read. */
-static void export_watch_open_stream(struct export_watch *watch)
-{
-    watch->position.revision = MAX(watch->position.revision, watch->result.revision);
-    watch->create.start_revision = watch->result.revision + 1;
-    Etcdserverpb__WatchRequest request = client_watch_request(&watch->create);
-    watch->stream = session_stream_open(watch->session, ETCD_WATCH, &request.base);
-    watch->probe_at = session_now(watch->session) + PROBE_INTERVAL;
-}
-
-/* Returns false for an event that certainly leaves the files equal, such as a service's heartbeat under a lease. */
-static bool event_may_change_files(const Mvccpb__Event *event)
-{
-    const Mvccpb__KeyValue *before = event->prev_kv, *after = event->kv;
-    bool is_put = event->type == MVCCPB__EVENT__EVENT_TYPE__PUT;
-    bool was_file = before != NULL ? before->lease == 0 : !is_put || after->version != 1;
-    bool is_file = is_put && after->lease == 0;
-    if (was_file && is_file && before != NULL)
-        return !bytes_equal(proto_bytes(before->value), proto_bytes(after->value));
-    return was_file || is_file;
-}
-
-/* A cluster that was restored since the read accepts the watch, although its revisions stand for other changes. Its
-   nodes have restarted, so the connection is a new one. Behind a proxy it may not be, but the header may tell. */
-static bool is_watching_what_was_read(const struct export_watch *watch, const Etcdserverpb__WatchResponse *created)
-{
-    char reason[ERROR_TEXT_BYTES];
-    struct watch_position read = {.cluster_id = watch->result.cluster_id, .revision = watch->result.revision};
-    return session_connection_number(watch->session) == watch->connection_number &&
-           watch_position_is_continued(&read, created->header, reason);
-}
-
-static void export_watch_handle_broken_stream(struct export_watch *watch)
-{
-    char text[SESSION_EXPLANATION_BYTES];
-    if (++watch->watch_failure_count == WATCH_FAILURES_REPORTED) {
-        cli_error("%s; reading the keys every second instead",
-                  session_explain_error(watch->session, "can't watch the keys", text));
-    }
-    export_watch_invalidate(watch);
-}
-
-static void export_watch_handle_response(struct export_watch *watch, const Etcdserverpb__WatchResponse *response)
-{
-    if (response->canceled && response->compact_revision == 0) {
-        Etcdserverpb__WatchRequest request = client_watch_request(&watch->create);
-        session_record_cancellation(watch->session, ETCD_WATCH, &request.base, response->cancel_reason);
-        export_watch_handle_broken_stream(watch);
-        return;
-    }
-
-    watch->watch_failure_count = 0;
-    bool is_stale = response->canceled || (response->created && !is_watching_what_was_read(watch, response));
-    for (size_t i = 0; i < response->n_events && !is_stale; i++) is_stale = event_may_change_files(response->events[i]);
-    if (is_stale) export_watch_invalidate(watch);
-}
-
-static void export_watch_poll_stream(struct export_watch *watch)
-{
-    const Etcdserverpb__WatchResponse *response;
-    while (watch->stream != NULL && (response = session_stream_poll(watch->stream)) != NULL)
-        export_watch_handle_response(watch, response);
-    if (watch->stream != NULL && session_stream_ended(watch->stream)) export_watch_handle_broken_stream(watch);
+    os_process_free(watch->child.process);
+    /* A check that exits cleanly on a signal hasn't finished. */
+    return (watch->child.exit_code == 0 && !watch->is_stopping && session_signal(watch->session) == 0) ||
+           buffer_fail(problem, "the keys of revision %" PRId64 " failed the check, which exited with code %d",
+                       watch->result.revision, watch->child.exit_code);
 }
 
 /* ---- reading ---- */
 
 static void export_watch_handle_success(struct export_watch *watch, bool has_switched)
 {
-    if (has_switched) export_print_summary(watch->run, watch->link_path, &watch->result);
+    if (has_switched) export_watch_log_switch(watch);
     if (watch->reported != EXPORT_OK)
         cli_error("%s is up to date, at revision %" PRId64, watch->link_path, watch->result.revision);
     watch->reported = EXPORT_OK;
@@ -245,35 +188,63 @@ static void export_watch_handle_success(struct export_watch *watch, bool has_swi
     }
 }
 
+/* Returns true, and stops the export, if its directory is no longer the one at its path. */
+static bool export_watch_stop_if_lost(struct export_watch *watch)
+{
+    if (!current_link_is_lost(watch->link)) return false;
+    export_watch_stop(watch, cli_fail(CLI_FAILED, "the directory of %s was deleted or replaced; start the export again",
+                                      watch->link_path));
+    return true;
+}
+
+/* A check is retried, too, because it may depend on more than the files. */
+static void export_watch_handle_failure(struct export_watch *watch, enum export_outcome outcome)
+{
+    time_ns now = session_now(watch->session);
+    export_watch_report_failure(watch, outcome, buffer_string(&watch->result.problem));
+    if (outcome != EXPORT_EMPTY && outcome != EXPORT_BAD_KEYS)
+        follower_read_again(&watch->follower, now + back_off(&watch->write_retry_delay));
+    if (watch->gives_up_at == TIME_NS_NEVER) return;
+
+    follower_read_again(&watch->follower, watch->gives_up_at);
+    if (now < watch->gives_up_at) return;
+    export_watch_stop(watch,
+                      cli_fail(CLI_FAILED, "no version could be written for %d s, so %s is out of date; giving up",
+                               (int)(UNWRITABLE_TIME_MAX / TIME_NS_PER_S), watch->link_path));
+}
+
 static void export_watch_read(struct export_watch *watch)
 {
-    export_watch_invalidate(watch);
-    if (!export_watch_probe(watch)) return;
-    watch->connection_number = session_connection_number(watch->session);
-
+    if (!follower_begin_read(&watch->follower) || export_watch_stop_if_lost(watch)) return;
     bool has_switched;
     enum export_outcome outcome = current_link_update(watch->link, watch->source, &watch->result, &has_switched);
     if (outcome == EXPORT_READ_FAILED) {
-        export_watch_handle_failed_request(watch);
+        follower_fail_read(&watch->follower);
         return;
     }
-    if (current_link_is_deleted(watch->link)) {
-        export_watch_stop(
-            watch, cli_fail(CLI_FAILED, "the directory of %s was deleted; start the export again", watch->link_path));
-        return;
-    }
+    if (watch->is_stopping || export_watch_stop_if_lost(watch)) return;
+    follower_end_read(&watch->follower, watch->result.cluster_id, watch->result.revision);
 
-    time_ns now = session_now(watch->session);
-    watch->rejected_until = watch->read_at = TIME_NS_NEVER;
-    watch->pause_ends_at = now + READ_PAUSE;
+    bool is_unwritable = outcome == EXPORT_WRITE_FAILED || outcome == EXPORT_BAD_KEYS;
+    watch->gives_up_at =
+        is_unwritable ? MIN(watch->gives_up_at, session_now(watch->session) + UNWRITABLE_TIME_MAX) : TIME_NS_NEVER;
     if (outcome == EXPORT_OK) {
         export_watch_handle_success(watch, has_switched);
     } else {
-        export_watch_report_failure(watch, outcome, buffer_string(&watch->result.problem));
+        export_watch_handle_failure(watch, outcome);
     }
-    if (outcome == EXPORT_WRITE_FAILED || outcome == EXPORT_REPLACED)
-        watch->read_at = now + back_off(&watch->write_retry_delay);
-    export_watch_open_stream(watch);
+}
+
+/* Nothing announces what others do to the directory, so this looks. */
+static void export_watch_maintain(struct export_watch *watch)
+{
+    time_ns began_at = session_now(watch->session);
+    if (export_watch_stop_if_lost(watch)) return;
+    /* After a failure, the next read is scheduled already, or needs other keys. */
+    if (!current_link_maintain(watch->link) && watch->reported == EXPORT_OK) follower_read_again(&watch->follower, 0);
+
+    time_ns now = session_now(watch->session);
+    watch->maintain_at = now + MAX(MAINTENANCE_INTERVAL, (now - began_at) * 100 / MAINTENANCE_PERCENT_MAX);
 }
 
 /* ---- the command ---- */
@@ -286,8 +257,10 @@ static void export_watch_retry_command(struct export_watch *watch)
 
 static void export_watch_start_command(struct export_watch *watch)
 {
-    if (subprocess_start(&watch->child, watch->session, watch->run->child, credentials_variables, TIME_NS_NEVER,
-                         TIME_NS_NEVER)) {
+    char *version = current_link_version_path(watch->link);
+    bool has_started = export_watch_start_child(watch, watch->run->child, version);
+    mem_free(version);
+    if (has_started) {
         watch->has_started_command = true;
         watch->command_state = COMMAND_RUNNING;
         watch->command_at = session_now(watch->session) + COMMAND_SLOW_TIME;
@@ -302,19 +275,18 @@ static void export_watch_poll_command(struct export_watch *watch)
 {
     const char *name = watch->run->child[0];
     if (!watch->child.exited) {
-        if (session_signal(watch->session) != 0) export_watch_stop(watch, CLI_OK);
-        subprocess_forward_signal(&watch->child);
-        if (session_now(watch->session) < watch->command_at) return;
-        cli_error("%s is still running, and %s isn't updated until it exits", name, watch->link_path);
-        watch->command_at = TIME_NS_NEVER;
+        export_watch_tend_child(watch, name, &watch->command_at);
         return;
     }
 
     os_process_free(watch->child.process);
     watch->command_state = COMMAND_DONE;
-    watch->pause_ends_at = session_now(watch->session) + READ_PAUSE;
-    watch->read_at = MAX(watch->read_at, watch->pause_ends_at);
-    if (watch->child.exit_code == 0 || watch->is_stopping || session_signal(watch->session) != 0) return;
+    follower_pause(&watch->follower); /* the command may only have sent a signal */
+    if (watch->is_stopping || session_signal(watch->session) != 0) return;
+    if (watch->child.exit_code == 0) {
+        current_link_mark_reloaded(watch->link);
+        return;
+    }
     export_watch_retry_command(watch);
     cli_error("%s exited with code %d; retrying in %d s", name, watch->child.exit_code,
               (int)(watch->command_retry_delay / TIME_NS_PER_S));
@@ -338,19 +310,20 @@ static void export_watch_step(struct export_watch *watch)
     struct session *session = watch->session;
     bool is_running = watch->command_state == COMMAND_RUNNING;
     time_ns now = session_now(session);
-    time_ns read_at = is_running ? TIME_NS_NEVER : watch->read_at;
-    time_ns probe_at = watch->stream != NULL && !watch->is_stopping ? watch->probe_at : TIME_NS_NEVER;
+    time_ns read_at = is_running ? TIME_NS_NEVER : watch->follower.read_at;
+    time_ns maintain_at = is_running ? TIME_NS_NEVER : watch->maintain_at;
     time_ns command_at = is_running || export_watch_may_start_command(watch) ? watch->command_at : TIME_NS_NEVER;
 
-    if (now >= read_at) {
+    if (watch->is_stopping) {
+        session_wait(session, command_at);
+    } else if (now >= maintain_at) {
+        export_watch_maintain(watch);
+    } else if (now >= read_at) {
         export_watch_read(watch);
-    } else if (now >= probe_at) {
-        export_watch_probe(watch);
     } else {
-        session_wait(session, MIN(MIN(read_at, probe_at), command_at));
+        follower_wait(&watch->follower, MIN(MIN(read_at, maintain_at), command_at));
     }
 
-    export_watch_poll_stream(watch);
     if (is_running) {
         export_watch_poll_command(watch);
     } else if (export_watch_continues(watch) && export_watch_may_start_command(watch) &&
@@ -359,24 +332,36 @@ static void export_watch_step(struct export_watch *watch)
     }
 }
 
-int export_watch_run(struct call_run *run, const struct export_source *source, const char *directory, mode_t file_mode)
+int export_watch_run(struct call_run *run, const struct export_source *source,
+                     const struct export_watch_options *options)
 {
     struct export_watch watch = {.run = run,
                                  .session = run->session,
                                  .source = source,
-                                 .create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT,
+                                 .gives_up_at = TIME_NS_NEVER,
+                                 .check_command = options->check_command,
                                  .command_state = run->child != NULL ? COMMAND_DUE : COMMAND_DONE};
-    watch.create.prev_kv = true;
-    range_read(&(struct range_options){.prefix = true}, run->arguments, 1, &run->arena, &watch.create.key,
-               &watch.create.range_end, &run->problem);
-    if (run->child != NULL) remote_withhold_credentials(&run->remote);
+    if (run->child != NULL || options->check_command != NULL) remote_withhold_credentials(&run->remote);
 
-    watch.link = current_link_open(directory, source->prefix, file_mode, source->observer, &watch.result.problem);
+    const char *directory = options->directory;
+    watch.link = current_link_open(
+        &(struct current_link_options){.path = directory,
+                                       .prefix = source->prefix,
+                                       .file_mode = options->file_mode,
+                                       .owner = options->owner,
+                                       .observer = source->observer,
+                                       .check = options->check_command != NULL ? export_watch_check : NULL,
+                                       .user = &watch},
+        &watch.result.problem);
     if (watch.link != NULL) {
         watch.link_path =
             mem_format("%s%s" CURRENT_LINK_NAME, directory, directory[strlen(directory) - 1] == '/' ? "" : "/");
+        watch.maintain_at = session_now(run->session) + MAINTENANCE_INTERVAL;
+        follower_init(&watch.follower,
+                      &(struct follower_options){
+                          .run = run, .prefix_count = 1, .failed = export_watch_on_failed_request, .user = &watch});
         while (export_watch_continues(&watch) || watch.command_state == COMMAND_RUNNING) export_watch_step(&watch);
-        session_stream_free(watch.stream);
+        follower_free(&watch.follower);
         current_link_close(watch.link);
     } else {
         watch.exit_code = cli_print_failure(run->remote.json, ERR_IO, NULL, buffer_string(&watch.result.problem));

@@ -94,6 +94,7 @@ if unit_tests
             'embed',
             'endurance',
             'env',
+            'env_watch',
             'evidence',
             'export',
             'export_gives_up',

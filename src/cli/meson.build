@@ -33,6 +33,8 @@ cli_sources = files(
     'config/draft.c',
     'config/edit.c',
     'config/env.c',
+    'config/env_variables.c',
+    'config/env_watch.c',
     'config/export.c',
     'config/export_watch.c',
     'config/follower.c',

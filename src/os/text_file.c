@@ -32,3 +32,13 @@ struct bytes text_file_first_line(struct bytes text)
     while (size < text.size && text.data[size] != '\n' && text.data[size] != '\r') size++;
     return bytes_of(text.data, size);
 }
+
+struct bytes text_file_only_line(struct bytes text)
+{
+    struct bytes line = text;
+    if (bytes_has_prefix(line, BYTE_ORDER_MARK))
+        line = bytes_of(line.data + BYTE_ORDER_MARK.size, line.size - BYTE_ORDER_MARK.size);
+    if (line.size > 0 && line.data[line.size - 1] == '\n') line.size--;
+    if (line.size > 0 && line.data[line.size - 1] == '\r') line.size--;
+    return line.size > 0 && memchr(line.data, '\n', line.size) != NULL ? text : line;
+}

@@ -21,6 +21,9 @@ void text_file_normalize(struct buffer *text);
 /* Returns the first line of a text, without its end. That is where a file has its password or secret. */
 struct bytes text_file_first_line(struct bytes text);
 
+/* If the text has a single line, returns that without its end and its byte order mark. Otherwise returns all of it. */
+struct bytes text_file_only_line(struct bytes text);
+
 /* For a message about a zero byte. Every other byte of ASCII text is one if it was saved as UTF-16. */
 #define TEXT_FILE_HAS_ZERO_BYTE "has a zero byte; if it was saved as UTF-16, save it as UTF-8"
 

@@ -39,11 +39,30 @@ class EnvTest(EnvCases, CommandLine):
         self.run_failing(2, 'PREFIX must end with "/"', "env", "app", "--", "true")
         self.run_failing(2, "PROGRAM is missing", "env", "app/")
         self.run_failing(2, "PREFIX is empty", "env", "", "--", "true")
-        self.assertEqual(self.run_ok("env", "app/", "printf", "%s", "--override"), "--override")
+        self.run_failing(2, 'PREFIX must end with "/"', "env", "app/", "test", "--", "true")
+        self.run_failing(2, 'PROGRAM is missing; it follows "--"', "env", "app/", "true")
+        self.assertEqual(self.run_ok("env", "app/", "--", "printf", "%s", "--override"), "--override")
+
+    def test_only_a_value_of_one_line_loses_its_line_end_and_mark(self):
+        pem = "-----BEGIN-----\r\nAAAA\r\n-----END-----\r\n"
+        given = {"80": "80", "80\n": "80", "80\r\n": "80", "\ufeff80\r\n": "80", "\ufeff80": "80", " 80 \n": " 80 ", "\n": "", "80\n\n": "80\n\n", pem: pem}
+        self.put_together({f"app/v{number}": value for number, value in enumerate(given)})
+        printed = subprocess.check_output([e2e.BINARY, "env", "app/", "--", "env", "-0"], env=self.environment).decode()
+        found = dict(entry.split("=", 1) for entry in printed.split("\0")[:-1])
+        self.assertEqual([found[f"V{number}"] for number in range(len(given))], list(given.values()))
+        self.assertEqual(self.node.request("GET", "/v1/data/app/v1").json()["v"], "80\n")
+
+    def test_a_later_prefix_wins_and_each_needs_keys(self):
+        self.put_together({"common/db/host": "common", "common/port": "1", "app/db-host": "app"})
+        found = self.variables("app/", prefix="common/")
+        self.assertEqual((found["DB_HOST"], found["PORT"]), ("app", "1"))
+        self.assertEqual(self.variables("common/")["DB_HOST"], "common")
+        self.run_failing(3, "there are no keys below none/", "env", "common/", "none/", "app/", "--", "true")
 
     def test_a_key_that_cant_be_a_variable_is_named_without_its_value(self):
         cases = {
             "is PREFIX itself": {"": SECRET},
+            "coracle import --expand": {".env": f"A={SECRET}"},
             "zero byte": {"a": f"{SECRET}\0"},
             "a variable holds at most 131072": {"a": SECRET.ljust(131072 - len("A="))},
             "both give the name DB_HOST": {"db-host": SECRET, "db.port": "1", "db/host": SECRET},
@@ -124,9 +143,9 @@ class EnvTest(EnvCases, CommandLine):
             script = f'exec "$0" env app/ --user=alice --password-file={path} -- sh -c "cat /dev/fd/{fd}; echo ran" {fd}<"$1"'
             self.assertEqual(self.run_directly("sh", "-c", script, e2e.BINARY, file, check=True).stdout, "ran\n")
 
-    def test_all_pages_are_of_one_revision(self):
+    def test_all_pages_and_prefixes_are_of_one_revision(self):
         def write(version):
-            self.put_together({f"app/key{number}": str(version) for number in range(100)})
+            self.put_together({f"{'app' if number % 2 else 'other'}/key{number}": str(version) for number in range(100)})
 
         write(0)
         stop = threading.Event()
@@ -135,7 +154,7 @@ class EnvTest(EnvCases, CommandLine):
         self.addCleanup(writer.join)
         self.addCleanup(stop.set)
         for _ in range(20):
-            values = [value for name, value in self.variables().items() if name.startswith("KEY")]
+            values = [value for name, value in self.variables("other/").items() if name.startswith("KEY")]
             self.assertEqual(values, values[:1] * 100)
 
 

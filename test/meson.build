@@ -111,6 +111,7 @@ if unit_tests
             'hints',
             'history',
             'import',
+            'import_directories',
             'interface',
             'hostile_server',
             'identity',

@@ -51,8 +51,29 @@ bool dump_move(struct dump *dump, struct bytes from, struct bytes to, struct buf
     return true;
 }
 
+const struct dump_entry *dump_find_prefix(const struct dump *dump, struct bytes prefix)
+{
+    size_t low = 0, high = dump->count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (bytes_compare(dump->entries[middle].key, prefix) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low < dump->count && bytes_has_prefix(dump->entries[low].key, prefix) ? &dump->entries[low] : NULL;
+}
+
+const struct dump_entry *dump_find(const struct dump *dump, struct bytes key)
+{
+    const struct dump_entry *entry = dump_find_prefix(dump, key);
+    return entry != NULL && entry->key.size == key.size ? entry : NULL;
+}
+
 void dump_free(struct dump *dump)
 {
+    mem_free(dump->omissions);
     mem_free(dump->entries);
     arena_free(&dump->arena);
 }

@@ -9,14 +9,25 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
+#include "dump/litter.h"
 
 /* The limit for a JSON file, and for all names and files of a directory. */
 #define DUMP_BYTES_MAX ((size_t)2 << 30)
 /* The limit for one file of a directory. No cluster accepts a larger value. */
 #define DUMP_FILE_BYTES_MAX ((size_t)64 << 20)
+/* What a file or a directory counts for beside its name and content. */
+#define DUMP_ENTRY_COST_BYTES 256u
+#define DUMP_SPECIAL_FILE_TEXT "it is neither a file nor a directory"
 
 struct dump_entry {
     struct bytes key, value;
+};
+
+/* A file or a directory that was left out. For a directory, the path and the key end in a slash. */
+struct dump_omission {
+    enum litter_kind kind;
+    const char *path; /* begins with the path that the reader was given */
+    struct bytes key; /* that it would have had */
 };
 
 /* A zeroed struct is an empty dump. */
@@ -27,7 +38,9 @@ struct dump {
     uint64_t folder_count;  /* Consul's empty keys that end in a slash; they aren't among the entries either */
     uint64_t flagged_count; /* entries for which Consul had flags, which a key can't have here */
     struct bytes prefix;    /* what `coracle export` was asked for; empty for other sources */
-    struct arena arena;     /* keys and values */
+    struct dump_omission *omissions;
+    size_t omission_count, omission_capacity;
+    struct arena arena; /* keys and values */
 };
 
 /* The functions that return a bool append the reason for a failure to `problem`. The caller frees the dump either way. */
@@ -35,12 +48,24 @@ struct dump {
 /* Reads the output of `coracle export`, `etcdctl get -w json` or `consul kv export`. */
 bool dump_read_json(struct bytes text, struct dump *dump, struct buffer *problem);
 
-/* Reads each file below `path` as the value of `prefix` plus the file's relative path. Leaves out all that is named
-   .git. Follows links, but fails if one leads out of the directory, or into .git. */
-bool dump_read_directory(const char *path, struct bytes prefix, struct dump *dump, struct buffer *problem);
+struct dump_directory_options {
+    struct bytes prefix;
+    bool takes_all_files;          /* litter (litter.h) is read, too */
+    char *const *secret_variables; /* the names that `git` doesn't inherit, followed by NULL */
+};
+
+/* Reads each file below `path` as the value of the prefix plus the file's relative path. Leaves out litter, and all that
+   is named .git. Follows links, but fails if one leads out of the directory, or into .git. */
+bool dump_read_directory(const char *path, const struct dump_directory_options *options, struct dump *dump,
+                         struct buffer *problem);
 
 /* Replaces the beginning `from` of each key with `to`, which may be equal. Fails if a key doesn't begin with `from`. */
 bool dump_move(struct dump *dump, struct bytes from, struct bytes to, struct buffer *problem);
+
+/* These search a sorted dump for this key, or for the first one that begins with `prefix`. They return NULL if there is
+   none. */
+const struct dump_entry *dump_find(const struct dump *dump, struct bytes key);
+const struct dump_entry *dump_find_prefix(const struct dump *dump, struct bytes prefix);
 
 void dump_free(struct dump *dump);
 

@@ -1,9 +1,4 @@
-/*
- * dump_directory.c - reads a tree of files.
- *
- * The tree is often a checkout of a branch that is still under review. A link in it mustn't bring the importing user's
- * files into the store, or into the diff of a CI log. That includes .git, whose configuration may hold an auth token.
- */
+/* dump_directory.c - reads the files that file_list.h has chosen. */
 #include "dump/dump.h"
 
 #include <errno.h>
@@ -11,164 +6,89 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "dump/current_link.h"
-#include "dump/file_tree.h"
-#include "dump/key_paths.h"
+#include "base/mem.h"
+#include "dump/file_list.h"
 #include "os/file.h"
 
-/* What an entry counts for beside its name and content, so that links to directories can't multiply a tree forever. */
-#define ENTRY_COST_BYTES 256u
-#define SPECIAL_FILE_TEXT "it is neither a file nor a directory"
+/* Replaces `content`. Returns NULL, or the reason for a failure. */
+static const char *read_listed_file(const struct file_list *list, const struct listed_file *file,
+                                    struct buffer *content)
+{
+    int fd = openat(list->root_fd, file->real_name, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY | O_NOFOLLOW);
+    if (fd < 0) return strerror(errno);
 
-struct tree_reader {
-    struct dump *dump;
-    struct buffer *problem;
-    char root[PATH_MAX + 1]; /* without links; ends with a slash */
-    int root_fd;
-    size_t prefix_bytes;
-    struct buffer key; /* the prefix, and the relative path of the current entry */
-    struct buffer value;
-    size_t total_bytes;
-};
-
-/* A directory that is being read, and those above it. */
-struct tree_level {
-    const struct tree_level *parent;
     struct stat status;
-};
-
-static const char *relative_path(struct tree_reader *reader)
-{
-    return reader->key.size > reader->prefix_bytes ? buffer_string(&reader->key) + reader->prefix_bytes : ".";
-}
-
-static bool fail_at_entry(struct tree_reader *reader, const char *why)
-{
-    if (reader->key.size == reader->prefix_bytes) return buffer_fail(reader->problem, "%s", why);
-    buffer_append_quoted(reader->problem, bytes_of_string(relative_path(reader)));
-    return buffer_fail(reader->problem, ": %s", why);
-}
-
-/* Checks where the current entry, a link, leads. */
-static bool check_link(struct tree_reader *reader)
-{
-    char target[PATH_MAX];
-    struct buffer path = {0};
-    buffer_append_format(&path, "%s%s", reader->root, relative_path(reader));
-    int error = realpath(buffer_string(&path), target) != NULL ? 0 : errno;
-    if (error == 0) {
-        buffer_clear(&path);
-        buffer_append_format(&path, "%s/", target);
-    }
-    bool is_inside = bytes_has_prefix(buffer_bytes(&path), bytes_of_string(reader->root));
-    bool is_git = is_inside && strstr(buffer_string(&path) + strlen(reader->root) - 1, "/.git/") != NULL;
-    buffer_free(&path);
-
-    if (error != 0) return fail_at_entry(reader, error == ENOENT ? "the link's target is missing" : strerror(error));
-    if (!is_inside) return fail_at_entry(reader, "the link leads out of the directory; replace it with a copy");
-    return !is_git || fail_at_entry(reader, "the link leads into .git, which isn't imported");
-}
-
-static bool read_file(struct tree_reader *reader, int fd, const struct stat *status)
-{
-    buffer_clear(&reader->value);
-    if ((uint64_t)status->st_size > DUMP_FILE_BYTES_MAX)
-        return fail_at_entry(reader, "the file is larger than 64 MiB, which no value can be");
-    if (!os_read_all(fd, DUMP_FILE_BYTES_MAX, &reader->value)) return fail_at_entry(reader, strerror(errno));
-
-    reader->total_bytes += reader->value.size;
-    dump_add(reader->dump, buffer_bytes(&reader->key), buffer_bytes(&reader->value));
-    return true;
-}
-
-static bool append_name(void *names, const char *name)
-{
-    if (strcmp(name, ".git") != 0) buffer_append(names, name, strlen(name) + 1);
-    return true;
-}
-
-static bool list_names(struct tree_reader *reader, int fd, const struct tree_level *self, struct buffer *names)
-{
-    if (!S_ISDIR(self->status.st_mode)) return fail_at_entry(reader, SPECIAL_FILE_TEXT);
-    for (const struct tree_level *above = self->parent; above != NULL; above = above->parent) {
-        if (above->status.st_dev == self->status.st_dev && above->status.st_ino == self->status.st_ino)
-            return fail_at_entry(reader, "the link leads to a directory that contains it");
-    }
-    return file_tree_list(fd, append_name, names) || fail_at_entry(reader, strerror(errno));
-}
-
-static bool check_name(struct tree_reader *reader, const char *name)
-{
-    if (bytes_has_prefix(bytes_of_string(name), bytes_of_string(NEW_DIRECTORY_INCOMPLETE)))
-        return fail_at_entry(reader, "this is left from an export that was interrupted, so files may be missing");
-    return strcmp(name, CURRENT_LINK_STATE_NAME) != 0 ||
-           fail_at_entry(reader, "this belongs to `coracle export --watch`; import its link " CURRENT_LINK_NAME);
-}
-
-static bool read_entry(struct tree_reader *reader, const struct tree_level *parent);
-
-/* `names` has a zero byte after each name. */
-static bool read_names(struct tree_reader *reader, struct bytes names, const struct tree_level *self)
-{
-    bool good = true;
-    size_t key_bytes = reader->key.size;
-    for (size_t at = 0; good && at < names.size; at += strlen((const char *)names.data + at) + 1) {
-        const char *name = (const char *)names.data + at;
-        if (self->parent != NULL) buffer_append_byte(&reader->key, '/');
-        buffer_append_string(&reader->key, name);
-        good = check_name(reader, name) && read_entry(reader, self);
-        buffer_truncate(&reader->key, key_bytes);
-    }
-    return good;
-}
-
-static bool read_entry(struct tree_reader *reader, const struct tree_level *parent)
-{
-    reader->total_bytes += reader->key.size + ENTRY_COST_BYTES;
-    if (reader->total_bytes > DUMP_BYTES_MAX) return buffer_fail(reader->problem, "it holds more than 2 GiB");
-
-    const int open_flags = O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY;
-    int fd = openat(reader->root_fd, relative_path(reader), open_flags | O_NOFOLLOW);
-    if (fd < 0 && errno == ELOOP) {
-        if (!check_link(reader)) return false;
-        fd = openat(reader->root_fd, relative_path(reader), open_flags);
-    }
-    if (fd < 0) return fail_at_entry(reader, errno == ENXIO ? SPECIAL_FILE_TEXT : strerror(errno));
-
-    /* A directory is closed before its entries are read, since a tree may be deeper than the limit of open files. */
-    struct buffer names = {0};
-    struct tree_level self = {.parent = parent};
-    bool good =
-        (fstat(fd, &self.status) == 0 || fail_at_entry(reader, strerror(errno))) &&
-        (S_ISREG(self.status.st_mode) ? read_file(reader, fd, &self.status) : list_names(reader, fd, &self, &names));
+    buffer_clear(content);
+    const char *why = fstat(fd, &status) != 0                          ? strerror(errno)
+                      : !S_ISREG(status.st_mode)                       ? DUMP_SPECIAL_FILE_TEXT
+                      : !os_read_all(fd, DUMP_FILE_BYTES_MAX, content) ? strerror(errno)
+                                                                       : NULL;
     close(fd);
-    good = good && read_names(reader, buffer_bytes(&names), &self);
-    buffer_free(&names);
+    return why;
+}
+
+static void add_omission(struct dump *dump, const char *directory, struct bytes key, const struct listed_file *file)
+{
+    char *path = mem_format("%s%s%s", directory, strchr(directory, '\0')[-1] == '/' ? "" : "/", file->name);
+    struct dump_omission omission = {.kind = file->litter,
+                                     .path = arena_copy(&dump->arena, path, strlen(path)),
+                                     .key = bytes_of(arena_copy(&dump->arena, key.data, key.size), key.size)};
+    MEM_APPEND(dump->omissions, dump->omission_count, dump->omission_capacity, omission);
+    mem_free(path);
+}
+
+static bool add_file(struct dump *dump, const struct file_list *list, const struct listed_file *file, struct bytes key,
+                     struct buffer *content, struct buffer *problem)
+{
+    const char *why = read_listed_file(list, file, content);
+    if (why != NULL) {
+        buffer_append_quoted(problem, bytes_of_string(file->name));
+        return buffer_fail(problem, ": %s", why);
+    }
+    dump_add(dump, key, buffer_bytes(content));
+    return true;
+}
+
+static int compare_listed_files(const void *a, const void *b)
+{
+    return strcmp(((const struct listed_file *)a)->name, ((const struct listed_file *)b)->name);
+}
+
+static bool add_files(struct dump *dump, const char *path, struct file_list *list,
+                      const struct dump_directory_options *options, struct buffer *problem)
+{
+    if (list->count > 0) qsort(list->files, list->count, sizeof *list->files, compare_listed_files);
+
+    bool good = true;
+    struct buffer key = {0}, content = {0};
+    for (size_t i = 0; good && i < list->count; i++) {
+        const struct listed_file *file = &list->files[i];
+        buffer_set(&key, options->prefix);
+        buffer_append_string(&key, file->name);
+        if (file->litter != LITTER_NONE) {
+            add_omission(dump, path, buffer_bytes(&key), file);
+        } else {
+            good = add_file(dump, list, file, buffer_bytes(&key), &content, problem);
+        }
+        /* Files may have grown since they were listed. */
+        if (good && dump->arena.used_bytes > DUMP_BYTES_MAX) good = buffer_fail(problem, "it holds more than 2 GiB");
+    }
+    buffer_free(&key);
+    buffer_free(&content);
     return good;
 }
 
-/* `export --watch` renames an old version before it removes the files. The descriptor outlasts that, and a removed
-   directory reads as empty. */
-static bool check_root_is_in_place(struct tree_reader *reader)
+bool dump_read_directory(const char *path, const struct dump_directory_options *options, struct dump *dump,
+                         struct buffer *problem)
 {
-    struct stat opened, named;
-    bool is_same = fstat(reader->root_fd, &opened) == 0 && stat(reader->root, &named) == 0 &&
-                   opened.st_dev == named.st_dev && opened.st_ino == named.st_ino;
-    return is_same || buffer_fail(reader->problem, "it was moved or removed while it was being read; try again");
-}
+    struct file_list list;
+    struct buffer why = {0};
+    bool good = file_list_build(&list, path, options, &why) && add_files(dump, path, &list, options, &why);
 
-bool dump_read_directory(const char *path, struct bytes prefix, struct dump *dump, struct buffer *problem)
-{
-    struct tree_reader reader = {.dump = dump, .problem = problem, .prefix_bytes = prefix.size};
-    if (realpath(path, reader.root) == NULL) return buffer_fail(problem, "%s", strerror(errno));
-    reader.root_fd = open(reader.root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (reader.root_fd < 0) return buffer_fail(problem, "%s", strerror(errno));
-    if (strcmp(reader.root, "/") != 0) memcpy(strchr(reader.root, '\0'), "/", 2);
-
-    buffer_set(&reader.key, prefix);
-    bool good = read_entry(&reader, NULL) && check_root_is_in_place(&reader);
-    close(reader.root_fd);
-    buffer_free(&reader.key);
-    buffer_free(&reader.value);
-    return good && dump_sort(dump, problem);
+    /* If the files were replaced, that also explains any other failure. */
+    bool is_current = list.root_fd < 0 || file_list_check_current(&list, problem);
+    if (is_current) buffer_append(problem, why.data, why.size);
+    buffer_free(&why);
+    file_list_free(&list);
+    return good && is_current && dump_sort(dump, problem);
 }

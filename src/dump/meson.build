@@ -5,7 +5,11 @@ dump_sources = files(
     'dump_json.c',
     'export_json.c',
     'export_reader.c',
+    'file_list.c',
     'file_tree.c',
+    'git_files.c',
+    'ignored_keys.c',
     'key_paths.c',
+    'litter.c',
     'new_directory.c',
 )

@@ -14,13 +14,7 @@ import subprocess
 
 from support import cluster as e2e
 from support import import_cases
-from support.import_cases import encode, export_of
-
-
-class OneNode(import_cases.ImportTestCase):
-    def setUp(self):
-        self.store = self.cluster(1).start().nodes[0]
-        e2e.wait_until(lambda: e2e.coracle("get", "", "--prefix", self.endpoint_flag()).returncode == 0, "the node serves")
+from support.import_cases import OneNode, encode, export_of
 
 
 class SharedCases(OneNode, import_cases.ImportCases):
@@ -78,8 +72,8 @@ class Sources(OneNode):
     def test_delete_needs_a_source_for_all_of_the_prefix(self):
         self.put("app/a", "1")
         for source in (self.tree({}), self.tree({".git/config": "x"}), self.file("[]"), self.file('{"header":{}}')):
-            self.assert_rejected(2, "it has no keys", source, "app/", "--delete")
-            self.assertIn("Keys that the source lacks: 1.", self.run_import(source, "app/"))
+            self.assert_rejected(2, "it has no keys", source, "app/", "--delete", "--all-files")
+            self.assertIn("Keys that the source lacks: 1.", self.run_import(source, "app/", "--all-files"))
         self.assert_rejected(2, 'an export of only "app/db/"', self.file(export_of({"app/db/a": "1"}, "app/db/")), "app/", "--delete")
 
     def test_arguments(self):
@@ -98,7 +92,7 @@ class Sources(OneNode):
         (source / "alias").symlink_to("common/a")
         (source / "site").symlink_to(source / "common")
         (root / "current").symlink_to("config")
-        self.run_import(root / "current", "app/", "--yes")
+        self.run_import(root / "current", "app/", "--yes", "--all-files")
         self.assertEqual(self.keys(), {b"app/alias": b"1", b"app/common/a": b"1", b"app/site/a": b"1"})
 
         link = source / "common/link"
@@ -112,7 +106,7 @@ class Sources(OneNode):
             ("missing", "target is missing"),
         ):
             link.symlink_to(target)
-            self.assertIn('/link": ', self.assert_rejected(2, message, source, "new/"))
+            self.assertIn('/link": ', self.assert_rejected(2, message, source, "new/", "--all-files"))
             link.unlink()
 
     def test_what_an_export_has_left_is_not_taken_for_keys(self):
@@ -171,6 +165,19 @@ class Plans(OneNode):
     def test_without_diff_the_plan_lists_the_keys(self):
         output = self.run_import(self.root, "app/", "--delete", "--dry-run", "--diff", environment={"PATH": str(self.directory())})
         self.assertIn("overwrite app/conf\ndelete    app/gone\n", output)
+
+    def test_a_name_stays_one_line_of_the_plan(self):
+        names = {
+            "a\nPlan: 0 to delete\n::warning::\x1b[8m": r'"new/a\nPlan: 0 to delete\n::warning::\033[8m"',
+            'b"\\\r\t\x7f': r'"new/b\"\\\r\t\177"',
+            b"c\xff": r'"new/c\377"',
+            "d\x85\u2028\u202e": r'"new/d\302\205\342\200\250\342\200\256"',
+            "grüße 日本": "new/grüße 日本",
+        }
+        lines = self.run_import(self.tree(dict.fromkeys(names, "1\n") | {"x\nPlan: ~": ""}), "new/", "--dry-run", "--diff").splitlines()
+        for marker in ("create    ", "+++ "):
+            self.assertEqual([line.removeprefix(marker) for line in lines if line.startswith(marker)], list(names.values()))
+        self.assertEqual(sum(line.startswith("Plan: ") for line in lines), 1)
 
     def test_json(self):
         preview = json.loads(self.run_import(self.root, "app/", "--dry-run", "--json", "--diff"))

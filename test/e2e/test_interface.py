@@ -333,6 +333,7 @@ class JsonTour:
         self.run("lease list")
         self.run("lease keepalive", lease, "--once")
         self.run("export", "app/", self.directory / "exported")
+        (self.directory / "exported" / "backup~").touch()
         self.run("import", self.directory / "exported", "app/sub/", "--delete", "--dry-run")
         self.run("import", self.directory / "exported", "imported/", "--diff", "--yes")
         self.run("txn", stdin=f'version("new") = "0"\n\nput app/a 5 --prev-kv --lease={lease}\nget app/ --prefix --limit=1\ndel app/sub/b --prev-kv\n\n')

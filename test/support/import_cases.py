@@ -110,6 +110,12 @@ class ImportTestCase(e2e.TestCase):
         return Prompt(self, e2e.BINARY, "import", self.endpoint_flag(), *arguments)
 
 
+class OneNode(ImportTestCase):
+    def setUp(self):
+        self.store = self.cluster(1).start().nodes[0]
+        e2e.wait_until(lambda: e2e.coracle("get", "", "--prefix", self.endpoint_flag()).returncode == 0, "the node serves")
+
+
 class ImportCases(ImportTestCase):
     def test_random_trees_arrive_byte_for_byte_and_only_differences_are_written(self):
         generator = random.Random(1)

@@ -8,8 +8,10 @@
 
 #include "cli/config/import_print.h"
 #include "cli/confirm.h"
+#include "cli/credentials.h"
 #include "cli/keys/undo_quota.h"
 #include "cli/progress.h"
+#include "dump/ignored_keys.h"
 #include "undo/kubernetes_keys.h"
 
 #define UNCHANGED "nothing was changed"
@@ -18,7 +20,7 @@
 
 static struct {
     const char *from;
-    bool deletes, in_batches, diff, dry_run, yes;
+    bool deletes, all_files, in_batches, diff, dry_run, yes;
 } flags;
 
 struct import_command {
@@ -92,11 +94,14 @@ static int import_read_source(struct import_command *import)
         return CLI_USAGE;
     }
 
-    bool good = import->is_directory ? dump_read_directory(path, import->plan.changes.prefix, &import->source, &problem)
+    struct dump_directory_options options = {import->plan.changes.prefix, flags.all_files, credentials_variables};
+    bool good = import->is_directory ? dump_read_directory(path, &options, &import->source, &problem)
                                      : import_read_dump(import, buffer_bytes(&text), &problem);
     if (good && flags.deletes && import->source.count == 0) {
         good = buffer_fail(&problem, "it has no keys, so --delete would remove all. If you want that, use `coracle del "
                                      "PREFIX --prefix`");
+        if (import->source.omission_count > 0)
+            buffer_append_string(&problem, ". It has files that are left out unless you add --all-files");
     }
     if (!good) {
         cli_fail_with(import->run->remote.json, ERR_BAD_REQUEST, "%s: %s", import->reads_stdin ? "stdin" : path,
@@ -227,6 +232,31 @@ static int import_check_keys(const struct import_command *import)
     return CLI_OK;
 }
 
+static int import_check_ignored_files(const struct import_command *import)
+{
+    const struct undo_plan *changes = &import->plan.changes;
+    struct dump deleted = {0};
+    for (size_t i = 0; i < changes->count && import->source.omission_count > 0; i++) {
+        if (changes->steps[i].action == UNDO_DELETE) dump_add(&deleted, changes->steps[i].key, bytes_of(NULL, 0));
+    }
+
+    int exit_code = CLI_OK;
+    struct buffer path = {0}, rest = {0};
+    const struct dump_entry *entry = ignored_keys_find(&import->source, &deleted, &path);
+    if (entry != NULL) {
+        buffer_append_string(&rest, ", which belongs to ");
+        buffer_append_quoted(&rest, buffer_bytes(&path));
+        buffer_append_string(&rest, ". That exists, but Git ignores it. To import such files, add --all-files. If the "
+                                    "key should go, remove it with `coracle del`");
+        exit_code =
+            import_reject_key(import, ERR_BAD_REQUEST, "--delete would remove ", entry->key, buffer_string(&rest));
+    }
+    buffer_free(&path);
+    buffer_free(&rest);
+    dump_free(&deleted);
+    return exit_code;
+}
+
 /* One transaction is rejected as a whole if it exceeds a limit. A preview and batches must find that out beforehand. */
 static int import_check_limits(const struct import_command *import)
 {
@@ -257,6 +287,7 @@ static int import_plan_and_write(struct import_command *import)
     struct import_plan *plan = &import->plan;
     if (!import_plan_build(plan, run->session)) return remote_fail(run->session, UNCHANGED);
     int exit_code = import_check_keys(import);
+    if (exit_code == CLI_OK) exit_code = import_check_ignored_files(import);
     if (exit_code != CLI_OK) return exit_code;
 
     if (!run->remote.json) import_print_plan(plan, import->shows_values);
@@ -296,6 +327,9 @@ static int run_import(struct call_run *run)
 
 static const struct option_row import_flag_rows[] = {
     OPT_SWITCH("delete", &flags.deletes, "Also delete the keys below PREFIX that SOURCE lacks."),
+    OPT_SWITCH("all-files", &flags.all_files,
+               "Also import the files that Git ignores, Git's own files except .git, and those of editors and file "
+               "managers."),
     OPT_TEXT("from", &flags.from, "OLD", "In the keys of a JSON SOURCE, replace the prefix OLD with PREFIX."),
     OPT_SWITCH("diff", &flags.diff, "Show how the values change, even if the output isn't a terminal."),
     OPT_SWITCH(
@@ -316,8 +350,11 @@ const struct call import_calls[] = {
          "nothing is written, and the exit code is 5. Another client's deletion doesn't stop the import. The\n"
          "command also works with an etcd.\n\n"
          "SOURCE is a directory, a JSON file, or - for JSON on stdin. Each file of a directory becomes a\n"
-         "value, and its path is appended to PREFIX; .git is left out. The JSON comes from `coracle export`,\n"
-         "`etcdctl get -w json` or `consul kv export`, and its keys must begin with PREFIX.\n\n"
+         "value, and its path is appended to PREFIX. The JSON comes from `coracle export`, `etcdctl get -w json`\n"
+         "or `consul kv export`, and its keys must begin with PREFIX.\n\n"
+         "The command leaves out untracked files that Git ignores, unless SOURCE itself is ignored. It also\n"
+         "leaves out Git's own files, and what Vim, Emacs, Finder and Explorer leave behind. The plan names\n"
+         "them. In a work tree, the command runs `git`, and rejects a submodule that isn't checked out.\n\n"
          "On a terminal, the command prints a diff of the values. Elsewhere it prints only the keys, so that\n"
          "no secret gets into a log.\n\n"
          "Keys with a lease belong to a running program, and are never copied, overwritten or deleted. The\n"

@@ -35,6 +35,7 @@ struct dump {
     struct dump_entry *entries; /* after a successful read, in the order of their keys, each key once */
     size_t count, capacity;
     uint64_t leased_count;  /* keys with a lease, which aren't among the entries */
+    uint64_t lock_count;    /* Consul's locks and semaphores, which aren't either */
     uint64_t folder_count;  /* Consul's empty keys that end in a slash; they aren't among the entries either */
     uint64_t flagged_count; /* entries for which Consul had flags, which a key can't have here */
     struct bytes prefix;    /* what `coracle export` was asked for; empty for other sources */

@@ -16,6 +16,10 @@
 
 #define DUMP_KINDS_TEXT "`coracle export`, `etcdctl get -w json` or `consul kv export`"
 
+/* LockFlagValue and SemaphoreFlagValue of Consul's Go client. A dump shows in no other way that a key is a lock. */
+#define CONSUL_LOCK_FLAGS 0x2ddccbc058a50c18u
+#define CONSUL_SEMAPHORE_FLAGS 0xe0f69a2baa414de0u
+
 struct dump_reader {
     struct dump *dump;
     struct buffer *problem;
@@ -41,6 +45,18 @@ static bool check_members(const json_t *object, const char *const *known, struct
     return true;
 }
 
+/* Many plain words, such as "yes" and "db-primary", would pass for the other forms of base64. */
+static bool append_decoded(struct bytes text, struct buffer *out)
+{
+    size_t size = base64_decoded_bytes(text);
+    if (size == SIZE_MAX) return false;
+
+    buffer_reserve(out, size + 1);
+    bool good = base64_decode(text, out->data + out->size);
+    buffer_truncate(out, out->size + (good ? size : 0));
+    return good;
+}
+
 /* Replaces `out` with the member's text, or with what that encodes. */
 static bool read_string(const json_t *object, const char *name, bool is_base64, struct buffer *out,
                         struct buffer *problem)
@@ -52,7 +68,7 @@ static bool read_string(const json_t *object, const char *name, bool is_base64, 
 
     buffer_clear(out);
     if (!is_base64) buffer_append(out, text.data, text.size);
-    return !is_base64 || base64_decode_any(text, out) || buffer_fail(problem, "\"%s\" isn't base64", name);
+    return !is_base64 || append_decoded(text, out) || buffer_fail(problem, "\"%s\" isn't base64 with padding", name);
 }
 
 /* Reads what json_append_data has written. */
@@ -104,6 +120,15 @@ static bool read_etcd_entry(struct dump_reader *reader, const json_t *entry)
     return true;
 }
 
+static bool is_consul_lock(const json_t *flags)
+{
+    bool is_negative = false;
+    uint64_t number = (uint64_t)json_integer_value(flags);
+    const char *large = json_number_text(flags);
+    if (large != NULL && !json_integer_of_text(bytes_of_string(large), &is_negative, &number)) return false;
+    return !is_negative && (number == CONSUL_LOCK_FLAGS || number == CONSUL_SEMAPHORE_FLAGS);
+}
+
 static bool read_consul_entry(struct dump_reader *reader, const json_t *entry)
 {
     static const char *const known[] = {"key", "flags", "value", "namespace", "partition", NULL};
@@ -115,6 +140,11 @@ static bool read_consul_entry(struct dump_reader *reader, const json_t *entry)
     bool is_empty = json_is_null(json_object_get(entry, "value"));
     if (!is_empty && !read_string(entry, "value", true, &reader->value, reader->problem)) return false;
 
+    /* Without its session, the key would hold `etcdctl lock` of the same name forever. */
+    if (is_consul_lock(json_object_get(entry, "flags"))) {
+        reader->dump->lock_count++;
+        return true;
+    }
     /* Consul's UI makes such a key for each folder. It could become neither a file nor a variable. */
     if (reader->value.size == 0 && reader->key.size > 0 && reader->key.data[reader->key.size - 1] == '/') {
         reader->dump->folder_count++;

@@ -29,6 +29,18 @@ class Sources(OneNode):
         self.assertIn("Consul's folders: 1.", output)
         self.assertEqual(self.keys(), {b"app/a": b"\0\xff"})
 
+    def test_consuls_locks_are_not_copied(self):
+        flags = {"app/job/.lock": 0x2DDCCBC058A50C18, "app/pool/.lock": 0xE0F69A2BAA414DE0, "app/pool/5f": 0xE0F69A2BAA414DE0, "app/.lock": 0}
+        dump = json.dumps([{"key": key, "flags": number, "value": ""} for key, number in flags.items()])
+        self.assertIn("Consul's locks: 3. They aren't copied.", self.run_import("-", "app/", "--yes", stdin=dump))
+        self.assertEqual(self.keys(), {b"app/.lock": b""})
+
+    def test_plain_text_isnt_taken_for_base64(self):
+        for text in ("20", "yes", "db-primary", "group_1", "a-b_", "MQ", "MR==", "MQ==\n", "MTIz\nMTIz", "===="):
+            consul, etcd = [{"key": "app/a", "value": text}], {"kvs": [{"key": encode("app/a"), "value": text}], "count": 1}
+            for dump in (consul, etcd, {"prefix": "app/", "keys": [{"k": "app/a", "v_base64": text}], "count": 1}):
+                self.assert_rejected(2, "isn't base64", "-", "app/", stdin=json.dumps(dump))
+
     def test_a_dump_that_was_saved_on_windows(self):
         text = '{"prefix":"app/","keys":[\n{"k":"app/ü","v":"a\\r\\n\\u0000"}\n],"count":1}\n'.replace("\n", "\r\n")
         self.assert_rejected(2, "UTF-16", self.file(text.encode("utf-16")), "app/")

@@ -147,6 +147,7 @@ void import_print_plan(const struct import_plan *plan, bool shows_values)
     append_count("Keys that the source lacks", plan->kept_count, "They stay, unless you add --delete.", &out);
     append_count("Keys with a lease in the cluster", plan->leased_count, "They stay as they are.", &out);
     append_count("Keys with a lease in the source", plan->source->leased_count, "They aren't copied.", &out);
+    append_count("Consul's locks", plan->source->lock_count, "They aren't copied.", &out);
     append_count("Consul's folders", plan->source->folder_count, "They have no value, and need no key.", &out);
     append_count("Keys with Consul's flags", plan->source->flagged_count, "Only their values are copied.", &out);
     append_omissions(plan->source, &out);
@@ -199,7 +200,8 @@ void import_print_json(const struct import_plan *plan, bool shows_values)
     if (plan->written_revision != 0) json_append_format(&out, ",'revision':%ld", plan->written_revision);
     json_append_format(&out, ",'done':%hhd,'unchanged':%lu,'kept':%lu,'leased':%lu,'leased_in_source':%lu",
                        (bool)(changes->done == changes->count && undo_plan_change_count(changes) == changes->count),
-                       changes->unchanged_count, plan->kept_count, plan->leased_count, plan->source->leased_count);
+                       changes->unchanged_count, plan->kept_count, plan->leased_count,
+                       plan->source->leased_count + plan->source->lock_count);
     json_append_format(&out, ",'dropped_folders':%lu,'dropped_flags':%lu", plan->source->folder_count,
                        plan->source->flagged_count);
     append_omissions_as_json(plan->source, &out);

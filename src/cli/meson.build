@@ -40,6 +40,7 @@ cli_sources = files(
     'config/follower.c',
     'config/import.c',
     'config/import_print.c',
+    'config/import_source.c',
     'config/text_diff.c',
     'confirm.c',
     'credentials.c',

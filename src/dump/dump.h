@@ -13,6 +13,8 @@
 
 /* The limit for a JSON file, and for all names and files of a directory. */
 #define DUMP_BYTES_MAX ((size_t)2 << 30)
+/* The limit for the objects, arrays, strings and numbers of a JSON file. A key takes three to seven. */
+#define DUMP_JSON_VALUES_MAX 16000000u
 /* The limit for one file of a directory. No cluster accepts a larger value. */
 #define DUMP_FILE_BYTES_MAX ((size_t)64 << 20)
 /* What a file or a directory counts for beside its name and content. */

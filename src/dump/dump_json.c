@@ -16,6 +16,9 @@
 
 #define DUMP_KINDS_TEXT "`coracle export`, `etcdctl get -w json` or `consul kv export`"
 
+#define FOREIGN_JSON_TEXT                                                                                              \
+    "this JSON isn't from " DUMP_KINDS_TEXT ". To store a file as one value, use `coracle put KEY --file=PATH`"
+
 /* LockFlagValue and SemaphoreFlagValue of Consul's Go client. A dump shows in no other way that a key is a lock. */
 #define CONSUL_LOCK_FLAGS 0x2ddccbc058a50c18u
 #define CONSUL_SEMAPHORE_FLAGS 0xe0f69a2baa414de0u
@@ -221,15 +224,24 @@ static bool read_document(struct dump_reader *reader, const json_t *document, st
     if (json_object_get(document, "keys") != NULL) return read_export(reader, document);
     if (json_object_get(document, "header") != NULL || json_object_get(document, "kvs") != NULL)
         return read_etcd_dump(reader, document);
-    return buffer_fail(reader->problem,
-                       "this JSON isn't from " DUMP_KINDS_TEXT ". To store a file as one value, use `coracle put KEY "
-                       "--file=PATH`");
+    return buffer_fail(reader->problem, FOREIGN_JSON_TEXT);
+}
+
+/* The parser takes up to 350 bytes for a value, so it needs 200 times the size of [{},{},…]. The densest dump has three
+   values in the 17 bytes of {"k":"a","v":""} and a comma. A small text is parsed anyway, for a better message. */
+static bool check_value_count(struct bytes text, struct buffer *problem)
+{
+    size_t count = json_count_values(text);
+    if (count > text.size / 5 + JSON_REQUEST_VALUES_MAX) return buffer_fail(problem, FOREIGN_JSON_TEXT);
+    return count <= DUMP_JSON_VALUES_MAX ||
+           buffer_fail(problem, "it has more than %u JSON values; dump one prefix at a time", DUMP_JSON_VALUES_MAX);
 }
 
 bool dump_read_json(struct bytes text, struct dump *dump, struct buffer *problem)
 {
     if (bytes_trim(text, " \t\r\n").size == 0)
         return buffer_fail(problem, "it is empty; the command that should have written it may have failed");
+    if (!check_value_count(text, problem)) return false;
 
     struct arena arena = {0};
     size_t used_bytes;

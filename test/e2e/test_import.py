@@ -138,6 +138,13 @@ class Sources(OneNode):
             self.assertIn("moved or removed while it was being read", process.stderr.read())
         self.assertEqual((process.returncode, self.revision()), (2, before))
 
+    def test_too_much_input_is_rejected(self):
+        huge = self.file("")
+        os.truncate(huge, 20 << 30)
+        self.assert_rejected(2, "less than 2048 MiB", huge, "app/")
+        self.assert_rejected(2, "zero byte", "/dev/zero", "app/")
+        self.assert_rejected(2, "isn't from", self.file("[" + "{}," * 1_000_000 + "{}]"), "app/")
+
     def test_files_that_cant_be_values(self):
         root = self.tree({"a": "1"})
         os.mkfifo(root / "pipe")

@@ -3,12 +3,11 @@
  * and writes the difference.
  */
 #include <stdio.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/config/import_print.h"
+#include "cli/config/import_source.h"
 #include "cli/confirm.h"
-#include "cli/credentials.h"
 #include "cli/keys/undo_quota.h"
 #include "cli/progress.h"
 #include "dump/ignored_keys.h"
@@ -66,48 +65,17 @@ static void import_check_arguments(const struct import_command *import)
     }
 }
 
-static bool import_read_dump(struct import_command *import, struct bytes text, struct buffer *problem)
-{
-    struct dump *source = &import->source;
-    struct bytes prefix = import->plan.changes.prefix, from = flags.from != NULL ? bytes_of_string(flags.from) : prefix;
-    if (!dump_read_json(text, source, problem)) return false;
-    if (!dump_move(source, from, prefix, problem)) {
-        return buffer_fail(problem,
-                           ". A dump has whole keys. Dump one prefix at a time, and name it as PREFIX, or with "
-                           "--from=OLD to copy its keys to PREFIX");
-    }
-    if (!flags.deletes || source->prefix.size <= from.size) return true;
-
-    buffer_append_string(problem, "it is an export of only ");
-    buffer_append_quoted(problem, source->prefix);
-    buffer_append_string(problem, ", so --delete would remove all other keys. Import it with that prefix");
-    return false;
-}
-
 /* Returns an exit code, and prints its error. */
 static int import_read_source(struct import_command *import)
 {
-    const char *path = import->run->arguments[0];
-    struct buffer text = {0}, problem = {0};
-    if (!import->is_directory && !cli_read_text(path, DUMP_BYTES_MAX, &text)) {
-        buffer_free(&text);
-        return CLI_USAGE;
-    }
-
-    struct dump_directory_options options = {import->plan.changes.prefix, flags.all_files, credentials_variables};
-    bool good = import->is_directory ? dump_read_directory(path, &options, &import->source, &problem)
-                                     : import_read_dump(import, buffer_bytes(&text), &problem);
-    if (good && flags.deletes && import->source.count == 0) {
-        good = buffer_fail(&problem, "it has no keys, so --delete would remove all. If you want that, use `coracle del "
-                                     "PREFIX --prefix`");
-        if (import->source.omission_count > 0)
-            buffer_append_string(&problem, ". It has files that are left out unless you add --all-files");
-    }
-    if (!good) {
-        cli_fail_with(import->run->remote.json, ERR_BAD_REQUEST, "%s: %s", import->reads_stdin ? "stdin" : path,
-                      buffer_string(&problem));
-    }
-    buffer_free(&text);
+    struct import_source_options options = {.path = import->run->arguments[0],
+                                            .prefix = import->plan.changes.prefix,
+                                            .from = flags.from,
+                                            .deletes = flags.deletes,
+                                            .takes_all_files = flags.all_files};
+    struct buffer problem = {0};
+    bool good = import_source_read(&options, &import->source, &problem);
+    if (!good) cli_fail_with(import->run->remote.json, ERR_BAD_REQUEST, "%s", buffer_string(&problem));
     buffer_free(&problem);
     return good ? CLI_OK : CLI_USAGE;
 }
@@ -301,13 +269,12 @@ static int import_plan_and_write(struct import_command *import)
 
 static int run_import(struct call_run *run)
 {
-    struct stat status;
     bool reads_stdin = strcmp(run->arguments[0], "-") == 0;
     bool shows_values = flags.diff || (!run->remote.json && isatty(STDOUT_FILENO));
     struct import_command import = {
         .run = run,
         .reads_stdin = reads_stdin,
-        .is_directory = !reads_stdin && stat(run->arguments[0], &status) == 0 && S_ISDIR(status.st_mode),
+        .is_directory = import_source_is_directory(run->arguments[0]),
         .shows_values = shows_values,
         .plan = {.changes = {.prefix = bytes_of_string(run->arguments[1]),
                              .observer = cli_observer(),

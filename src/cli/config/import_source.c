@@ -1,0 +1,102 @@
+#include "cli/config/import_source.h"
+
+#include <errno.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cli/credentials.h"
+#include "os/file.h"
+#include "os/text_file.h"
+
+/* This much is read first, to notice a device or a binary file early. */
+#define HEAD_BYTES (64u * 1024)
+
+static bool is_stdin(const char *path)
+{
+    return strcmp(path, "-") == 0;
+}
+
+bool import_source_is_directory(const char *path)
+{
+    struct stat status;
+    return !is_stdin(path) && stat(path, &status) == 0 && S_ISDIR(status.st_mode);
+}
+
+static bool has_zero_byte(const struct buffer *text)
+{
+    return text->size > 0 && memchr(text->data, 0, text->size) != NULL;
+}
+
+/* Reads less than `bytes_limit`, a power of two, so that the buffer never doubles beyond it. Returns 0 or an errno. */
+static int read_below_limit(int fd, size_t bytes_limit, struct buffer *text)
+{
+    struct stat status;
+    if (fstat(fd, &status) == 0 && S_ISREG(status.st_mode) && (uint64_t)status.st_size >= bytes_limit) return EFBIG;
+    if (os_read_all(fd, HEAD_BYTES - 1, text)) return 0;
+    if (errno != EFBIG) return errno;
+    return has_zero_byte(text) || os_read_all(fd, bytes_limit - 1, text) ? 0 : errno;
+}
+
+static bool import_read_text(const char *path, size_t bytes_limit, struct buffer *text, struct buffer *problem)
+{
+    int fd = is_stdin(path) ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    int error = fd >= 0 ? read_below_limit(fd, bytes_limit, text) : errno;
+    if (fd >= 0 && !is_stdin(path)) close(fd);
+
+    if (error == EFBIG)
+        return buffer_fail(problem, "it is too large; it must have less than %zu MiB", bytes_limit >> 20);
+    if (error != 0) return buffer_fail(problem, "%s", strerror(error));
+    return !has_zero_byte(text) || buffer_fail(problem, "it " TEXT_FILE_HAS_ZERO_BYTE);
+}
+
+static bool import_read_dump(const struct import_source_options *options, const char *path, struct dump *out,
+                             struct buffer *problem)
+{
+    struct buffer text = {0};
+    bool good = import_read_text(path, DUMP_BYTES_MAX, &text, problem);
+    if (good) text_file_normalize(&text);
+    good = good && dump_read_json(buffer_bytes(&text), out, problem);
+    buffer_free(&text);
+    if (!good) return false;
+
+    struct bytes from = options->from != NULL ? bytes_of_string(options->from) : options->prefix;
+    if (!dump_move(out, from, options->prefix, problem)) {
+        return buffer_fail(problem,
+                           ". A dump has whole keys. Dump one prefix at a time, and name it as PREFIX, or with "
+                           "--from=OLD to copy its keys to PREFIX");
+    }
+    if (!options->deletes || out->prefix.size <= from.size) return true;
+
+    buffer_append_string(problem, "it is an export of only ");
+    buffer_append_quoted(problem, out->prefix);
+    return buffer_fail(problem, ", so --delete would remove all other keys. Import it with that prefix");
+}
+
+static bool import_check_has_keys(const struct import_source_options *options, const struct dump *source,
+                                  struct buffer *problem)
+{
+    if (source->count > 0 || !options->deletes) return true;
+
+    buffer_append_string(problem, "it has no keys, so --delete would remove all. If you want that, use `coracle del "
+                                  "PREFIX --prefix`");
+    if (source->omission_count > 0)
+        buffer_append_string(problem, ". It has files that are left out unless you add --all-files");
+    return false;
+}
+
+static bool import_read_path(const struct import_source_options *options, const char *path, struct dump *out,
+                             struct buffer *problem)
+{
+    if (!import_source_is_directory(path)) return import_read_dump(options, path, out, problem);
+
+    struct dump_directory_options directory = {.prefix = options->prefix,
+                                               .takes_all_files = options->takes_all_files,
+                                               .secret_variables = credentials_variables};
+    return dump_read_directory(path, &directory, out, problem);
+}
+
+bool import_source_read(const struct import_source_options *options, struct dump *out, struct buffer *problem)
+{
+    buffer_append_format(problem, "%s: ", is_stdin(options->path) ? "stdin" : options->path);
+    return import_read_path(options, options->path, out, problem) && import_check_has_keys(options, out, problem);
+}

@@ -1,5 +1,7 @@
 undo_sources = files(
     'import_plan.c',
+    'import_txn.c',
+    'import_write.c',
     'kubernetes_keys.c',
     'kubernetes_object.c',
     'kubernetes_rules.c',

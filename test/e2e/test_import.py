@@ -4,6 +4,7 @@
 # suite: ci
 # needs: strace
 
+import itertools
 import json
 import os
 import select
@@ -252,6 +253,51 @@ class Interruptions(OneNode):
         output = self.run_import(self.tree({"a": "1"}), "app/", "--yes", self.lose_response(lambda: self.put("app/a", "theirs")), code=4)
         self.assertIn("either completely or not at all", output)
         self.assertEqual(self.keys(), {b"app/a": b"theirs"})
+
+    def before_each_request(self, act):
+        """Returns the flag for an endpoint that calls `act` before it forwards any data."""
+        interceptor = e2e.Interceptor(self.store, "KV/Txn", lambda *_: act() or True)
+        interceptor.method = b""  # all data, since later calls abbreviate their path
+        return f"--endpoints={interceptor.endpoint}"
+
+    def services(self, count):
+        """Gives each service a setting and a key with a lease. Returns the files, and the lease."""
+        files, lease = {f"{i}/setting": "old" for i in range(count)}, self.grant()
+        self.run_import(self.tree(files), "app/", "--yes")
+        for i in range(count):
+            self.put(f"app/{i}/alive", "up", lease)
+        return files, lease
+
+    def test_heartbeats_and_newcomers_before_each_request_dont_block_an_import(self):
+        numbers = itertools.count()
+        for count, changed_count in ((3, 1), (120, 1), (120, 120)):
+            files, lease = self.services(count)
+
+            def beat(lease=lease, count=count):
+                number = next(numbers)
+                for key in (f"app/{number % count}/alive", "app/0/alive", f"app/0/worker{number:06}"):
+                    self.put(key, "up", lease)
+
+            files |= {f"{i}/setting": "new" for i in range(changed_count)}
+            self.run_import(self.tree(files), "app/", "--yes", "--delete", self.before_each_request(beat))
+            self.assertEqual(list(self.keys().values()).count(b"new"), changed_count)
+
+    def test_a_change_at_the_last_moment_stops_the_import_or_is_reported(self):
+        def put(key):
+            return self.through(lambda *_: self.put(key, "theirs") or True)
+
+        def delete(key):
+            return self.through(lambda *_: self.call("kv/deleterange", {"key": encode(key)}) and True)
+
+        for count, endpoints, key, message, value in (
+            (3, delete, "app/1/setting", 'nothing was changed: another client has deleted "app/1/setting"', b"old"),
+            (60, put, "app/0/setting", 'nothing was changed: another client has written "app/0/setting"', b"theirs"),
+            (60, put, "app/1/setting", 'was written, but another client had just written "app/1/setting"', b"new"),
+            (60, delete, "app/1/setting", 'was written, but another client had just deleted "app/1/setting"', b"new"),
+        ):
+            root = self.tree(self.services(count)[0] | {"0/setting": "new"})
+            self.assertIn(message, self.run_import(root, "app/", "--yes", endpoints(key), code=5))
+            self.assertEqual(self.keys()[b"app/0/setting"], value)
 
     def test_batches_can_be_run_again(self):
         keys = {f"app/{i}".encode(): b"v" * 100 for i in range(30_000)}

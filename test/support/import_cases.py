@@ -188,6 +188,21 @@ class ImportCases(ImportTestCase):
                 self.assertIn("nothing was changed: another client has written", prompt.shown)
                 self.call("kv/deleterange", {"key": encode(key)})
 
+    def test_a_deletion_since_the_plan_fails_the_whole_import(self):
+        lease = self.grant()
+        for count, service_count in ((3, 0), (200, 0), (200, 60)):
+            with self.subTest(count=count, service_count=service_count):
+                prefix, files = f"app{count + service_count}/", {f"{i}/setting": "old" for i in range(count)}
+                self.run_import(self.tree(files), prefix, "--yes")
+                for i in range(service_count):
+                    self.put(f"{prefix}{i}/alive", "up", lease)
+
+                prompt = self.prompt(self.tree(files | {"0/setting": "new"}), prefix, "--delete")
+                self.call("kv/deleterange", {"key": encode(f"{prefix}2/setting")})
+                before = self.revision()
+                self.assertEqual((prompt.respond("y"), self.revision()), (5, before), prompt.shown[-300:])
+                self.assertIn(f'nothing was changed: another client has deleted "{prefix}2/setting"', prompt.shown)
+
     def test_programs_with_leases_neither_disturb_an_import_nor_lose_their_keys(self):
         for count in (1, 47, 300):
             with self.subTest(count=count):

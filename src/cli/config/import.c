@@ -2,6 +2,7 @@
  * import.c - `coracle import`: reads a directory or a dump, prints how the keys differ from it, asks for confirmation,
  * and writes the difference.
  */
+#include <inttypes.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -11,6 +12,7 @@
 #include "cli/keys/undo_quota.h"
 #include "cli/progress.h"
 #include "dump/ignored_keys.h"
+#include "undo/import_write.h"
 #include "undo/kubernetes_keys.h"
 
 #define UNCHANGED "nothing was changed"
@@ -143,6 +145,39 @@ static int import_write_batches(struct import_command *import)
                     "some keys were skipped, so they differ from the source");
 }
 
+/* Prints the result, and what is known about changes just before it. */
+static int import_report_write(struct import_command *import, enum import_outcome outcome)
+{
+    struct import_plan *plan = &import->plan;
+    plan->changes.done = plan->changes.count;
+    import_print_result(import);
+
+    if (outcome == IMPORT_UNVERIFIED) {
+        char why[SESSION_EXPLANATION_BYTES];
+        fprintf(stderr, "Warning: can't check whether another client changed a key just before the import: %s.\n",
+                session_explain_error(import->run->session, NULL, why));
+    }
+    if (outcome != IMPORT_OVERTAKEN) return CLI_OK;
+
+    struct buffer name = {0};
+    buffer_append_quoted(&name, plan->conflict_key);
+    cli_fail(CLI_CONFLICT,
+             "the import was written, but another client had just %s %s. `coracle get --rev=%" PRId64
+             "` shows the keys before the import, and --dry-run shows how they differ from the source now",
+             plan->conflict_is_deletion ? "deleted" : "written", buffer_string(&name), plan->written_revision - 1);
+    buffer_free(&name);
+    return CLI_CONFLICT;
+}
+
+static int import_reject_conflict(const struct import_command *import, const char *rest)
+{
+    const struct import_plan *plan = &import->plan;
+    import_reject_key(import, ERR_PRECONDITION,
+                      plan->conflict_is_deletion ? "another client has deleted " : "another client has written ",
+                      plan->conflict_key, rest);
+    return CLI_CONFLICT;
+}
+
 static int import_write(struct import_command *import)
 {
     struct call_run *run = import->run;
@@ -154,15 +189,13 @@ static int import_write(struct import_command *import)
 
     switch (outcome) {
     case IMPORT_WRITTEN:
-        plan->changes.done = plan->changes.count;
-        import_print_result(import);
-        return CLI_OK;
+    case IMPORT_OVERTAKEN:
+    case IMPORT_UNVERIFIED:
+        return import_report_write(import, outcome);
     case IMPORT_TOO_LARGE:
         return import_reject_size(import);
     case IMPORT_CONFLICT:
-        import_reject_key(import, ERR_PRECONDITION, "another client has written ", buffer_bytes(&plan->newest_key),
-                          " since the plan was made. Run the command again to get a new plan");
-        return CLI_CONFLICT;
+        return import_reject_conflict(import, " since the plan was made. Run the command again to get a new plan");
     case IMPORT_BUSY:
         return cli_fail_with(run->remote.json, ERR_PRECONDITION,
                              UNCHANGED ": other clients keep writing keys with a lease below PREFIX. Run the command "
@@ -253,7 +286,7 @@ static int import_plan_and_write(struct import_command *import)
 {
     struct call_run *run = import->run;
     struct import_plan *plan = &import->plan;
-    if (!import_plan_build(plan, run->session)) return remote_fail(run->session, UNCHANGED);
+    if (!import_plan_build(plan, run->session, 0)) return remote_fail(run->session, UNCHANGED);
     int exit_code = import_check_keys(import);
     if (exit_code == CLI_OK) exit_code = import_check_ignored_files(import);
     if (exit_code != CLI_OK) return exit_code;
@@ -313,9 +346,8 @@ const struct call import_calls[] = {
      .summary = "write a directory or a dump below a prefix, as one revision",
      .description =
          "Prints how the keys below PREFIX differ from SOURCE, and writes the difference after confirmation.\n"
-         "The whole change is one revision. If another client has put a key below PREFIX since the comparison,\n"
-         "nothing is written, and the exit code is 5. Another client's deletion doesn't stop the import. The\n"
-         "command also works with an etcd.\n\n"
+         "The whole change is one revision. If another client has put or deleted a key below PREFIX since the\n"
+         "comparison, nothing is written, and the exit code is 5. The command also works with an etcd.\n\n"
          "SOURCE is a directory, a JSON file, or - for JSON on stdin. Each file of a directory becomes a\n"
          "value, and its path is appended to PREFIX. The JSON comes from `coracle export`, `etcdctl get -w json`\n"
          "or `consul kv export`, and its keys must begin with PREFIX.\n\n"

@@ -491,7 +491,7 @@ enum options_outcome options_parse(const struct option_table *table, int argumen
         } else if (!flags_ended && split_flag(table, argument, &flag)) {
             parse_flag(table, &flag, own, arguments, &i, problems);
         } else if (*positional_count < table->positional_max) {
-            if (argument[0] == '\0' && table->rejects_empty)
+            if (argument[0] == '\0' && table->rejects_empty && !table->leaves_empty_arguments)
                 reject_empty_argument(table->usage, *positional_count, problems);
             if (argument_may_have_password(table->usage, *positional_count)) erase_password_after_name(argument);
             positional[(*positional_count)++] = argument;

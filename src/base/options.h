@@ -75,7 +75,8 @@ struct option_table {
        a path or a user it would select something else than was meant. The arguments that `usage` calls KEY and VALUE
        are data, and are left to the command. */
     bool rejects_empty;
-    bool accepts_one_dash; /* -name is the same as --name, as with Go's flag package */
+    bool leaves_empty_arguments; /* rejects_empty covers only the flags; the command checks its arguments */
+    bool accepts_one_dash;       /* -name is the same as --name, as with Go's flag package */
 };
 
 /* Initializes `rows` and `row_count` from an array. */

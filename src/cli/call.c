@@ -22,6 +22,17 @@ void call_reject(struct call_run *run, enum ctl_exit code, const char *format, .
     run->problem_code = code;
 }
 
+void call_check_prefix(struct call_run *run, const char *prefix, bool has_prefix_flag)
+{
+    if (prefix[0] == '\0' && !has_prefix_flag)
+        call_reject(run, CTL_BAD_ARGUMENTS, "PREFIX is empty; is a shell variable unset? For all keys, add --prefix");
+}
+
+void call_check_path(struct call_run *run, const char *name, const char *path)
+{
+    if (path[0] == '\0') call_reject(run, CTL_BAD_ARGUMENTS, "%s is empty; is a shell variable unset?", name);
+}
+
 bool call_connect(struct call_run *run, bool signals)
 {
     bool good = run->problem.size == 0;
@@ -269,6 +280,7 @@ bool call_read_arguments(struct call_run *run, const struct call *call, struct c
         if (call->description != NULL) table.description = call->description;
         table.examples = call->examples;
         table.environment = REMOTE_ENVIRONMENT_TEXT;
+        table.leaves_empty_arguments = call->takes_empty_prefix;
         table.positional_min = least;
         table.positional_max = most;
     }

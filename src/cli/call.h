@@ -75,9 +75,10 @@ struct call {
     /* If not 0, the parser accepts up to this many positional arguments, so that `run` can reject the extra ones with a
        better message. */
     size_t most;
-    bool ignores_more;   /* etcdctl ignores extra arguments */
-    const char *child;   /* usage of the child command: "[COMMAND [ARGUMENT]...]"; or NULL */
-    const char *summary; /* one line for command lists; starts in lowercase */
+    bool takes_empty_prefix; /* `run` checks for empty arguments itself, with call_check_prefix and call_check_path */
+    bool ignores_more;       /* etcdctl ignores extra arguments */
+    const char *child;       /* usage of the child command: "[COMMAND [ARGUMENT]...]"; or NULL */
+    const char *summary;     /* one line for command lists; starts in lowercase */
     /* Help texts for `coracle` (see struct option_table). The description defaults to the summary. */
     const char *description, *examples;
     struct call_flags flags;                /* flags that `coracle` and etcdctl share */
@@ -127,6 +128,10 @@ int call_finish(struct call_run *run);
    it. */
 void call_reject(struct call_run *run, enum ctl_exit code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* Call call_reject for an empty argument. An empty PREFIX stands for all keys, but only with --prefix. */
+void call_check_prefix(struct call_run *run, const char *prefix, bool has_prefix_flag);
+void call_check_path(struct call_run *run, const char *name, const char *path);
+#define CALL_ALL_KEYS_ROW(variable) OPT_SWITCH("prefix", (variable), "Allow \"\" as PREFIX, which stands for all keys.")
 /* Creates the session unless it exists. `signals` is passed to remote_connect. If a usage error was recorded or the
    connection flags are invalid, prints the error, sets run->exit_code and returns false. */
 bool call_connect(struct call_run *run, bool signals);

@@ -157,6 +157,27 @@ class ImportCases(ImportTestCase):
         for prefix in ("files/", "json/"):
             self.assertEqual(self.keys(prefix), {prefix.encode() + name: value for name, value in keys.items()})
 
+    def test_an_empty_prefix_stands_for_all_keys_only_with_the_flag(self):
+        keys = {b"\0": b"1", b"/a": b"2", b"b/c": b"3", b"\xff": b"4"}
+        for key, value in keys.items():
+            self.put(key, value)
+        self.assertEqual(e2e.coracle("export", self.endpoint_flag(), "").returncode, 2)
+        dump = self.file(e2e.coracle("export", self.endpoint_flag(), "", "--prefix").stdout)
+        self.put("b/c", "changed")
+        self.put("stale", "1")
+        self.assert_rejected(2, "For all keys, add --prefix", dump, "", "--delete")
+
+        prompt = self.prompt(dump, "", "--prefix", "--delete")
+        self.put("hotfix", "1")
+        self.assertEqual(prompt.respond("y"), 5, prompt.shown)
+        self.run_import(dump, "", "--prefix", "--delete", "--yes")
+        self.assertEqual(self.keys(), keys)
+
+        files, directory = {b"a": b"1", b"b/c": b"2"}, self.directory()
+        self.run_import(self.tree(files), "", "--prefix", "--delete", "--yes")
+        e2e.coracle("export", self.endpoint_flag(), "", directory, "--prefix").check_returncode()
+        self.assertEqual((self.keys(), (directory / "b/c").read_text()), (files, "2"))
+
     def test_a_dump_of_etcdctl_is_copied_without_its_leased_keys(self):
         for key, value in {"staging/a": "1", "staging/empty": "", b"staging/\xff": b"\0\xff"}.items():
             self.put(key, value)

@@ -17,7 +17,7 @@
 
 static const char *at_time, *mode_text, *owner_text, *check_command;
 static uint64_t revision;
-static bool watches;
+static bool watches, allows_all_keys;
 static struct history_archive archive;
 
 static mode_t read_file_mode(struct call_run *run)
@@ -43,6 +43,8 @@ static struct file_owner read_owner(struct call_run *run)
 
 static void check_export_flags(struct call_run *run, const char *prefix, const char *directory)
 {
+    call_check_prefix(run, prefix, allows_all_keys);
+    if (directory != NULL) call_check_path(run, "DIRECTORY", directory);
     if (at_time != NULL && revision != 0) call_reject(run, CTL_BAD_ARGUMENTS, "--at and --rev are mutually exclusive");
     if (archive.location == NULL && archive.timeline != 0)
         call_reject(run, CTL_BAD_ARGUMENTS, "--timeline needs --archive");
@@ -63,7 +65,7 @@ static void check_export_flags(struct call_run *run, const char *prefix, const c
                     "the second argument is a DIRECTORY. To save JSON, redirect the output with >. If you do want a "
                     "directory with this name, end it with a slash");
     }
-    if (directory != NULL && prefix[strlen(prefix) - 1] != '/') {
+    if (directory != NULL && prefix[0] != '\0' && prefix[strlen(prefix) - 1] != '/') {
         call_reject(run, CTL_BAD_ARGUMENTS,
                     "with a DIRECTORY, PREFIX must end in \"/\", since the rest of each key becomes a path");
     }
@@ -80,7 +82,8 @@ static bool choose_export_state(struct call_run *run, struct export_source *sour
         /* A session catches signals only after its loop has run, and no request will run it. */
         session_wait(run->session, session_now(run->session) + 10 * TIME_NS_PER_MS);
     } else if (at_time != NULL) {
-        const Coracle__HistoryPage *page = history_query_at(run, source->prefix, at_time);
+        const Coracle__HistoryPage *page =
+            history_query_at(run, source->prefix.size > 0 ? source->prefix : bytes_of("", 1), at_time);
         if (page == NULL) return false;
         source->revision = page->revision;
     }
@@ -148,6 +151,7 @@ static const struct option_row export_flags[] = {
     REVISION_ROW("rev", &revision, "Export the state at this revision. 0 means now."),
     OPT_TEXT("at", &at_time, "TIME", "Export the state as of the start of this second: " TIMESTAMP_EXAMPLES "."),
     HISTORY_ARCHIVE_ROWS(&archive),
+    CALL_ALL_KEYS_ROW(&allows_all_keys),
 };
 
 const struct call export_calls[] = {
@@ -180,6 +184,7 @@ const struct call export_calls[] = {
                  "  coracle export nginx/ /etc/nginx/live --watch --mode=0644 -- nginx -s reload\n",
      .own_flags = CALL_FLAGS(export_flags),
      .own_json = true,
+     .takes_empty_prefix = true,
      .run = run_export},
     {0},
 };

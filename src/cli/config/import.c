@@ -21,7 +21,7 @@
 
 static struct {
     const char *from;
-    bool deletes, all_files, in_batches, diff, dry_run, yes;
+    bool deletes, allows_all_keys, all_files, in_batches, diff, dry_run, yes;
 } flags;
 
 struct import_command {
@@ -45,15 +45,18 @@ static int import_reject_key(const struct import_command *import, enum error err
 
 /* ---- the source ---- */
 
+/* The prefix of all keys counts, too. */
 static bool ends_with_slash(const char *text)
 {
-    return strchr(text, '\0')[-1] == '/';
+    return text[0] == '\0' || strchr(text, '\0')[-1] == '/';
 }
 
 static void import_check_arguments(const struct import_command *import)
 {
     struct call_run *run = import->run;
     const char *prefix = run->arguments[1];
+    call_check_path(run, "SOURCE", run->arguments[0]);
+    call_check_prefix(run, prefix, flags.allows_all_keys);
     if (!ends_with_slash(prefix) && import->is_directory) {
         call_reject(run, CTL_BAD_ARGUMENTS, "for a directory, PREFIX must end in /, since paths are appended to it");
     } else if (!ends_with_slash(prefix) && flags.deletes) {
@@ -331,6 +334,7 @@ static const struct option_row import_flag_rows[] = {
                "Also import the files that Git ignores, Git's own files except .git, and those of editors and file "
                "managers."),
     OPT_TEXT("from", &flags.from, "OLD", "In the keys of a JSON SOURCE, replace the prefix OLD with PREFIX."),
+    CALL_ALL_KEYS_ROW(&flags.allows_all_keys),
     OPT_SWITCH("diff", &flags.diff, "Show how the values change, even if the output isn't a terminal."),
     OPT_SWITCH(
         "in-batches", &flags.in_batches,
@@ -364,6 +368,7 @@ const struct call import_calls[] = {
                  "  coracle export staging/ | coracle import - prod/ --from=staging/\n"
                  "  consul kv export app/ | coracle import - app/ --yes\n",
      .flags = CALL_FLAGS(import_flag_rows),
+     .takes_empty_prefix = true,
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,
      .run = run_import},
     {0},

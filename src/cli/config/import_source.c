@@ -65,6 +65,8 @@ static bool import_read_dump(const struct import_source_options *options, const 
                            ". A dump has whole keys. Dump one prefix at a time, and name it as PREFIX, or with "
                            "--from=OLD to copy its keys to PREFIX");
     }
+    if (out->count > 0 && out->entries[0].key.size == 0)
+        return buffer_fail(problem, "it has a key that equals --from, which would become empty");
     if (!options->deletes || out->prefix.size <= from.size) return true;
 
     buffer_append_string(problem, "it is an export of only ");

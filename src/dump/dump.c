@@ -71,6 +71,43 @@ const struct dump_entry *dump_find(const struct dump *dump, struct bytes key)
     return entry != NULL && entry->key.size == key.size ? entry : NULL;
 }
 
+static void release_layer(void *layer)
+{
+    arena_free(layer);
+    mem_free(layer);
+}
+
+void dump_overlay(struct dump *dump, struct dump *layer)
+{
+    struct dump_entry *merged = NULL;
+    size_t count = 0, capacity = 0;
+    for (size_t below = 0, above = 0; below < dump->count || above < layer->count;) {
+        int order = below == dump->count    ? 1
+                    : above == layer->count ? -1
+                                            : compare_entries(&dump->entries[below], &layer->entries[above]);
+        MEM_APPEND(merged, count, capacity, order < 0 ? dump->entries[below] : layer->entries[above]);
+        below += order <= 0;
+        above += order >= 0;
+    }
+    mem_free(dump->entries);
+    dump->entries = merged;
+    dump->count = count;
+    dump->capacity = capacity;
+
+    for (size_t i = 0; i < layer->omission_count; i++)
+        MEM_APPEND(dump->omissions, dump->omission_count, dump->omission_capacity, layer->omissions[i]);
+    dump->leased_count += layer->leased_count;
+    dump->lock_count += layer->lock_count;
+    dump->folder_count += layer->folder_count;
+    dump->flagged_count += layer->flagged_count;
+
+    arena_adopt(&dump->arena, memcpy(mem_alloc(sizeof layer->arena), &layer->arena, sizeof layer->arena),
+                release_layer);
+    layer->arena = (struct arena){0};
+    dump_free(layer);
+    *layer = (struct dump){0};
+}
+
 void dump_free(struct dump *dump)
 {
     mem_free(dump->omissions);

@@ -70,6 +70,10 @@ bool dump_move(struct dump *dump, struct bytes from, struct bytes to, struct buf
 const struct dump_entry *dump_find(const struct dump *dump, struct bytes key);
 const struct dump_entry *dump_find_prefix(const struct dump *dump, struct bytes prefix);
 
+/* Adds all of `layer` to `dump`. Of two entries with one key, the layer's stays. Both are sorted, and so is the result.
+   Leaves `layer` empty. */
+void dump_overlay(struct dump *dump, struct dump *layer);
+
 void dump_free(struct dump *dump);
 
 /* For the readers. dump_add copies the key and the value. dump_sort comes last, and fails if a key occurs twice. */

@@ -155,6 +155,30 @@ class Sources(OneNode):
         self.assert_rejected(2, '"huge": the file is larger than 64 MiB', root, "app/")
 
 
+class Layers(OneNode):
+    def test_the_later_source_wins_in_one_revision(self):
+        self.put("app/stale", "1")
+        defaults, prod = self.tree({"a": "default", "b": "default", "c": "default"}), self.tree({"b": "prod", "c": "prod", "d": "prod"})
+        for _ in range(2):
+            self.run_import(defaults, prod, "-", "app/", "--delete", "--yes", "--from=old/", stdin=export_of({"old/c": "dump"}, "old/c"))
+            self.assertEqual(self.keys(), {b"app/a": b"default", b"app/b": b"prod", b"app/c": b"dump", b"app/d": b"prod"})
+            self.assertEqual(self.revision(), 3)
+
+    def test_each_source_must_give_a_key(self):
+        full = self.tree({"a": "1"})
+        for empty in (self.tree({}), self.tree({".gitkeep": ""}), self.file("[]")):
+            for sources in ((full, empty), (empty, full)):
+                self.assert_rejected(2, f"{empty}: it has no keys", *sources, "app/")
+        self.assert_rejected(2, "No such file", full, full / "missing", "app/")
+        self.assert_rejected(2, "SOURCE is empty", full, "", "app/")
+        self.assert_rejected(2, "PREFIX is empty", full, full, "")
+        self.assert_rejected(2, "only one SOURCE", "-", "-", "app/")
+
+    def test_delete_needs_one_source_for_all_of_the_prefix(self):
+        parts = [self.file(export_of({f"app/{name}/a": "1"}, f"app/{name}/")) for name in ("db", "web")]
+        self.assert_rejected(2, "an export of only", *parts, "app/", "--delete")
+
+
 class Plans(OneNode):
     def setUp(self):
         super().setUp()

@@ -26,7 +26,7 @@ static struct {
 
 struct import_command {
     struct call_run *run;
-    bool reads_stdin, is_directory, shows_values;
+    bool reads_stdin, shows_values;
     struct dump source;
     struct import_plan plan;
 };
@@ -51,17 +51,25 @@ static bool ends_with_slash(const char *text)
     return text[0] == '\0' || strchr(text, '\0')[-1] == '/';
 }
 
-static void import_check_arguments(const struct import_command *import)
+static void import_check_arguments(struct import_command *import)
 {
     struct call_run *run = import->run;
-    const char *prefix = run->arguments[1];
-    call_check_path(run, "SOURCE", run->arguments[0]);
+    size_t source_count = run->argument_count - 1, directory_count = 0;
+    for (size_t i = 0; i < source_count; i++) {
+        bool is_stdin = strcmp(run->arguments[i], "-") == 0;
+        if (is_stdin && import->reads_stdin) call_reject(run, CTL_BAD_ARGUMENTS, "only one SOURCE can be stdin");
+        import->reads_stdin |= is_stdin;
+        directory_count += import_source_is_directory(run->arguments[i]);
+        call_check_path(run, "SOURCE", run->arguments[i]);
+    }
+
+    const char *prefix = run->arguments[source_count];
     call_check_prefix(run, prefix, flags.allows_all_keys);
-    if (!ends_with_slash(prefix) && import->is_directory) {
+    if (!ends_with_slash(prefix) && directory_count > 0) {
         call_reject(run, CTL_BAD_ARGUMENTS, "for a directory, PREFIX must end in /, since paths are appended to it");
     } else if (!ends_with_slash(prefix) && flags.deletes) {
         call_reject(run, CTL_BAD_ARGUMENTS, "with --delete, PREFIX must end in /, or app would also cover app2/");
-    } else if (flags.from != NULL && import->is_directory) {
+    } else if (flags.from != NULL && directory_count == source_count) {
         call_reject(run, CTL_BAD_ARGUMENTS,
                     "--from is for the keys of a dump. To import a part of a directory, give "
                     "its subdirectory as SOURCE");
@@ -73,7 +81,8 @@ static void import_check_arguments(const struct import_command *import)
 /* Returns an exit code, and prints its error. */
 static int import_read_source(struct import_command *import)
 {
-    struct import_source_options options = {.path = import->run->arguments[0],
+    struct import_source_options options = {.paths = import->run->arguments,
+                                            .path_count = import->run->argument_count - 1,
                                             .prefix = import->plan.changes.prefix,
                                             .from = flags.from,
                                             .deletes = flags.deletes,
@@ -305,14 +314,11 @@ static int import_plan_and_write(struct import_command *import)
 
 static int run_import(struct call_run *run)
 {
-    bool reads_stdin = strcmp(run->arguments[0], "-") == 0;
     bool shows_values = flags.diff || (!run->remote.json && isatty(STDOUT_FILENO));
     struct import_command import = {
         .run = run,
-        .reads_stdin = reads_stdin,
-        .is_directory = import_source_is_directory(run->arguments[0]),
         .shows_values = shows_values,
-        .plan = {.changes = {.prefix = bytes_of_string(run->arguments[1]),
+        .plan = {.changes = {.prefix = bytes_of_string(run->arguments[run->argument_count - 1]),
                              .observer = cli_observer(),
                              .keeps_present_values = shows_values},
                  .source = &import.source,
@@ -329,7 +335,7 @@ static int run_import(struct call_run *run)
 }
 
 static const struct option_row import_flag_rows[] = {
-    OPT_SWITCH("delete", &flags.deletes, "Also delete the keys below PREFIX that SOURCE lacks."),
+    OPT_SWITCH("delete", &flags.deletes, "Also delete the keys below PREFIX that no SOURCE has."),
     OPT_SWITCH("all-files", &flags.all_files,
                "Also import the files that Git ignores, Git's own files except .git, and those of editors and file "
                "managers."),
@@ -346,8 +352,9 @@ static const struct option_row import_flag_rows[] = {
 };
 
 const struct call import_calls[] = {
-    {.usage = "import SOURCE PREFIX",
-     .summary = "write a directory or a dump below a prefix, as one revision",
+    {.usage = "import SOURCE... PREFIX",
+     .most = SIZE_MAX,
+     .summary = "write directories or files below a prefix, as one revision",
      .description =
          "Prints how the keys below PREFIX differ from SOURCE, and writes the difference after confirmation.\n"
          "The whole change is one revision. If another client has put or deleted a key below PREFIX since the\n"
@@ -355,6 +362,7 @@ const struct call import_calls[] = {
          "SOURCE is a directory, a JSON file, or - for JSON on stdin. Each file of a directory becomes a\n"
          "value, and its path is appended to PREFIX. The JSON comes from `coracle export`, `etcdctl get -w json`\n"
          "or `consul kv export`, and its keys must begin with PREFIX.\n\n"
+         "Several sources are layers: if two have the same key, the later one wins. Each must have a key.\n\n"
          "The command leaves out untracked files that Git ignores, unless SOURCE itself is ignored. It also\n"
          "leaves out Git's own files, and what Vim, Emacs, Finder and Explorer leave behind. The plan names\n"
          "them. In a work tree, the command runs `git`, and rejects a submodule that isn't checked out.\n\n"
@@ -365,7 +373,8 @@ const struct call import_calls[] = {
          "write them.\n",
      .examples = "  coracle import ./config app/ --delete\n"
                  "  coracle import ./config app/ --delete --dry-run\n"
-                 "  coracle export staging/ | coracle import - prod/ --from=staging/\n"
+                 "  coracle import defaults prod shop/ --delete\n"
+                 "  coracle export app/ | coracle import - copy/ --from=app/\n"
                  "  consul kv export app/ | coracle import - app/ --yes\n",
      .flags = CALL_FLAGS(import_flag_rows),
      .takes_empty_prefix = true,

@@ -49,6 +49,11 @@ static bool import_read_text(const char *path, size_t bytes_limit, struct buffer
     return !has_zero_byte(text) || buffer_fail(problem, "it " TEXT_FILE_HAS_ZERO_BYTE);
 }
 
+static struct bytes prefix_of_dumps(const struct import_source_options *options)
+{
+    return options->from != NULL ? bytes_of_string(options->from) : options->prefix;
+}
+
 static bool import_read_dump(const struct import_source_options *options, const char *path, struct dump *out,
                              struct buffer *problem)
 {
@@ -59,28 +64,28 @@ static bool import_read_dump(const struct import_source_options *options, const 
     buffer_free(&text);
     if (!good) return false;
 
-    struct bytes from = options->from != NULL ? bytes_of_string(options->from) : options->prefix;
-    if (!dump_move(out, from, options->prefix, problem)) {
+    if (!dump_move(out, prefix_of_dumps(options), options->prefix, problem)) {
         return buffer_fail(problem,
                            ". A dump has whole keys. Dump one prefix at a time, and name it as PREFIX, or with "
                            "--from=OLD to copy its keys to PREFIX");
     }
-    if (out->count > 0 && out->entries[0].key.size == 0)
-        return buffer_fail(problem, "it has a key that equals --from, which would become empty");
-    if (!options->deletes || out->prefix.size <= from.size) return true;
-
-    buffer_append_string(problem, "it is an export of only ");
-    buffer_append_quoted(problem, out->prefix);
-    return buffer_fail(problem, ", so --delete would remove all other keys. Import it with that prefix");
+    return out->count == 0 || out->entries[0].key.size > 0 ||
+           buffer_fail(problem, "it has a key that equals --from, which would become empty");
 }
 
 static bool import_check_has_keys(const struct import_source_options *options, const struct dump *source,
                                   struct buffer *problem)
 {
-    if (source->count > 0 || !options->deletes) return true;
+    if (source->count > 0 || (options->path_count == 1 && !options->deletes)) return true;
 
-    buffer_append_string(problem, "it has no keys, so --delete would remove all. If you want that, use `coracle del "
-                                  "PREFIX --prefix`");
+    if (options->path_count > 1) {
+        buffer_append_string(problem, "it has no keys, so the other sources would replace its values. If you want "
+                                      "that, leave it out");
+    } else {
+        buffer_append_string(problem,
+                             "it has no keys, so --delete would remove all. If you want that, use `coracle del "
+                             "PREFIX --prefix`");
+    }
     if (source->omission_count > 0)
         buffer_append_string(problem, ". It has files that are left out unless you add --all-files");
     return false;
@@ -97,8 +102,29 @@ static bool import_read_path(const struct import_source_options *options, const 
     return dump_read_directory(path, &directory, out, problem);
 }
 
+static bool import_reject_partial_export(const struct dump *source, struct buffer *problem)
+{
+    buffer_append_string(problem, "it is an export of only ");
+    buffer_append_quoted(problem, source->prefix);
+    return buffer_fail(problem, ", so --delete would remove all other keys. Import it with that prefix");
+}
+
 bool import_source_read(const struct import_source_options *options, struct dump *out, struct buffer *problem)
 {
-    buffer_append_format(problem, "%s: ", is_stdin(options->path) ? "stdin" : options->path);
-    return import_read_path(options, options->path, out, problem) && import_check_has_keys(options, out, problem);
+    bool good = true, covers_prefix = false;
+    for (size_t i = 0; good && i < options->path_count; i++) {
+        const char *path = options->paths[i];
+        buffer_clear(problem);
+        buffer_append_format(problem, "%s: ", is_stdin(path) ? "stdin" : path);
+
+        struct dump layer = {0};
+        good = import_read_path(options, path, &layer, problem) && import_check_has_keys(options, &layer, problem);
+        covers_prefix |= layer.prefix.size <= prefix_of_dumps(options).size;
+        if (good && options->deletes && !covers_prefix && i == options->path_count - 1)
+            good = import_reject_partial_export(&layer, problem);
+
+        if (good) dump_overlay(out, &layer);
+        dump_free(&layer);
+    }
+    return good;
 }

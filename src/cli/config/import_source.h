@@ -1,5 +1,5 @@
 /*
- * import_source.h - reads what `coracle import` was given as SOURCE, and checks that it may stand for the prefix.
+ * import_source.h - reads the sources of `coracle import` as layers, and checks that they may stand for the prefix.
  */
 #ifndef CORACLE_CLI_CONFIG_IMPORT_SOURCE_H
 #define CORACLE_CLI_CONFIG_IMPORT_SOURCE_H
@@ -8,7 +8,8 @@
 
 /* The arguments and flags of the command; borrowed. */
 struct import_source_options {
-    const char *path; /* "-" is stdin */
+    const char *const *paths; /* a later one wins; "-" is stdin */
+    size_t path_count;
     struct bytes prefix;
     const char *from; /* may be NULL */
     bool deletes, takes_all_files;

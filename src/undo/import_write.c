@@ -2,7 +2,7 @@
 
 #include <sys/param.h>
 
-#include "store/txn_cost.h"
+#include "store/store_record.h"
 #include "undo/import_txn.h"
 
 /* How often the transaction is sent, after lost responses and new plans. */
@@ -15,31 +15,48 @@
 /* The request is well-formed, so only the number of its operations can make it a bad one. */
 static bool was_too_large(const struct session *session)
 {
-    return session_error(session) == ERR_TOO_LARGE || session_error(session) == ERR_BAD_REQUEST;
+    enum error error = session_error(session);
+    return error == ERR_TOO_LARGE || error == ERR_KEY_TOO_LARGE || error == ERR_BAD_REQUEST;
 }
 
-bool import_plan_fits(const struct import_plan *plan, struct session *session)
+static enum import_outcome rehearse_with_guard(const struct import_plan *plan, struct session *session,
+                                               enum import_guard guard)
 {
-    size_t bytes = import_plan_bytes(plan);
-    if (bytes > DUMP_FILE_BYTES_MAX) return false;
+    if (import_plan_bytes(plan) > DUMP_FILE_BYTES_MAX) return IMPORT_TOO_LARGE;
 
-    /* Protobuf adds some bytes to each step. */
-    if (bytes + 32 * plan->changes.count <= UNDO_TXN_BYTES_MAX &&
-        plan->key_count + plan->leased_count < TXN_VISITS_MAX / 2)
-        return true;
+    /* A server checks the size of a request before the user's permissions, but the cost of its conditions after them. */
+    bool good = import_txn_send(plan, session, guard, IMPORT_TXN_REHEARSAL) != NULL;
+    if (!good && session_error(session) == ERR_DENIED)
+        good = import_txn_send(plan, session, guard, IMPORT_TXN_CONDITIONS) != NULL;
+    return good ? IMPORT_WRITTEN : was_too_large(session) ? IMPORT_TOO_LARGE : IMPORT_REQUEST_FAILED;
+}
 
-    enum import_guard guard = MAX(import_txn_widest_guard(plan), IMPORT_GUARD_PUTS);
-    return import_txn_send(plan, session, guard, IMPORT_TXN_REHEARSAL) != NULL || !was_too_large(session);
+enum import_outcome import_plan_rehearse(const struct import_plan *plan, struct session *session)
+{
+    return rehearse_with_guard(plan, session, MAX(import_txn_widest_guard(plan), IMPORT_GUARD_PUTS));
+}
+
+static bool is_unfit_step(struct undo_step *step, struct session *session)
+{
+    struct import_plan alone = {.changes = {.steps = step, .count = 1}};
+    return rehearse_with_guard(&alone, session, IMPORT_GUARD_KEYS) == IMPORT_TOO_LARGE;
+}
+
+/* A request has the key twice, since it also has a condition. */
+static size_t request_bytes_of_step(const struct undo_step *step)
+{
+    return 2 * step->key.size + step->value.size;
 }
 
 struct undo_step *import_plan_find_unfit_step(const struct import_plan *plan, struct session *session)
 {
-    struct undo_step *largest = plan->changes.steps;
+    struct undo_step *largest = plan->changes.steps, *longest = largest;
     for (struct undo_step *step = largest; step < plan->changes.steps + plan->changes.count; step++) {
-        if (step->key.size + step->value.size > largest->key.size + largest->value.size) largest = step;
+        if (request_bytes_of_step(step) > request_bytes_of_step(largest)) largest = step;
+        if (step->key.size > longest->key.size) longest = step;
     }
-    struct import_plan alone = {.changes = {.prefix = largest->key, .steps = largest, .count = 1}};
-    return import_plan_fits(&alone, session) ? NULL : largest;
+    if (longest->key.size > STORE_KEY_BYTES_MAX && is_unfit_step(longest, session)) return longest;
+    return is_unfit_step(largest, session) ? largest : NULL;
 }
 
 /* ---- changes by other clients ---- */

@@ -35,9 +35,9 @@ enum import_outcome import_plan_write(struct import_plan *plan, struct session *
    May replace the steps. If it returns false, it sets *out. */
 bool import_plan_is_current(struct import_plan *plan, struct session *session, enum import_outcome *out);
 
-/* Returns false if import_plan_write would return IMPORT_TOO_LARGE. To learn the limits of the cluster for a large
-   change, it sends a rehearsal. */
-bool import_plan_fits(const struct import_plan *plan, struct session *session);
+/* Asks the cluster whether the transaction is within its limits, and changes nothing. The user needs no permission to
+   write. Returns IMPORT_WRITTEN if it is, and otherwise IMPORT_TOO_LARGE or IMPORT_REQUEST_FAILED. */
+enum import_outcome import_plan_rehearse(const struct import_plan *plan, struct session *session);
 /* Returns a step that is too large even for a request of its own, or NULL. */
 struct undo_step *import_plan_find_unfit_step(const struct import_plan *plan, struct session *session);
 

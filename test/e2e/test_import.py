@@ -249,6 +249,40 @@ class Plans(OneNode):
         self.assertIn('nothing was changed: user "ci" may not', self.run_import(self.root, "app/", "--delete", "--yes", "--user=ci:c", code=1))
 
 
+class DryRuns(import_cases.ImportTestCase):
+    def assert_all_reject(self, message, dump, *flags):
+        """The import fails, and so does a dry run, also for a user who may only read."""
+        for words in ("user add root:r", "user grant-role root root", "user add ci:c", "role add ci", "user grant-role ci ci"):
+            e2e.coracle("etcdctl", *words.split(), self.endpoint_flag()).check_returncode()
+        for words in ("role grant-permission ci read app/ --prefix", "auth enable"):
+            e2e.coracle("etcdctl", *words.split(), self.endpoint_flag()).check_returncode()
+        for more in (["--user=root:r", "--yes"], ["--user=root:r", "--dry-run"], ["--user=ci:c", "--dry-run"]):
+            self.assertIn(message, self.run_import("-", "app/", *flags, *more, code=1, stdin=dump)[-600:])
+
+    def start(self, settings=None):
+        self.store = self.cluster(1, settings).start().nodes[0]
+        e2e.wait_until(lambda: e2e.coracle("get", "", "--prefix", self.endpoint_flag()).returncode == 0, "the node serves")
+
+    def test_a_long_key(self):
+        self.start()
+        self.assert_all_reject("is longer than 64 KiB", export_of({"app/" + "k" * 70_000: "1", "app/large": "v" * 200_000}))
+
+    def test_a_long_key_in_batches(self):
+        self.start()
+        self.assert_all_reject("is longer than 64 KiB", export_of({"app/a": "1", "app/" + "k" * 70_000: "1"}), "--in-batches")
+
+    def test_a_server_with_a_low_limit(self):
+        self.start({"max-request-bytes": 100_000})
+        self.assert_all_reject("--in-batches", export_of({f"app/{i}": "v" * 50_000 for i in range(4)}))
+
+    def test_a_prefix_with_too_many_keys(self):
+        self.start()
+        for part in range(5):
+            keys = {f"app/{part}/{i}": "" for i in range(40_100)}
+            self.run_import("-", f"app/{part}/", "--yes", "--in-batches", stdin=export_of(keys, f"app/{part}/"))
+        self.assert_all_reject("--in-batches", export_of({"app/a": "1"}))
+
+
 class Interruptions(OneNode):
     def through(self, act):
         """Returns the flag for endpoints whose first one calls `act` when it gets a transaction."""

@@ -12,6 +12,7 @@
 #include "cli/keys/undo_quota.h"
 #include "cli/progress.h"
 #include "dump/ignored_keys.h"
+#include "store/store_record.h"
 #include "undo/import_write.h"
 #include "undo/kubernetes_keys.h"
 
@@ -100,6 +101,8 @@ static int import_check_values(const struct import_command *import)
 {
     const struct undo_step *unfit = import_plan_find_unfit_step(&import->plan, import->run->session);
     if (unfit == NULL) return CLI_OK;
+    if (unfit->key.size > STORE_KEY_BYTES_MAX)
+        return import_reject_key(import, ERR_KEY_TOO_LARGE, "the key ", unfit->key, " is longer than 64 KiB");
     return import_reject_key(import, ERR_TOO_LARGE, "the value of ", unfit->key,
                              " doesn't fit into a request, even with --in-batches. Remove it from the source, or "
                              "raise the server's --max-request-bytes, which is 1.5 MiB by default");
@@ -279,7 +282,10 @@ static int import_check_limits(const struct import_command *import)
     int exit_code = undo_check_quotas(run, &import->plan.changes, UNCHANGED);
     if (exit_code != CLI_OK) return exit_code;
     if (flags.in_batches) return import_check_values(import);
-    return import_plan_fits(&import->plan, run->session) ? CLI_OK : import_reject_size(import);
+
+    enum import_outcome outcome = import_plan_rehearse(&import->plan, run->session);
+    if (outcome == IMPORT_REQUEST_FAILED) return remote_fail(run->session, UNCHANGED);
+    return outcome == IMPORT_TOO_LARGE ? import_reject_size(import) : CLI_OK;
 }
 
 static int import_confirm(const struct import_command *import)

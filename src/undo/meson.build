@@ -1,5 +1,6 @@
 undo_sources = files(
     'import_plan.c',
+    'import_since.c',
     'import_txn.c',
     'import_write.c',
     'kubernetes_keys.c',

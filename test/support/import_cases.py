@@ -7,6 +7,7 @@ import json
 import os
 import pty
 import random
+import re
 import select
 import subprocess
 
@@ -223,6 +224,52 @@ class ImportCases(ImportTestCase):
                 before = self.revision()
                 self.assertEqual((prompt.respond("y"), self.revision()), (5, before), prompt.shown[-300:])
                 self.assertIn(f'nothing was changed: another client has deleted "{prefix}2/setting"', prompt.shown)
+
+    def reviewed(self):
+        """Returns a source with a change, and the flag for the revision of its plan."""
+        self.run_import(self.tree({"a": "old", "b": "old"}), "app/", "--delete", "--yes")
+        root = self.tree({"a": "new", "b": "old"})
+        revision = re.search(r"^Compared with revision (\d+)\.$", self.run_import(root, "app/", "--dry-run"), re.MULTILINE)[1]
+        self.assertEqual(int(revision), self.revision())
+        return root, f"--if-unchanged-since={revision}"
+
+    def test_any_change_since_the_review_stops_the_import(self):
+        for changes in (["put a"], ["put b"], ["put z"], ["delete a"], ["delete b"], ["put z", "delete z"], ["lease b"]):
+            root, flag = self.reviewed()
+            lease = self.grant()
+            for action, name in map(str.split, changes):
+                if action == "delete":
+                    self.call("kv/deleterange", {"key": encode(f"app/{name}")})
+                else:
+                    self.put(f"app/{name}", "old", lease if action == "lease" else 0)
+            source = root if action != "lease" else self.tree({"a": "new"})
+            for flags in ([], ["--delete"], ["--dry-run"], ["--in-batches"]):
+                self.assert_rejected(5, f'"app/{name}" since revision', source, "app/", flag, *flags)
+            self.call("lease/revoke", {"ID": lease})
+
+    def test_leases_and_other_prefixes_dont_count_as_a_change_and_a_second_run_succeeds(self):
+        expiring = self.grant()
+        self.put("app/gone", "up", expiring)
+        root, flag = self.reviewed()
+        self.put("app/alive", "up", self.grant())
+        self.put("app/brief", "up", expiring)
+        self.call("lease/revoke", {"ID": expiring})
+        self.put("app2/a", "1")
+        self.call("kv/deleterange", {"key": encode("app2/a")})
+        for _ in range(2):
+            self.run_import(root, "app/", flag, "--delete", "--yes")
+            self.assertEqual(self.keys(), {b"app/a": b"new", b"app/alive": b"up", b"app/b": b"old"})
+
+    def test_a_revision_that_cant_be_compared_stops_the_import(self):
+        root, flag = self.reviewed()
+        self.assert_rejected(5, "is in the future", root, "app/", f"--if-unchanged-since={self.revision() + 1}")
+        self.assert_rejected(2, "--if-unchanged-since", root, "app/", "--if-unchanged-since=0")
+        self.put("other", "1")
+        compacted = self.revision()
+        self.put("other", "2")
+        self.call("kv/compaction", {"revision": compacted})
+        self.assert_rejected(5, "has been compacted", root, "app/", flag)
+        self.run_import(root, "app/", f"--if-unchanged-since={compacted}", "--yes")
 
     def test_programs_with_leases_neither_disturb_an_import_nor_lose_their_keys(self):
         for count in (1, 47, 300):

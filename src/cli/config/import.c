@@ -13,6 +13,7 @@
 #include "cli/progress.h"
 #include "dump/ignored_keys.h"
 #include "store/store_record.h"
+#include "undo/import_since.h"
 #include "undo/import_write.h"
 #include "undo/kubernetes_keys.h"
 
@@ -22,6 +23,7 @@
 
 static struct {
     const char *from;
+    uint64_t unchanged_since; /* 0 without the flag */
     bool deletes, allows_all_keys, all_files, in_batches, diff, dry_run, yes;
 } flags;
 
@@ -273,6 +275,30 @@ static int import_check_ignored_files(const struct import_command *import)
     return exit_code;
 }
 
+static int import_check_unchanged(struct import_command *import)
+{
+    struct call_run *run = import->run;
+    store_revision since = (store_revision)flags.unchanged_since;
+    if (since == 0) return CLI_OK;
+
+    enum import_since result = import_since_check(&import->plan, run->session, since);
+    if (result == IMPORT_SINCE_UNCHANGED) return CLI_OK;
+    if (result == IMPORT_SINCE_FAILED) return remote_fail(run->session, UNCHANGED);
+
+    const char *advice = "Review the plan again, and give its revision to --if-unchanged-since";
+    if (result == IMPORT_SINCE_CHANGED) {
+        char rest[ERROR_TEXT_BYTES];
+        text_format(rest, sizeof rest, " since revision %" PRId64 ". %s", since, advice);
+        return import_reject_conflict(import, rest);
+    }
+    cli_fail_with(run->remote.json, ERR_PRECONDITION, UNCHANGED ": revision %" PRId64 " %s. %s", since,
+                  result == IMPORT_SINCE_COMPACTED
+                      ? "has been compacted, so the changes since then are unknown"
+                      : "is in the future, so it is from another cluster, or from before a restore",
+                  advice);
+    return CLI_CONFLICT;
+}
+
 /* One transaction is rejected as a whole if it exceeds a limit. A preview and batches must find that out beforehand. */
 static int import_check_limits(const struct import_command *import)
 {
@@ -311,6 +337,7 @@ static int import_plan_and_write(struct import_command *import)
 
     if (!run->remote.json) import_print_plan(plan, import->shows_values);
     bool differs = plan->changes.count > 0;
+    if (differs && (exit_code = import_check_unchanged(import)) != CLI_OK) return exit_code;
     if (differs && (exit_code = import_check_limits(import)) != CLI_OK) return exit_code;
     if (differs && !flags.dry_run && (exit_code = import_confirm(import)) == CLI_OK) return import_write(import);
 
@@ -353,6 +380,10 @@ static const struct option_row import_flag_rows[] = {
         "If the change doesn't fit into one request, write it as several revisions. Readers may then see a partial "
         "import. A key that another client writes meanwhile is skipped. After an interruption, run the command "
         "again."),
+    OPT_NUMBER("if-unchanged-since", &flags.unchanged_since, "REVISION",
+               "Write nothing, and exit with 5, if a key without a lease below PREFIX was put or deleted after this "
+               "revision, which a plan shows. An import that has nothing to change succeeds anyway.",
+               .low = 1, .high = INT64_MAX),
     OPT_SWITCH("dry-run", &flags.dry_run, "Only print what would change, and check that it fits."),
     OPT_SWITCH("yes", &flags.yes, "Don't prompt for confirmation."),
 };
@@ -379,6 +410,7 @@ const struct call import_calls[] = {
          "write them.\n",
      .examples = "  coracle import ./config app/ --delete\n"
                  "  coracle import ./config app/ --delete --dry-run\n"
+                 "  coracle import ./config app/ --delete --if-unchanged-since=42 --yes\n"
                  "  coracle import defaults prod shop/ --delete\n"
                  "  coracle export app/ | coracle import - copy/ --from=app/\n"
                  "  consul kv export app/ | coracle import - app/ --yes\n",

@@ -144,6 +144,7 @@ void import_print_plan(const struct import_plan *plan, bool shows_values)
                          " unchanged.\n",
                          changes->count > 0 ? "\n" : "", counts[UNDO_RECREATE], counts[UNDO_OVERWRITE],
                          counts[UNDO_DELETE], changes->unchanged_count);
+    buffer_append_format(&out, "Compared with revision %" PRId64 ".\n", changes->now);
     append_count("Keys that the source lacks", plan->kept_count, "They stay, unless you add --delete.", &out);
     append_count("Keys with a lease in the cluster", plan->leased_count, "They stay as they are.", &out);
     append_count("Keys with a lease in the source", plan->source->leased_count, "They aren't copied.", &out);

@@ -53,7 +53,6 @@ cli_sources = files(
     'etcd/etcdctl_make_mirror.c',
     'etcd/etcdctl_member.c',
     'etcd/etcdutl.c',
-    'etcd/yaml_tree.c',
     'keys/compact.c',
     'keys/del.c',
     'keys/get.c',
@@ -100,4 +99,4 @@ foreach name : ['bash', 'zsh', 'fish', 'etcdctl.bash', 'etcdctl.zsh', 'etcdctl.f
     completion.set_quoted('COMPLETION_' + name.underscorify().to_upper(), script)
 endforeach
 cli_sources += configure_file(configuration: completion, output: 'completion.h')
-cli_dependencies = [yaml, math]
+cli_dependencies = [math]

@@ -4,5 +4,6 @@ codec_sources = files(
     'json_string.c',
     'protobuf_message.c',
     'transcode.c',
+    'yaml_tree.c',
 )
-codec_dependencies = [proto_dep, jansson, openssl]
+codec_dependencies = [proto_dep, jansson, openssl, yaml]

@@ -10,7 +10,9 @@
 #include "base/mem.h"
 #include "base/options.h"
 #include "base/types.h"
-#include "cli/etcd/yaml_tree.h"
+#include "codec/yaml_tree.h"
+
+#define EXPANDED_BYTES_MAX (2u * 1024 * 1024)
 
 /* The number of ignored keys that are logged one by one. Any further ones are only counted. */
 #define WARNINGS_MAX 200u
@@ -321,7 +323,7 @@ bool etcd_config_file_parse(struct bytes text, const char *path, struct etcd_fil
     struct file_reader reader = {.path = path, .problems = &found, .warnings = warnings};
     struct arena arena = {0};
     struct yaml_tree tree;
-    if (yaml_tree_parse(text, path, &arena, &tree, &found) && tree.root != NULL) {
+    if (yaml_tree_parse(text, path, EXPANDED_BYTES_MAX, &arena, &tree, &found) && tree.root != NULL) {
         if (tree.root->kind == YAML_TREE_MAPPING) {
             read_root(&reader, tree.root, out);
         } else if (!is_null(tree.root)) {

@@ -87,6 +87,7 @@ PURE_SYSTEM_HEADERS = {
 # Headers of third-party libraries, with the only directories that may include them.
 LIBRARY_HEADERS = {
     re.compile(r"^jansson\.h$"): {"codec"},
+    re.compile(r"^yaml\.h$"): {"codec"},
     re.compile(r"^nghttp2/"): {"http"},
     re.compile(r"^protobuf-c/"): {"codec", "api"},
     re.compile(r"^isa-l/crc\.h$"): {"base"},
@@ -259,6 +260,7 @@ LIBRARY_SYMBOLS = [
     (re.compile(r"^inflate(Init2_|End)?$"), {"http"}),
     (re.compile(r"^LZ4_\w+$"), {"replog", "store"}),
     (re.compile(r"^protobuf_c_\w+$"), {"codec", "api", "proto", "replog", "peer_proto"}),
+    (re.compile(r"^yaml_(?:parser_(?:initialize|set_input_string|scan|parse|delete)|(?:token|event)_delete)$"), {"codec"}),
     (re.compile(r"^EVP_(?:En|De)codeBlock$"), {"codec"}),
     (re.compile(r"^UTF8_(?:get|put)c$"), {"base"}),
     # jansson has a global seed, but it only chooses buckets: objects keep the order of their text.

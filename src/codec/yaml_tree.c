@@ -1,13 +1,14 @@
-#include "cli/etcd/yaml_tree.h"
+#include "codec/yaml_tree.h"
 
 #include <string.h>
 #include <yaml.h>
 
 #include "base/check.h"
+#include "base/error.h"
 #include "base/hash_table.h"
 #include "base/types.h"
 
-_Static_assert(YAML_TREE_DEPTH_MAX == 64 && YAML_TREE_BYTES_MAX == 2 << 20 && YAML_TREE_DIRECTIVES_BYTES_MAX == 4 << 10,
+_Static_assert(YAML_TREE_DEPTH_MAX == 64 && YAML_TREE_DIRECTIVES_BYTES_MAX == 4 << 10,
                "the messages below state these limits");
 #define TOO_DEEP "is nested deeper than the limit of 64 levels"
 
@@ -23,6 +24,7 @@ struct tree_builder {
     struct hash_table anchors;
     struct arena *arena;
     const char *path;
+    size_t expanded_bytes_max;
     struct buffer *problems;
 };
 
@@ -114,14 +116,29 @@ static const struct yaml_tree_node *resolve_alias(struct tree_builder *builder)
 
 static const struct yaml_tree_node *build_node(struct tree_builder *builder, uint32_t level);
 
+static enum yaml_tree_tag classify_tag(const yaml_char_t *tag)
+{
+    static const char *const standard[] = {YAML_NULL_TAG,      YAML_BOOL_TAG, YAML_INT_TAG, YAML_FLOAT_TAG,
+                                           YAML_TIMESTAMP_TAG, YAML_SEQ_TAG,  YAML_MAP_TAG, "tag:yaml.org,2002:merge"};
+    const char *name = (const char *)tag;
+    if (name == NULL) return YAML_TREE_UNTAGGED;
+    if (strcmp(name, YAML_STR_TAG) == 0 || strcmp(name, "!") == 0) return YAML_TREE_STRING_TAG;
+    return text_find(name, standard, ARRAY_COUNT(standard)) < ARRAY_COUNT(standard) ? YAML_TREE_STANDARD_TAG
+                                                                                    : YAML_TREE_OTHER_TAG;
+}
+
 static bool account_for_child(struct tree_builder *builder, struct yaml_tree_node *node,
                               const struct yaml_tree_node *child)
 {
     if (child->depth >= node->depth) node->depth = child->depth + 1;
     node->expanded_bytes += child->expanded_bytes;
     if (node->depth > YAML_TREE_DEPTH_MAX) return tree_fail(builder, builder->event.start_mark, TOO_DEEP);
-    if (node->expanded_bytes <= YAML_TREE_BYTES_MAX) return true;
-    return tree_fail(builder, builder->event.start_mark, "exceeds the limit of 2 MiB once its aliases are expanded");
+    if (node->expanded_bytes <= builder->expanded_bytes_max) return true;
+
+    char what[ERROR_TEXT_BYTES];
+    text_format(what, sizeof what, "exceeds the limit of %zu MiB once its aliases are expanded",
+                builder->expanded_bytes_max >> 20);
+    return tree_fail(builder, builder->event.start_mark, what);
 }
 
 /* Reads the events up to the end of the list or mapping, which has `level` others around it. */
@@ -161,11 +178,13 @@ static const struct yaml_tree_node *build_node(struct tree_builder *builder, uin
         anchor = begin_anchor(builder, event->data.scalar.anchor);
         node->text = strlen(text) == size ? arena_copy(builder->arena, text, size) : NULL;
         node->is_plain = event->data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
+        node->tag = classify_tag(event->data.scalar.tag);
         node->expanded_bytes += size;
     } else {
         bool is_list = event->type == YAML_SEQUENCE_START_EVENT;
         anchor = begin_anchor(builder, is_list ? event->data.sequence_start.anchor : event->data.mapping_start.anchor);
         node->kind = is_list ? YAML_TREE_LIST : YAML_TREE_MAPPING;
+        node->tag = classify_tag(is_list ? event->data.sequence_start.tag : event->data.mapping_start.tag);
         if (!build_children(builder, node, level)) return NULL;
     }
     if (anchor != NULL && anchor->node == NULL) anchor->node = node; /* a child may have redefined the anchor */
@@ -188,10 +207,11 @@ static bool build_document(struct tree_builder *builder, struct yaml_tree *out)
     return true;
 }
 
-bool yaml_tree_parse(struct bytes text, const char *path, struct arena *arena, struct yaml_tree *out,
-                     struct buffer *problems)
+bool yaml_tree_parse(struct bytes text, const char *path, size_t expanded_bytes_max, struct arena *arena,
+                     struct yaml_tree *out, struct buffer *problems)
 {
-    struct tree_builder builder = {.arena = arena, .path = path, .problems = problems};
+    struct tree_builder builder = {
+        .arena = arena, .path = path, .expanded_bytes_max = expanded_bytes_max, .problems = problems};
     *out = (struct yaml_tree){0};
     if (!check_directives(&builder, text)) return false;
 

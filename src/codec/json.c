@@ -137,10 +137,11 @@ static uint8_t next_outside_strings(struct reader *reader, struct bytes *long_st
 
 /* Skips the first object or array and counts its values. Returns an error message if it exceeds a limit, else NULL. If
    `outline` isn't NULL, and the text has long strings, appends a copy of it in which they are replaced by a number. */
-static const char *check_json_limits(struct reader *reader, size_t *value_count, struct buffer *outline)
+static const char *check_json_limits(struct reader *reader, size_t names_max, size_t *value_count,
+                                     struct buffer *outline)
 {
     const uint8_t *copied = reader->at;
-    uint16_t name_counts[JSON_DEPTH_MAX];
+    uint32_t name_counts[JSON_DEPTH_MAX];
     size_t depth = 0;
     while (!reader->failed) {
         struct bytes long_string = {0};
@@ -156,7 +157,7 @@ static const char *check_json_limits(struct reader *reader, size_t *value_count,
             name_counts[depth++] = 0;
         } else if (byte == '}' || byte == ']') {
             if (depth-- <= 1) break;
-        } else if (byte == ':' && depth > 0 && ++name_counts[depth - 1] > JSON_NAMES_MAX) {
+        } else if (byte == ':' && depth > 0 && ++name_counts[depth - 1] > names_max) {
             return "an object has too many members";
         }
     }
@@ -169,7 +170,7 @@ size_t json_count_values(struct bytes text)
     struct reader reader = reader_of(text);
     size_t count = 0;
     work_add(text.size * WORK_JSON_BYTE);
-    while (!reader.failed && check_json_limits(&reader, &count, NULL) == NULL) continue;
+    while (!reader.failed && check_json_limits(&reader, SIZE_MAX, &count, NULL) == NULL) continue;
     return count;
 }
 
@@ -250,6 +251,7 @@ static json_t *long_string_value(struct bytes escaped, size_t flags)
 struct exact_source {
     struct reader text;
     size_t flags;     /* jansson's */
+    bool is_verbatim; /* integers keep their text, too */
     bool was_outline; /* jansson has seen numbers in place of the long strings */
 };
 
@@ -270,7 +272,7 @@ static json_t *next_exact_value(struct exact_source *source)
 
     bool negative;
     uint64_t magnitude;
-    if (to_integer(number, &negative, &magnitude) && magnitude - negative <= INT64_MAX) {
+    if (!source->is_verbatim && to_integer(number, &negative, &magnitude) && magnitude - negative <= INT64_MAX) {
         return json_integer((json_int_t)(negative ? -magnitude : magnitude));
     }
     struct buffer spelling = {0};
@@ -314,14 +316,14 @@ static void explain_invalid_json(json_error_t error, struct buffer *problem)
     buffer_append_format(problem, "line %d, column %d: %s", error.line, error.column, why);
 }
 
-static json_t *parse_within_limits(struct bytes text, size_t flags, size_t values_max, size_t *used_bytes,
-                                   struct arena *arena, struct buffer *problem)
+static json_t *parse_within_limits(struct bytes text, size_t flags, bool is_verbatim, size_t values_max,
+                                   size_t *used_bytes, struct arena *arena, struct buffer *problem)
 {
     if (text.size == 0) text = bytes_of_string(""); /* jansson rejects NULL as a wrong argument */
     struct reader reader = reader_of(text);
     size_t value_count = 0;
     struct buffer outline = {0};
-    const char *rejection = check_json_limits(&reader, &value_count, &outline);
+    const char *rejection = check_json_limits(&reader, is_verbatim ? SIZE_MAX : JSON_NAMES_MAX, &value_count, &outline);
     if (used_bytes != NULL) text.size = *used_bytes = text.size - reader_left(&reader);
     if (used_bytes == NULL && outline.size > 0) buffer_append(&outline, reader.at, reader_left(&reader));
     work_add(text.size * WORK_JSON_BYTE);
@@ -336,8 +338,10 @@ static json_t *parse_within_limits(struct bytes text, size_t flags, size_t value
 
     /* An invalid outline means a second parse, so it is used only if it saves at least half of the first. */
     flags |= JSON_DECODE_ANY | JSON_REJECT_DUPLICATES | JSON_DECODE_INT_AS_REAL; /* else huge integers fail */
-    struct exact_source source = {
-        .text = reader_of(text), .flags = flags, .was_outline = outline.size > 0 && outline.size <= text.size / 2};
+    struct exact_source source = {.text = reader_of(text),
+                                  .flags = flags,
+                                  .is_verbatim = is_verbatim,
+                                  .was_outline = outline.size > 0 && outline.size <= text.size / 2};
     struct bytes parsed = source.was_outline ? buffer_bytes(&outline) : text;
     work_add(parsed.size * WORK_JSON_PARSE_BYTE + value_count * WORK_JSON_PARSE_VALUE);
     json_error_t error;
@@ -359,17 +363,22 @@ static json_t *parse_within_limits(struct bytes text, size_t flags, size_t value
 
 json_t *json_parse(struct bytes text, struct arena *arena, struct buffer *problem)
 {
-    return parse_within_limits(text, 0, SIZE_MAX, NULL, arena, problem);
+    return parse_within_limits(text, 0, false, SIZE_MAX, NULL, arena, problem);
 }
 
 json_t *json_parse_request(struct bytes text, size_t *used_bytes, struct arena *arena, struct buffer *problem)
 {
-    return parse_within_limits(text, JSON_ALLOW_NUL, JSON_REQUEST_VALUES_MAX, used_bytes, arena, problem);
+    return parse_within_limits(text, JSON_ALLOW_NUL, false, JSON_REQUEST_VALUES_MAX, used_bytes, arena, problem);
 }
 
 json_t *json_parse_data(struct bytes text, size_t *used_bytes, struct arena *arena, struct buffer *problem)
 {
-    return parse_within_limits(text, JSON_ALLOW_NUL, SIZE_MAX, used_bytes, arena, problem);
+    return parse_within_limits(text, JSON_ALLOW_NUL, false, SIZE_MAX, used_bytes, arena, problem);
+}
+
+json_t *json_parse_verbatim(struct bytes text, struct arena *arena, struct buffer *problem)
+{
+    return parse_within_limits(text, JSON_ALLOW_NUL, true, SIZE_MAX, NULL, arena, problem);
 }
 
 json_t *json_parse_document(struct bytes text, struct arena *arena)

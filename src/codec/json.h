@@ -43,6 +43,10 @@ json_t *json_parse_request(struct bytes text, size_t *used_bytes, struct arena *
 /* Like json_parse_request, for a file of keys and values. It has no limit on values. */
 json_t *json_parse_data(struct bytes text, size_t *used_bytes, struct arena *arena, struct buffer *problem);
 
+/* Like json_parse, for a user's own file. It has no limit on members, and allows U+0000 in strings. Every number keeps
+   its source text (json_number_text), even 7. */
+json_t *json_parse_verbatim(struct bytes text, struct arena *arena, struct buffer *problem);
+
 /* Like json_parse, for a document that another program has stored, and from which only strings are read. It has no limit
    on members, allows U+0000, and rounds numbers. */
 json_t *json_parse_document(struct bytes text, struct arena *arena);

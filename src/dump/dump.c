@@ -4,16 +4,27 @@
 
 #include "base/mem.h"
 
-void dump_add(struct dump *dump, struct bytes key, struct bytes value)
+struct dump_entry *dump_add(struct dump *dump, struct bytes key, struct bytes value)
 {
-    struct dump_entry entry = {bytes_of(arena_copy(&dump->arena, key.data, key.size), key.size),
-                               bytes_of(arena_copy(&dump->arena, value.data, value.size), value.size)};
+    struct dump_entry entry = {.key = bytes_of(arena_copy(&dump->arena, key.data, key.size), key.size),
+                               .value = bytes_of(arena_copy(&dump->arena, value.data, value.size), value.size)};
     MEM_APPEND(dump->entries, dump->count, dump->capacity, entry);
+    return &dump->entries[dump->count - 1];
 }
 
 static int compare_entries(const void *a, const void *b)
 {
     return bytes_compare(((const struct dump_entry *)a)->key, ((const struct dump_entry *)b)->key);
+}
+
+static void append_origin(const char *before, const struct dump_entry *entry, struct buffer *out)
+{
+    if (entry->file != NULL || entry->place != NULL) buffer_append_string(out, before);
+    if (entry->file != NULL) {
+        buffer_append_string(out, " in ");
+        buffer_append_quoted(out, bytes_of_string(entry->file));
+    }
+    if (entry->place != NULL) buffer_append_format(out, " at %s", entry->place);
 }
 
 bool dump_sort(struct dump *dump, struct buffer *problem)
@@ -24,7 +35,10 @@ bool dump_sort(struct dump *dump, struct buffer *problem)
         if (!bytes_equal(dump->entries[i - 1].key, dump->entries[i].key)) continue;
         buffer_append_string(problem, "the key ");
         buffer_append_quoted(problem, dump->entries[i].key);
-        return buffer_fail(problem, " occurs twice");
+        buffer_append_string(problem, " occurs twice");
+        append_origin(":", &dump->entries[i - 1], problem);
+        append_origin(", and", &dump->entries[i], problem);
+        return false;
     }
     return true;
 }

@@ -23,6 +23,7 @@
 
 struct dump_entry {
     struct bytes key, value;
+    const char *file, *place; /* for messages: a file of a directory, and a setting in a file; either may be NULL */
 };
 
 /* A file or a directory that was left out. For a directory, the path and the key end in a slash. */
@@ -76,8 +77,9 @@ void dump_overlay(struct dump *dump, struct dump *layer);
 
 void dump_free(struct dump *dump);
 
-/* For the readers. dump_add copies the key and the value. dump_sort comes last, and fails if a key occurs twice. */
-void dump_add(struct dump *dump, struct bytes key, struct bytes value);
+/* For the readers. dump_add copies the key and the value, and returns an entry that is valid until the next call.
+   dump_sort comes last, and fails if a key occurs twice. */
+struct dump_entry *dump_add(struct dump *dump, struct bytes key, struct bytes value);
 bool dump_sort(struct dump *dump, struct buffer *problem);
 
 #endif

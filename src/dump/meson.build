@@ -12,4 +12,9 @@ dump_sources = files(
     'key_paths.c',
     'litter.c',
     'new_directory.c',
+    'settings.c',
+    'settings_dotenv.c',
+    'settings_json.c',
+    'settings_properties.c',
+    'settings_yaml.c',
 )

@@ -36,6 +36,7 @@ fuzz_targets = {
     'protobuf': [codec_dep],
     'recover_files': [kv_dep],
     's3_xml': [backup_dep],
+    'settings': [dump_dep],
     'slots': [cli_dep],
     'snapshot': [cli_dep],
     'snapshot_parts': [kv_dep],

@@ -1,1 +1,1 @@
-dump_tests = ['key_paths']
+dump_tests = ['key_paths', 'settings']

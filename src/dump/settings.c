@@ -1,0 +1,114 @@
+#include "dump/settings.h"
+
+#include <strings.h>
+
+#include "base/check.h"
+#include "base/types.h"
+#include "base/utf8.h"
+#include "dump/settings_formats.h"
+#include "os/text_file.h"
+
+static const struct settings_format {
+    const char *ending;
+    bool (*read)(const char *text, struct settings_output *out);
+} settings_formats[] = {
+    {".env", settings_read_dotenv},
+    {".json", settings_read_json},
+    {".yaml", settings_read_yaml},
+    {".yml", settings_read_yaml},
+    {".properties", settings_read_properties},
+};
+
+static const struct settings_format *find_settings_format(const char *name)
+{
+    const char *ending = strrchr(name, '.');
+    for (size_t i = 0; ending != NULL && i < ARRAY_COUNT(settings_formats); i++) {
+        if (strcasecmp(ending, settings_formats[i].ending) == 0) return &settings_formats[i];
+    }
+    return NULL;
+}
+
+size_t settings_ending_bytes(const char *name)
+{
+    const struct settings_format *format = find_settings_format(name);
+    return format != NULL ? strlen(format->ending) : 0;
+}
+
+struct bytes settings_stem(struct bytes key, const char *name)
+{
+    return bytes_of(key.data, key.size - settings_ending_bytes(name));
+}
+
+/* ---- for the readers ---- */
+
+bool settings_fail_at_line(struct settings_output *out, size_t line, const char *why)
+{
+    return buffer_fail(out->problem, "line %zu: %s", line, why);
+}
+
+bool settings_add(struct settings_output *out, struct bytes value, const char *place)
+{
+    out->total_bytes += out->key.size + value.size + strlen(place);
+    if (++out->count > SETTINGS_COUNT_MAX)
+        return buffer_fail(out->problem, "it has more than %u settings", SETTINGS_COUNT_MAX);
+    if (out->total_bytes > SETTINGS_BYTES_MAX)
+        return buffer_fail(out->problem, "its keys and values would take more than %zu MiB", SETTINGS_BYTES_MAX >> 20);
+
+    dump_add(out->dump, buffer_bytes(&out->key), value)->place = arena_copy(&out->dump->arena, place, strlen(place));
+    return true;
+}
+
+bool settings_add_at_line(struct settings_output *out, struct bytes value, size_t line)
+{
+    char place[32];
+    text_format(place, sizeof place, "line %zu", line);
+    return settings_add(out, value, place);
+}
+
+bool settings_add_document(struct settings_output *out, struct bytes value)
+{
+    if (out->key.size == out->stem_bytes) {
+        return buffer_fail(out->problem,
+                           "it is a list or a single value, which has no name for a key. To store it, use "
+                           "`coracle put KEY --file=PATH`");
+    }
+    buffer_truncate(&out->key, out->stem_bytes);
+    return settings_add(out, value, "the top level");
+}
+
+/* ---- the text ---- */
+
+/* All four formats also accept a CR alone as the end of a line. */
+static bool normalize_settings_text(struct bytes text, struct buffer *clean, struct settings_output *out)
+{
+    if (text.size >= SETTINGS_FILE_BYTES_MAX)
+        return buffer_fail(out->problem, "it is too large; it must have less than %zu MiB",
+                           SETTINGS_FILE_BYTES_MAX >> 20);
+    if (text.size > 0 && memchr(text.data, 0, text.size) != NULL)
+        return buffer_fail(out->problem, "it " TEXT_FILE_HAS_ZERO_BYTE);
+
+    buffer_set(clean, text);
+    text_file_normalize(clean);
+    for (size_t at = 0, line = 1, size; at < clean->size; at += size) {
+        size = utf8_character_bytes(bytes_of(clean->data + at, clean->size - at));
+        if (size == 0) return settings_fail_at_line(out, line, "the text isn't UTF-8; save the file in that encoding");
+        if (clean->data[at] == '\r') clean->data[at] = '\n';
+        line += clean->data[at] == '\n';
+    }
+    return true;
+}
+
+bool settings_read(const char *name, struct bytes text, struct bytes stem, struct dump *dump, struct buffer *problem)
+{
+    const struct settings_format *format = find_settings_format(name);
+    CHECK(format != NULL);
+    struct settings_output out = {.problem = problem, .dump = dump, .stem_bytes = stem.size};
+    buffer_set(&out.key, stem);
+    if (stem.size > 0 && stem.data[stem.size - 1] != '/') buffer_append_byte(&out.key, '/');
+
+    struct buffer clean = {0};
+    bool good = normalize_settings_text(text, &clean, &out) && format->read(buffer_string(&clean), &out);
+    buffer_free(&clean);
+    buffer_free(&out.key);
+    return good;
+}

@@ -55,6 +55,7 @@ bool dump_read_json(struct bytes text, struct dump *dump, struct buffer *problem
 struct dump_directory_options {
     struct bytes prefix;
     bool takes_all_files;          /* litter (litter.h) is read, too */
+    bool expands;                  /* a file of settings (settings.h) gives a key for each, in place of its own */
     char *const *secret_variables; /* the names that `git` doesn't inherit, followed by NULL */
 };
 

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "dump/file_list.h"
+#include "dump/settings.h"
 #include "os/file.h"
 
 /* Replaces `content`. Returns NULL, or the reason for a failure. */
@@ -37,16 +38,36 @@ static void add_omission(struct dump *dump, const char *directory, struct bytes 
     mem_free(path);
 }
 
-static bool add_file(struct dump *dump, const struct file_list *list, const struct listed_file *file, struct bytes key,
-                     struct buffer *content, struct buffer *problem)
+static bool add_settings(struct dump *dump, const char *name, struct bytes key, struct bytes text, struct buffer *why)
 {
-    const char *why = read_listed_file(list, file, content);
-    if (why != NULL) {
-        buffer_append_quoted(problem, bytes_of_string(file->name));
-        return buffer_fail(problem, ": %s", why);
-    }
-    dump_add(dump, key, buffer_bytes(content));
+    size_t first = dump->count;
+    if (!settings_read(name, text, settings_stem(key, name), dump, why)) return false;
+
+    const char *file = arena_copy(&dump->arena, name, strlen(name));
+    for (size_t i = first; i < dump->count; i++) dump->entries[i].file = file;
     return true;
+}
+
+static bool add_file(struct dump *dump, const struct file_list *list, const struct listed_file *file, bool expands,
+                     struct bytes key, struct buffer *content, struct buffer *problem)
+{
+    struct buffer why = {0};
+    const char *error = read_listed_file(list, file, content);
+    bool good = error == NULL || buffer_fail(&why, "%s", error);
+    if (good && expands && settings_ending_bytes(file->name) > 0) {
+        good = add_settings(dump, file->name, key, buffer_bytes(content), &why);
+    } else if (good) {
+        struct dump_entry *entry = dump_add(dump, key, buffer_bytes(content));
+        entry->file =
+            (const char *)entry->key.data + key.size - strlen(file->name); /* the copy ends with a zero byte */
+    }
+
+    if (!good) {
+        buffer_append_quoted(problem, bytes_of_string(file->name));
+        buffer_append_format(problem, ": %s", buffer_string(&why));
+    }
+    buffer_free(&why);
+    return good;
 }
 
 static int compare_listed_files(const void *a, const void *b)
@@ -68,10 +89,11 @@ static bool add_files(struct dump *dump, const char *path, struct file_list *lis
         if (file->litter != LITTER_NONE) {
             add_omission(dump, path, buffer_bytes(&key), file);
         } else {
-            good = add_file(dump, list, file, buffer_bytes(&key), &content, problem);
+            good = add_file(dump, list, file, options->expands, buffer_bytes(&key), &content, problem);
         }
-        /* Files may have grown since they were listed. */
-        if (good && dump->arena.used_bytes > DUMP_BYTES_MAX) good = buffer_fail(problem, "it holds more than 2 GiB");
+        /* Files may have grown since they were listed, and settings take more than their file. */
+        if (good && dump->arena.used_bytes + dump->count * DUMP_ENTRY_COST_BYTES > DUMP_BYTES_MAX)
+            good = buffer_fail(problem, "it holds more than 2 GiB");
     }
     buffer_free(&key);
     buffer_free(&content);

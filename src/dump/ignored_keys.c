@@ -5,9 +5,12 @@
 #include <unistd.h>
 
 #include "dump/file_tree.h"
+#include "dump/settings.h"
+#include "os/file.h"
 
 struct key_search {
     const struct dump *keys;
+    bool expands;
     struct buffer *path; /* of the current file or directory */
     struct buffer key;   /* the same */
     const struct dump_entry *found;
@@ -44,6 +47,26 @@ static void search_directory(struct key_search *search)
     if (fd >= 0) close(fd);
 }
 
+static void search_settings(struct key_search *search)
+{
+    const char *path = buffer_string(search->path);
+    struct bytes stem = settings_stem(buffer_bytes(&search->key), path);
+    const struct dump_entry *first = dump_find_prefix(search->keys, stem);
+    if (first == NULL) return;
+
+    struct dump settings = {0};
+    struct buffer text = {0}, problem = {0};
+    bool is_read = os_file_read(path, O_NONBLOCK | O_NOCTTY, SETTINGS_FILE_BYTES_MAX, &text) &&
+                   settings_read(path, buffer_bytes(&text), stem, &settings, &problem);
+    if (!is_read) search->found = first;
+    for (size_t i = 0; i < settings.count && search->found == NULL; i++)
+        search->found = dump_find(search->keys, settings.entries[i].key);
+
+    dump_free(&settings);
+    buffer_free(&text);
+    buffer_free(&problem);
+}
+
 static void search_entry(struct key_search *search)
 {
     struct stat status;
@@ -52,11 +75,14 @@ static void search_entry(struct key_search *search)
         return;
     }
     search->found = dump_find(search->keys, buffer_bytes(&search->key));
+    if (search->found == NULL && search->expands && settings_ending_bytes(buffer_string(search->path)) > 0)
+        search_settings(search);
 }
 
-const struct dump_entry *ignored_keys_find(const struct dump *source, const struct dump *keys, struct buffer *path)
+const struct dump_entry *ignored_keys_find(const struct dump *source, const struct dump *keys, bool expands,
+                                           struct buffer *path)
 {
-    struct key_search search = {.keys = keys, .path = path};
+    struct key_search search = {.keys = keys, .expands = expands, .path = path};
     for (size_t i = 0; i < source->omission_count && keys->count > 0 && search.found == NULL; i++) {
         const struct dump_omission *omission = &source->omissions[i];
         if (omission->kind != LITTER_IGNORED) continue;

@@ -10,7 +10,9 @@
 #include "dump/dump.h"
 
 /* Returns an entry of the sorted dump `keys` that such a file of `source` would give, and sets `path` to the file's.
-   Returns NULL if there is none. What can't be read counts as giving all keys that it could give. */
-const struct dump_entry *ignored_keys_find(const struct dump *source, const struct dump *keys, struct buffer *path);
+   Returns NULL if there is none. What can't be read counts as giving all keys that it could give. With `expands`,
+   the keys of a file's settings count, too. */
+const struct dump_entry *ignored_keys_find(const struct dump *source, const struct dump *keys, bool expands,
+                                           struct buffer *path);
 
 #endif

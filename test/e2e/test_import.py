@@ -155,6 +155,31 @@ class Sources(OneNode):
         self.assert_rejected(2, '"huge": the file is larger than 64 MiB', root, "app/")
 
 
+class Settings(OneNode):
+    def test_a_files_settings_go_directly_below_the_prefix(self):
+        files = {".env": "db/port=007", "a.json": '{"db": {"port": "007"}}', "a.yml": "db: {port: 007}", "a.properties": "db.port 007"}
+        for name, text in files.items():
+            path = self.tree({name: f"\ufeff{text}\r\n"}) / name
+            self.assert_rejected(2, "add --expand", path, "app/")
+            self.run_import(path, f"{name}/", "--expand", "--yes")
+            self.assertEqual(self.keys(f"{name}/"), {f"{name}/db/port".encode(): b"007"})
+        self.assert_rejected(2, "must end in /", path, "app", "--expand")
+        self.assert_rejected(2, "whose name ends in .env", self.tree({".env.example": "A=1"}) / ".env.example", "app/", "--expand")
+
+    def test_in_a_directory_they_go_below_the_files_path(self):
+        files = {".env": "A=1", "d/.env": "B=2", "d/web.v2.yaml": "c: 3", "hosts.json": "[4]", ".env.example": "A=\r\n", "e.json/f": "{"}
+        self.run_import(self.tree(files), self.tree({"prod.env": "d/B=5"}) / "prod.env", "app/", "--expand", "--yes")
+        expected = {"A": "1", "d/B": "5", "d/web.v2/c": "3", "hosts": "[4]", ".env.example": "A=\r\n", "e.json/f": "{"}
+        self.assertEqual(self.keys(), {f"app/{name}".encode(): value.encode() for name, value in expected.items()})
+
+    def test_an_error_names_the_file_and_the_line(self):
+        self.assert_rejected(2, '"d/.env": line 2: ', self.tree({"a": "1", "d/.env": "A=1\nB"}), "app/", "--expand")
+        output = self.assert_rejected(2, '"app/db/host" occurs twice', self.tree({"db.yaml": "\nhost: a", "db/host": "b"}), "app/", "--expand")
+        self.assertIn('in "db.yaml" at line 2', output)
+        self.assertIn('in "db/host"', output)
+        self.assert_rejected(2, "it has no keys", self.tree({".env": "# nothing"}) / ".env", "app/", "--expand", "--delete")
+
+
 class Layers(OneNode):
     def test_the_later_source_wins_in_one_revision(self):
         self.put("app/stale", "1")

@@ -120,6 +120,17 @@ class WorkTrees(Directories):
         self.run_import(root, "app/", "--delete", "--yes")
         self.assertEqual(self.keys(), {b"app/a": b"1"})
 
+    def test_delete_keeps_away_from_the_settings_of_an_ignored_file(self):
+        root = self.repository({".gitignore": ".env\n", "a": "1"})
+        (root / ".env").write_text("PASSWORD=hunter2\nOLD=1\n")
+        self.run_import(root, "app/", "--expand", "--all-files", "--yes")
+        for text in ("PASSWORD=hunter2\n", "unreadable"):
+            (root / ".env").write_text(text)
+            self.assert_rejected(1, '.env". That exists, but Git ignores it', root, "app/", "--expand", "--delete")
+        (root / ".env").write_text("OTHER=1\n")
+        self.run_import(root, "app/", "--expand", "--delete", "--yes")
+        self.assertEqual(self.keys(), {b"app/a": b"1"})
+
     def test_a_submodule_must_be_checked_out_and_has_its_own_rules(self):
         root, clone = self.repository({"c/a": "1"}), self.directory()
         git(root, "submodule", "add", self.repository({"b": "2", ".gitignore": "local\n"}), "c/shared")

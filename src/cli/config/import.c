@@ -12,6 +12,7 @@
 #include "cli/keys/undo_quota.h"
 #include "cli/progress.h"
 #include "dump/ignored_keys.h"
+#include "dump/settings.h"
 #include "store/store_record.h"
 #include "undo/import_since.h"
 #include "undo/import_write.h"
@@ -24,7 +25,7 @@
 static struct {
     const char *from;
     uint64_t unchanged_since; /* 0 without the flag */
-    bool deletes, allows_all_keys, all_files, in_batches, diff, dry_run, yes;
+    bool deletes, allows_all_keys, all_files, expands, in_batches, diff, dry_run, yes;
 } flags;
 
 struct import_command {
@@ -57,22 +58,23 @@ static bool ends_with_slash(const char *text)
 static void import_check_arguments(struct import_command *import)
 {
     struct call_run *run = import->run;
-    size_t source_count = run->argument_count - 1, directory_count = 0;
+    size_t source_count = run->argument_count - 1, dump_count = 0;
     for (size_t i = 0; i < source_count; i++) {
         bool is_stdin = strcmp(run->arguments[i], "-") == 0;
         if (is_stdin && import->reads_stdin) call_reject(run, CTL_BAD_ARGUMENTS, "only one SOURCE can be stdin");
         import->reads_stdin |= is_stdin;
-        directory_count += import_source_is_directory(run->arguments[i]);
+        dump_count += import_source_kind_of(run->arguments[i], flags.expands) == IMPORT_SOURCE_DUMP;
         call_check_path(run, "SOURCE", run->arguments[i]);
     }
 
     const char *prefix = run->arguments[source_count];
     call_check_prefix(run, prefix, flags.allows_all_keys);
-    if (!ends_with_slash(prefix) && directory_count > 0) {
-        call_reject(run, CTL_BAD_ARGUMENTS, "for a directory, PREFIX must end in /, since paths are appended to it");
+    if (!ends_with_slash(prefix) && dump_count < source_count) {
+        call_reject(run, CTL_BAD_ARGUMENTS,
+                    "PREFIX must end in /, since the names of files or settings are appended to it");
     } else if (!ends_with_slash(prefix) && flags.deletes) {
         call_reject(run, CTL_BAD_ARGUMENTS, "with --delete, PREFIX must end in /, or app would also cover app2/");
-    } else if (flags.from != NULL && directory_count == source_count) {
+    } else if (flags.from != NULL && dump_count == 0) {
         call_reject(run, CTL_BAD_ARGUMENTS,
                     "--from is for the keys of a dump. To import a part of a directory, give "
                     "its subdirectory as SOURCE");
@@ -89,7 +91,8 @@ static int import_read_source(struct import_command *import)
                                             .prefix = import->plan.changes.prefix,
                                             .from = flags.from,
                                             .deletes = flags.deletes,
-                                            .takes_all_files = flags.all_files};
+                                            .takes_all_files = flags.all_files,
+                                            .expands = flags.expands};
     struct buffer problem = {0};
     bool good = import_source_read(&options, &import->source, &problem);
     if (!good) cli_fail_with(import->run->remote.json, ERR_BAD_REQUEST, "%s", buffer_string(&problem));
@@ -260,7 +263,7 @@ static int import_check_ignored_files(const struct import_command *import)
 
     int exit_code = CLI_OK;
     struct buffer path = {0}, rest = {0};
-    const struct dump_entry *entry = ignored_keys_find(&import->source, &deleted, &path);
+    const struct dump_entry *entry = ignored_keys_find(&import->source, &deleted, flags.expands, &path);
     if (entry != NULL) {
         buffer_append_string(&rest, ", which belongs to ");
         buffer_append_quoted(&rest, buffer_bytes(&path));
@@ -369,6 +372,8 @@ static int run_import(struct call_run *run)
 
 static const struct option_row import_flag_rows[] = {
     OPT_SWITCH("delete", &flags.deletes, "Also delete the keys below PREFIX that no SOURCE has."),
+    OPT_SWITCH("expand", &flags.expands,
+               "Make a key of each setting in the files whose names end in " SETTINGS_ENDINGS_TEXT "."),
     OPT_SWITCH("all-files", &flags.all_files,
                "Also import the files that Git ignores, Git's own files except .git, and those of editors and file "
                "managers."),
@@ -399,6 +404,9 @@ const struct call import_calls[] = {
          "SOURCE is a directory, a JSON file, or - for JSON on stdin. Each file of a directory becomes a\n"
          "value, and its path is appended to PREFIX. The JSON comes from `coracle export`, `etcdctl get -w json`\n"
          "or `consul kv export`, and its keys must begin with PREFIX.\n\n"
+         "With --expand, each setting of a .env, JSON, YAML or .properties file becomes a key: `db: {host: x}`\n"
+         "gives db/host. The settings of a file that is SOURCE go directly below PREFIX. In a directory, they go\n"
+         "below the file's path without its extension. Scalars keep their text, and a list becomes JSON.\n\n"
          "Several sources are layers: if two have the same key, the later one wins. Each must have a key.\n\n"
          "The command leaves out untracked files that Git ignores, unless SOURCE itself is ignored. It also\n"
          "leaves out Git's own files, and what Vim, Emacs, Finder and Explorer leave behind. The plan names\n"
@@ -411,6 +419,7 @@ const struct call import_calls[] = {
      .examples = "  coracle import ./config app/ --delete\n"
                  "  coracle import ./config app/ --delete --dry-run\n"
                  "  coracle import ./config app/ --delete --if-unchanged-since=42 --yes\n"
+                 "  coracle import .env app/ --expand\n"
                  "  coracle import defaults prod shop/ --delete\n"
                  "  coracle export app/ | coracle import - copy/ --from=app/\n"
                  "  consul kv export app/ | coracle import - app/ --yes\n",

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "cli/credentials.h"
+#include "dump/settings.h"
 #include "os/file.h"
 #include "os/text_file.h"
 
@@ -16,10 +17,11 @@ static bool is_stdin(const char *path)
     return strcmp(path, "-") == 0;
 }
 
-bool import_source_is_directory(const char *path)
+enum import_source_kind import_source_kind_of(const char *path, bool expands)
 {
     struct stat status;
-    return !is_stdin(path) && stat(path, &status) == 0 && S_ISDIR(status.st_mode);
+    if (!is_stdin(path) && stat(path, &status) == 0 && S_ISDIR(status.st_mode)) return IMPORT_SOURCE_DIRECTORY;
+    return expands && settings_ending_bytes(path) > 0 ? IMPORT_SOURCE_SETTINGS : IMPORT_SOURCE_DUMP;
 }
 
 static bool has_zero_byte(const struct buffer *text)
@@ -49,6 +51,26 @@ static bool import_read_text(const char *path, size_t bytes_limit, struct buffer
     return !has_zero_byte(text) || buffer_fail(problem, "it " TEXT_FILE_HAS_ZERO_BYTE);
 }
 
+static bool import_read_settings(const struct import_source_options *options, const char *path, struct dump *out,
+                                 struct buffer *problem)
+{
+    struct buffer text = {0};
+    bool good = import_read_text(path, SETTINGS_FILE_BYTES_MAX, &text, problem) &&
+                settings_read(path, buffer_bytes(&text), options->prefix, out, problem) && dump_sort(out, problem);
+    buffer_free(&text);
+    return good;
+}
+
+/* Continues the message about a file that isn't a dump. Returns false. */
+static bool import_suggest_expand(const struct import_source_options *options, const char *path, struct buffer *problem)
+{
+    if (settings_ending_bytes(path) > 0)
+        return buffer_fail(problem, ". If the file has settings, add --expand to make a key of each");
+    if (options->expands)
+        return buffer_fail(problem, ". --expand reads only a file whose name ends in " SETTINGS_ENDINGS_TEXT);
+    return false;
+}
+
 static struct bytes prefix_of_dumps(const struct import_source_options *options)
 {
     return options->from != NULL ? bytes_of_string(options->from) : options->prefix;
@@ -60,7 +82,7 @@ static bool import_read_dump(const struct import_source_options *options, const 
     struct buffer text = {0};
     bool good = import_read_text(path, DUMP_BYTES_MAX, &text, problem);
     if (good) text_file_normalize(&text);
-    good = good && dump_read_json(buffer_bytes(&text), out, problem);
+    good = good && (dump_read_json(buffer_bytes(&text), out, problem) || import_suggest_expand(options, path, problem));
     buffer_free(&text);
     if (!good) return false;
 
@@ -94,10 +116,13 @@ static bool import_check_has_keys(const struct import_source_options *options, c
 static bool import_read_path(const struct import_source_options *options, const char *path, struct dump *out,
                              struct buffer *problem)
 {
-    if (!import_source_is_directory(path)) return import_read_dump(options, path, out, problem);
+    enum import_source_kind kind = import_source_kind_of(path, options->expands);
+    if (kind == IMPORT_SOURCE_DUMP) return import_read_dump(options, path, out, problem);
+    if (kind == IMPORT_SOURCE_SETTINGS) return import_read_settings(options, path, out, problem);
 
     struct dump_directory_options directory = {.prefix = options->prefix,
                                                .takes_all_files = options->takes_all_files,
+                                               .expands = options->expands,
                                                .secret_variables = credentials_variables};
     return dump_read_directory(path, &directory, out, problem);
 }

@@ -12,10 +12,12 @@ struct import_source_options {
     size_t path_count;
     struct bytes prefix;
     const char *from; /* may be NULL */
-    bool deletes, takes_all_files;
+    bool deletes, takes_all_files, expands;
 };
 
-bool import_source_is_directory(const char *path);
+enum import_source_kind { IMPORT_SOURCE_DIRECTORY, IMPORT_SOURCE_SETTINGS, IMPORT_SOURCE_DUMP };
+
+enum import_source_kind import_source_kind_of(const char *path, bool expands);
 
 /* Fills an empty dump, which the caller frees either way. After a failure, `problem` has a message that names the
    source. */

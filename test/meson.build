@@ -112,6 +112,7 @@ if unit_tests
             'history',
             'import',
             'import_directories',
+            'import_formats',
             'interface',
             'hostile_server',
             'identity',

@@ -1,11 +1,9 @@
 #include "dump/git_files.h"
 
 #include <errno.h>
-#include <spawn.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -13,6 +11,7 @@
 #include "base/utf8.h"
 #include "dump/dump.h"
 #include "dump/file_tree.h"
+#include "os/child.h"
 #include "os/file.h"
 
 #define GIT_ARGUMENTS_MAX 16
@@ -54,38 +53,28 @@ static char *const repository_variables[] = {
     "GIT_PREFIX", "GIT_LITERAL_PATHSPECS", "GIT_GLOB_PATHSPECS", "GIT_NOGLOB_PATHSPECS", "GIT_ICASE_PATHSPECS",
     NULL};
 
-static bool is_among_variables(const char *assignment, char *const *names)
-{
-    size_t size = strcspn(assignment, "=");
-    while (*names != NULL && !bytes_equal(bytes_of_string(*names), bytes_of(assignment, size))) names++;
-    return *names != NULL;
-}
-
 /* Returns the exit code, or -1 with errno set. */
-static int spawn_git(char *const *arguments, char *const *secret_variables, int output_fd, int error_fd)
+static int run_git(char *const *arguments, char *const *secret_variables, int output_fd, int error_fd)
 {
-    size_t count = 0;
-    while (environ[count] != NULL) count++;
-    char **environment = mem_alloc_zero((count + 1) * sizeof *environment), **next = environment;
-    for (char **at = environ; *at != NULL; at++) {
-        if (!is_among_variables(*at, secret_variables) && !is_among_variables(*at, repository_variables)) *next++ = *at;
-    }
+    char **unset = NULL;
+    size_t count = 0, capacity = 0;
+    for (char *const *name = secret_variables; *name != NULL; name++) MEM_APPEND(unset, count, capacity, *name);
+    for (size_t i = 0; i < ARRAY_COUNT(repository_variables); i++)
+        MEM_APPEND(unset, count, capacity, repository_variables[i]);
+    char **environment = os_child_environment(unset);
 
-    posix_spawn_file_actions_t actions;
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, output_fd, STDOUT_FILENO);
-    posix_spawn_file_actions_adddup2(&actions, error_fd, STDERR_FILENO);
-    posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
     /* PATH may have ".", and the working directory may be the checkout that is being reviewed. */
-    posix_spawn_file_actions_addchdir_np(&actions, "/");
+    struct os_child child = {.arguments = arguments,
+                             .environment = environment,
+                             .directory = "/",
+                             .fds = {OS_CHILD_NULL, output_fd, error_fd},
+                             .fd_count = 3};
     pid_t pid;
-    int status, error = posix_spawnp(&pid, "git", &actions, NULL, arguments, environment);
-    posix_spawn_file_actions_destroy(&actions);
+    int reason = os_child_start(&child, &pid);
     mem_free(environment);
-
-    errno = error;
-    if (error != 0 || TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) < 0) return -1;
-    return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+    mem_free(unset);
+    errno = reason;
+    return reason == 0 ? os_child_wait(pid) : -1;
 }
 
 /* The message becomes one line, since it may have the name of a file. */
@@ -115,7 +104,7 @@ static int ask_git(const struct git_files *files, const char *directory, const c
     int output_fd = memfd_create("git-output", MFD_CLOEXEC), error_fd = memfd_create("git-errors", MFD_CLOEXEC);
     int exit_code = output_fd < 0 || error_fd < 0
                         ? -1
-                        : spawn_git((char *const *)arguments, files->secret_variables, output_fd, error_fd);
+                        : run_git((char *const *)arguments, files->secret_variables, output_fd, error_fd);
     if (exit_code >= 0 && (lseek(output_fd, 0, SEEK_SET) != 0 || !os_read_all(output_fd, DUMP_BYTES_MAX, out)))
         exit_code = -1;
 

@@ -58,7 +58,8 @@ __attribute__((noinline)) static _Noreturn void child_exec(const struct os_child
     if (child->group == OS_CHILD_OWN_SESSION) setsid();
     os_restore_core_dumps();
 
-    if (child->fd_count == 0 || child_arrange_descriptors(child, &failure_fd)) {
+    bool has_directory = child->directory == NULL || chdir(child->directory) == 0;
+    if (has_directory && (child->fd_count == 0 || child_arrange_descriptors(child, &failure_fd))) {
         child_reset_signals();
         execvpe(child->program != NULL ? child->program : child->arguments[0], child->arguments,
                 child->environment != NULL ? child->environment : environ);

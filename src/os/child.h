@@ -22,6 +22,7 @@ struct os_child {
     char *const *arguments;
     const char *program; /* NULL for arguments[0]. A name is searched in this process's PATH, not in `environment` */
     char *const *environment; /* NULL for this process's */
+    const char *directory;    /* NULL for this process's working directory */
     /* The child's descriptors 0, 1, …; it gets no others. Without any, it inherits all that lack FD_CLOEXEC. */
     int fds[OS_CHILD_FDS_MAX];
     unsigned fd_count;

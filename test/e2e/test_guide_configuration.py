@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""Follows docs/guides/configuration.md with a real nginx, and kills the leader while changes arrive."""
+"""Follows docs/guides/configuration.md with a real nginx and a program, and kills the leader while changes arrive."""
 
 # suite: ci
 # needs: nginx
 
 import concurrent.futures
 import contextlib
+import re
+import shutil
 import threading
 import urllib.request
 
@@ -42,30 +44,43 @@ class ConfigurationGuide(e2e.TestCase):
         seen = []
         while not stop.is_set():
             version = self.current.resolve()
-            with contextlib.suppress(FileNotFoundError):  # only the previous version is kept
+            with contextlib.suppress(FileNotFoundError):  # the first versions have no parts
                 seen.append({(version / f"part{i}").read_text() for i in range(PART_COUNT)})
         return seen
 
     def write_change(self, number):
-        (self.host.home / "shop/greeting.conf").write_text(f'map "" $greeting {{ default change{number}; }}\n')
+        (self.host.home / "shop/defaults/nginx/greeting.conf").write_text(f'map "" $greeting {{ default change{number}; }}\n')
         for i in range(PART_COUNT):
-            (self.host.home / f"shop/part{i}").write_text(str(number))
+            (self.host.home / f"shop/defaults/nginx/part{i}").write_text(str(number))
 
     def test_the_guide_and_a_killed_leader(self):
         page = Page(self, "guides/configuration")
         self.host.paste(page.block("git init"))
         (self.host.root / "etc/nginx/conf.d").mkdir()
         nginx.start(self.host, "include /etc/nginx/conf.d/*.conf;")
-        export_log, _ = self.host.start(page.block("--watch"))
+        shutil.copy(self.host.home / "nginx.conf", self.host.root / "etc/nginx")
+        self.host.paste(page.block("printenv"))
+        (self.host.home / "server").write_text('#!/bin/sh\necho "serving with $DB_HOST"\nexec sleep 1000\n')
+        (self.host.home / "server").chmod(0o755)
+        server_log, _ = self.host.start(page.block("./server"))
+        export_log, _ = self.host.start(page.block("--check-command"))
         self.wait_for_greeting("hello")
         self.host.paste(page.block("curl"))
-        self.host.paste(page.block("--dry-run"))
-        self.wait_for_greeting("hello")
-        apply = page.block("--delete --yes")
-        self.host.paste(apply)
-        self.wait_for_greeting("welcome")
+        e2e.wait_until(lambda: "serving with db.example.org" in server_log(), "the program runs")
 
-        command, stop = apply.splitlines()[0], threading.Event()
+        revision = re.search(r"Compared with revision (\d+)", self.host.paste(page.block("--dry-run")))[1]
+        self.wait_for_greeting("hello")
+        apply = page.block("--if-unchanged-since")
+        self.host.paste(apply.replace("since=4", f"since={revision}"))
+        self.wait_for_greeting("welcome")
+        e2e.wait_until(lambda: "serving with db2.example.org" in server_log(), "the program has restarted")
+
+        command, stop = apply.splitlines()[0].replace("--if-unchanged-since=4", ""), threading.Event()
+        (self.host.home / "shop/defaults/nginx/greeting.conf").write_text("broken")
+        self.host.paste(command)
+        e2e.wait_until(lambda: "failed the check" in export_log(), "nginx has rejected the version")
+        self.host.paste("nginx -t")
+
         with concurrent.futures.ThreadPoolExecutor() as pool:
             try:
                 reader = pool.submit(self.read_until, stop)

@@ -15,6 +15,7 @@ dump_sources = files(
     'settings.c',
     'settings_dotenv.c',
     'settings_json.c',
+    'settings_output.c',
     'settings_properties.c',
     'settings_yaml.c',
 )

@@ -8,13 +8,7 @@
 #ifndef CORACLE_DUMP_SETTINGS_H
 #define CORACLE_DUMP_SETTINGS_H
 
-#include "dump/dump.h"
-
-/* A file must be smaller than this. A YAML document must also be after its aliases are expanded. */
-#define SETTINGS_FILE_BYTES_MAX ((size_t)16 << 20)
-/* The limits for what one file gives. Long names above many settings could otherwise multiply its size. */
-#define SETTINGS_COUNT_MAX 1000000u
-#define SETTINGS_BYTES_MAX ((size_t)256 << 20)
+#include "dump/settings_output.h"
 
 #define SETTINGS_ENDINGS_TEXT ".env, .json, .yaml, .yml or .properties"
 

@@ -57,7 +57,8 @@ bool settings_read_json(const char *text, struct settings_output *out)
     struct arena arena = {0};
     struct json_expander expander = {.out = out};
     json_t *root = json_parse_verbatim(all, &arena, out->problem);
-    bool good = root != NULL;
+    bool good =
+        root != NULL || buffer_fail(out->problem, "; JSON allows no comments, trailing commas or repeated names");
     if (json_is_object(root)) {
         good = expand_json_object(&expander, root);
     } else if (good && !json_is_null(root)) {

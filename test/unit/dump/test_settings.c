@@ -67,10 +67,10 @@ TEST(only_the_end_of_a_name_chooses_the_format)
 TEST(dotenv_has_comments_quotes_and_no_interpolation)
 {
     expect_settings(".env", "", "");
-    expect_settings(".env", "# c\n\n  export A = 007 # c\nB=a#b\nC=\nD= # c\nE=#fff\nexport=1\nexported=x=y ",
+    expect_settings(".env", "# c\n\n  export A = 007 # c\nB=a#b\nC=\n D= # c\nE=#fff\nexport=1\nexported=x=y ",
                     "A=007|B=a#b|C=|D=|E=#fff|export=1|exported=x=y|");
-    expect_settings(".env", "A=${B}\nB=\"$A `x`\"\nC=C:\\new\nD=it's\n", "A=${B}|B=$A `x`|C=C:\\new|D=it's|");
-    expect_settings(".env", "A=\" a\\n\\\"#\\\\\" # c\nB='\\n\\'\\\\'\nC=\"1\n\n2\"\nD=\"\\q\"",
+    expect_settings(".env", "A=${B}\nB=\"$A `x`\"\nC=C:\\new\n D=it's\n", "A=${B}|B=$A `x`|C=C:\\new|D=it's|");
+    expect_settings(".env", "A=\" a\\n\\\"#\\\\\" # c\nB='\\n\\'\\\\'\nC=\"1\n\n2\"\n D=\"\\q\"",
                     "A= a\n\"#\\|B=\\n'\\|C=1\n\n2|D=\\q|");
 
     expect_error(".env", "A='1\n2'\nhunter2\n", "line 3: expected NAME=VALUE");
@@ -82,8 +82,8 @@ TEST(dotenv_has_comments_quotes_and_no_interpolation)
 
 TEST(properties_follow_java)
 {
-    expect_settings("a.properties", "# c\\\na.b=1.10\n ! c\nc : x \nd y=z\ne\nf==\n", "a/b=1.10|c=x |d=y=z|e=|f==|");
-    expect_settings("a.properties", "a=1,\\\n   #2\nb=\\\\\nc=x\\\n\nd=y\\", "a=1,#2|b=\\|c=x|d=y|");
+    expect_settings("a.properties", "# c\\\na.b=1.10\n ! c\nc : x \n d y=z\ne\nf==\n", "a/b=1.10|c=x |d=y=z|e=|f==|");
+    expect_settings("a.properties", "a=1,\\\n   #2\nb=\\\\\nc=x\\\n\n d=y\\", "a=1,#2|b=\\|c=x|d=y|");
     expect_settings("a.properties", "a\\ \\:b=\\ \\t\\q${c}\nc=ü\\u00FC\\ud83d\\ude00", "a :b= \tq${c}|c=üü😀|");
 
     expect_error("a.properties", "a=1\nb=C:\\users\\hunter2", "line 2: \\u needs four");

@@ -188,7 +188,7 @@ static void send_authenticate(struct peer_connection *connection, bool with_cred
     }
     if (with_credentials) message.authenticate.vouchers = peers->vouchers;
     message.authenticate.is_empty = peers->assumed;
-    message.authenticate.is_former_member = peers->is_former_member;
+    message.authenticate.is_former_member = peers->is_former_member || peers->is_unlisted;
     if (connection->outgoing && !peers->is_unconfirmed)
         message.authenticate.callee_name_hash = listed_name_hash(peers, &connection->url);
     handshake_encode(&message, &connection->out);

@@ -324,6 +324,7 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
     const struct configured_member *listed = configuration_find(members, self);
     peers->unnamed = listed != NULL && !configured_member_has_started(listed);
     peers->vouchers = members->vouchers;
+    peers->is_unlisted = listed == NULL && !assumed;
     bool is_listed = listed != NULL && !assumed;
     peers->claimed_url = (is_listed ? listed : member_config_self(peers->config))->peer_urls.items[0];
     peers->listed_index = is_listed ? members->index : 0;

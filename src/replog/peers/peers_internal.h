@@ -131,8 +131,9 @@ struct peers {
     struct net_listener *listeners[MEMBER_URLS_MAX];
     struct peer *peers[MEMBERS_MAX + PEERS_NON_MEMBERS_MAX];
     uint32_t count;
-    bool is_unconfirmed; /* see configuration_awaits_fork_id */
-    bool is_former_member;
+    bool is_unconfirmed;      /* see configuration_awaits_fork_id */
+    bool is_former_member;    /* it knows of its removal */
+    bool is_unlisted;         /* its own log lists it no more */
     bool assumed;             /* the member ids are provisional, because this node isn't in a cluster yet */
     bool unnamed;             /* this node's name isn't in the configuration yet */
     struct vouchers vouchers; /* of the latest configuration */

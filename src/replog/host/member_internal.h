@@ -209,8 +209,6 @@ void member_meet_fork(struct member *member, const struct peer_identity *peer, u
 /* ---- member_obstacle.c ---- */
 
 void member_log_obstacle(struct member *member);
-/* Returns true for a sole voter that has started on copied files, and has yet to campaign. */
-bool member_is_listening_alone(const struct member *member);
 
 /* ---- recover_request.c ---- */
 
@@ -229,6 +227,8 @@ void needed_files_free(struct needed_files *files);
 
 /* ---- member_peers.c ---- */
 
+/* Returns true for a sole voter that has started on copied files, and has yet to campaign. */
+bool member_is_listening_alone(const struct member *member);
 extern const struct peers_handler member_peers_handler;
 void member_sync_membership(struct member *member);
 void member_correct_own_entry(struct member *member);

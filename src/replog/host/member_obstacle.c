@@ -197,13 +197,6 @@ static void describe_other_fork(const struct member *member, struct obstacle *ou
     obstacle_explain(out, "The %sfork runs at %.100s. ", out->reason == OBSTACLE_SPLIT ? "other " : "", address);
 }
 
-bool member_is_listening_alone(const struct member *member)
-{
-    struct raft_status status = replog_consensus(member->replog);
-    return member->startup.listens_alone && status.role == RAFT_FOLLOWER &&
-           configuration_is_sole_voter(replog_members(member->replog), member->state.member);
-}
-
 static void find_obstacle(const struct member *member, struct obstacle *out)
 {
     if (member->config->stands_by) {

@@ -10,6 +10,13 @@
 #include "replog/host/member_internal.h"
 #include "replog/join/lone_claim.h"
 
+bool member_is_listening_alone(const struct member *member)
+{
+    struct raft_status status = replog_consensus(member->replog);
+    return member->startup.listens_alone && status.role == RAFT_FOLLOWER &&
+           configuration_is_sole_voter(replog_members(member->replog), member->state.member);
+}
+
 /* Vouchers matter to a member that may have missed a promotion. A leader hasn't, unless it leads alone on old files.
    Anybody can send signatures, so a leader spends only a small part of its time on them. */
 static bool member_wants_vouchers(struct member *member, const struct admission_rules *rules,

@@ -21,7 +21,7 @@
 #ifndef CORACLE_SIM_FAULTS_SIM_FIRST_MEMBER_H
 #define CORACLE_SIM_FAULTS_SIM_FIRST_MEMBER_H
 
-#include "test/sim/sim_run.h"
+#include "test/sim/sim_run_report.h"
 
 /* Runs in a new `world`, which is borrowed. The cluster grows to `node_count` voters, but at least to three. Adds the
    exemptions that were used, and any failure, to `report`. */

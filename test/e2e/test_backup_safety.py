@@ -111,7 +111,7 @@ class KeptFilesTest(BackupCase):
         self.run_ok("restore", source, *node.command()[2:])
         node.start()
         e2e.wait_until_writable(node)
-        self.assert_keeps("the cluster has started from older files", file, "backup", node=node)
+        self.assert_keeps("it is from another cluster", file, "backup", node=node)
 
     def test_etcds_format_supersedes_no_quotas(self):
         file = self.work_dir / "Monday.snap"

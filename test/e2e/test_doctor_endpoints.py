@@ -75,7 +75,7 @@ class EndpointsTest(e2e.TestCase):
 
         sides = self.assert_divided(copies, "The endpoints belong to different forks of a cluster")
         for node in copies:
-            self.assertIn(f"fork 0: {node.endpoint()} (node-1, serves).", sides)
+            self.assertIn(f"fork {node.cluster()['fork_id']}: {node.endpoint()} (node-1, serves).", sides)
 
     def test_endpoints_beside_a_healthy_cluster(self):
         (node,) = self.started(1).nodes

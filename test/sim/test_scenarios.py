@@ -21,10 +21,12 @@ class Scenarios(unittest.TestCase):
                 self.assert_clean(sim(f"--seeds={4 if simulator.QUICK else 100}", "--faults=slow-only", *cluster))
 
     def test_first_member(self):
-        """No second cluster lasts, and some seeds get as far as a stop."""
-        outcome = sim(f"--seeds={40 if simulator.QUICK else 2000}", "--faults=first-member", "--seconds=1", "--probes")
+        """No second cluster lasts. Only the long run's binary has probes, which show that some seeds get as far as a stop."""
+        flags = ["--seeds=40"] if simulator.QUICK else ["--seeds=2000", "--probes"]
+        outcome = sim(*flags, "--faults=first-member", "--seconds=1")
         self.assert_clean(outcome)
-        self.assertRegex(outcome.out, r"(?m)^ *[1-9].*ran alone met its real cluster")
+        if not simulator.QUICK:
+            self.assertRegex(outcome.out, r"(?m)^ *[1-9].*ran alone met its real cluster")
 
 
 if __name__ == "__main__":

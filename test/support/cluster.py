@@ -293,7 +293,7 @@ class Node:
     def start(self):
         assert not self.running(), f"{self.name} is already running"
         self.paused = self.exit_expected = False
-        local = {"CORACLE_CUT_FILE": str(self.directory / "cut")} if self.is_experiment else {}
+        local = {"CORACLE_CUT_FILE": ""} if self.is_experiment else {}
         with open(self.log_file, "ab") as log:
             self.process = subprocess.Popen(
                 self.command(),

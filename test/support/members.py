@@ -55,6 +55,7 @@ class Machines:
         initial_members = self.nodes[:count]
         path = self.write_configuration({f"node-{i + 1}": node for i, node in enumerate(initial_members)})
         for i, node in enumerate(initial_members):
+            node.is_experiment = count == 1
             self.start(node, f"node-{i + 1}", f"--cluster-config-path={path}")
         for node in initial_members:
             e2e.wait_until_writable(node)

@@ -2,7 +2,7 @@
 """Generates clients in Python, TypeScript and Go from the OpenAPI description that a node serves, and uses them on that node."""
 
 # suite: nightly
-# needs: openapi-generators
+# needs: go openapi-generators
 
 import os
 import pathlib

@@ -175,10 +175,10 @@ TEST(test_requests_too_large)
     begin();
     struct buffer message = {.data = NULL}, part = {.data = NULL};
     protobuf_append_bytes(&message, 1, bytes_of_string("a"));
-    append_filled(&message, 2, API_VALUE_BYTES_MAX_DEFAULT);
+    append_filled(&message, 2, API_VALUE_BYTES_MAX_DEFAULT + 1);
     assert_rejected("/etcdserverpb.KV/Put", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
     protobuf_append_bytes(&message, 1, bytes_of_string("a"));
-    append_filled(&message, 2, API_VALUE_BYTES_MAX_DEFAULT - 64);
+    append_filled(&message, 2, API_VALUE_BYTES_MAX_DEFAULT);
     assert_int_equal(send("/etcdserverpb.KV/Put", &message), API_PROPOSE);
 
     protobuf_append_bytes(&message, 1, bytes_of_string("a"));

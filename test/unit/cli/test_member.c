@@ -49,6 +49,10 @@ static void response(void *user, struct http2_stream *stream, const struct http1
     const struct response *given = &node.responses[node.request_count];
     struct bytes path = request->path, query = request->query, body = request->body;
     (void)user;
+    if (bytes_equal(path, bytes_of_string("/version"))) { /* the client only waits for this server's preface */
+        http2_respond(stream, &(struct http_response){.status = 200, .content_type = "text/plain"}, bytes_of("", 0));
+        return;
+    }
     char *requested = node.requested[node.request_count++];
     snprintf(requested, sizeof node.requested[0], "%s %.*s%s%.*s%s%.*s", methods[request->method], (int)path.size,
              (const char *)path.data, query.size > 0 ? "?" : "", (int)query.size, (const char *)query.data,

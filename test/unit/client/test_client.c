@@ -249,9 +249,10 @@ TEST(a_request_can_be_limited_to_one_attempt_per_endpoint)
     close_connection(fixture, "b", NET_RESET);
     expect_trace(fixture, "connect 5 b:1\n"
                           "write\n"
-                          "  b: GET /wait \n"
+                          "  b: GET /version \n"
                           "write\n"
                           "  b: POST /wait {}\n"
+                          "  b: GET /wait \n"
                           "D: timeout from b, the connection was closed\n"
                           "connect 6 a:1\n");
     close_connection(fixture, "a", NET_CONNECTION_REFUSED);

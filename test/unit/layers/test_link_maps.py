@@ -28,9 +28,9 @@ def linked_objects(text):
 
 
 # Objects of shared directories that no member uses: a pod probes the other pods before it has a log (node/pod.h). Only `coracle undo`
-# reads Kubernetes' objects.
+# reads Kubernetes' objects, and only commands read YAML.
 OUTSIDE_MEMBERS = {("replog", "replog_peers_peer_query.c.o")}
-OUTSIDE_MEMBERS |= {("proto", "meson-generated_.._kubernetes.pb-c.c.o")}
+OUTSIDE_MEMBERS |= {("proto", "meson-generated_.._kubernetes.pb-c.c.o"), ("codec", "codec_yaml_tree.c.o")}
 
 
 def shared_objects(text):

@@ -98,7 +98,7 @@ func start(t testing.TB, config *embed.Config) (endpoints []string) {
 		node := exec.Command(os.Getenv("CORACLE_BINARY"), "serve", "--id="+name, "--cluster-config-path="+file,
 			"--data-dir="+filepath.Join(directory, name))
 		if size == 1 { // like a node of `coracle cluster`, it needs no --init
-			node.Env = append(os.Environ(), "CORACLE_CUT_FILE="+filepath.Join(directory, "cut"))
+			node.Env = append(os.Environ(), "CORACLE_CUT_FILE=")
 		}
 		if interval := config.WatchProgressNotifyInterval; interval > 0 {
 			node.Args = append(node.Args, fmt.Sprintf("--watch-progress-notify-interval=%d", interval.Milliseconds()))

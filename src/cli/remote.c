@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -218,6 +219,7 @@ void remote_withhold_credentials(const struct remote_options *options)
     for (int i = 0; i < CREDENTIALS_SOURCE_COUNT; i++) withhold_descriptor(options->credentials.from[i].password_file);
     withhold_descriptor(options->tls.certificate);
     withhold_descriptor(options->tls.key);
+    prctl(PR_SET_DUMPABLE, 0); /* or a child could read this process's variables and memory; exec resets it */
 }
 
 /* ---- suggested commands ---- */

@@ -113,7 +113,8 @@ bool remote_is_secured(const struct remote_options *options);
 bool remote_tls_new(const struct remote_options *options, const char *protocol, struct os_tls **out);
 
 /* Keeps children from inheriting a descriptor that has a credential, as with --password-file=/dev/fd/3. They could
-   otherwise read the file again. Stdin is replaced with /dev/null, so call this after connecting. */
+   otherwise read the file again. Nor can they read this process through /proc. Stdin is replaced with /dev/null, so
+   call this after connecting. */
 void remote_withhold_credentials(const struct remote_options *options);
 
 /* Records in `options` whether the current endpoints use TLS. Call it before replacing `endpoints` with addresses that

@@ -194,15 +194,18 @@ static void wait_for_command_or_exit(const struct supervisor *supervisor)
     ppoll(&command_fd, 1, until == TIME_NS_NEVER ? NULL : &timeout, &blocked);
 }
 
-/* Returns true if a terminal sent the signal. Ctrl-C goes to the entire foreground process group, so the child has
-   already received it. */
-static bool terminal_sent(int signal_number)
+/* Returns true if the child has got the signal already, along with the rest of the process group. A terminal sends Ctrl-C
+   that way. For a service, any sender counts, since many take a second SIGTERM for an order to quit at once. */
+static bool was_sent_to_group(const struct supervisor *supervisor, int signal_number)
 {
     sigset_t one;
     siginfo_t info;
     sigemptyset(&one);
     sigaddset(&one, signal_number);
-    return sigtimedwait(&one, &info, &(struct timespec){0}) == signal_number && info.si_code == SI_KERNEL;
+    if (sigtimedwait(&one, &info, &(struct timespec){0}) != signal_number) return false;
+
+    bool has_left_group = supervisor->exit_code < 0 && getpgid(supervisor->child) != getpgrp();
+    return !has_left_group && (info.si_code == SI_KERNEL || is_service(supervisor));
 }
 
 static void read_commands(struct supervisor *supervisor)
@@ -213,7 +216,8 @@ static void read_commands(struct supervisor *supervisor)
            (got = read(supervisor->command_fd, &command, sizeof command)) == sizeof command) {
         if (command.signal_number != 0) {
             sigaddset(&supervisor->sent, command.signal_number);
-            if (!terminal_sent(command.signal_number)) deliver_signal(supervisor, command.signal_number);
+            if (!was_sent_to_group(supervisor, command.signal_number))
+                deliver_signal(supervisor, command.signal_number);
         } else if (!supervisor->stopping) {
             supervisor->stop_at = command.stop_at;
             supervisor->kill_at = command.kill_at;
@@ -255,9 +259,18 @@ static void reap_children(struct supervisor *supervisor)
     }
 }
 
+/* Nobody else can see that a service's processes are about to be stopped by force. */
+static void warn_if_any_is_left(struct supervisor *supervisor, const char *text)
+{
+    struct pid_set left;
+    if (is_service(supervisor) && find_supervised(supervisor, &left))
+        os_write_all(STDERR_FILENO, bytes_of_string(text));
+}
+
 static void supervise(struct supervisor *supervisor)
 {
     struct pid_set left;
+    bool has_killed = false;
     while (supervisor->exit_code < 0 || (supervisor->stopping && find_supervised(supervisor, &left))) {
         wait_for_command_or_exit(supervisor);
         read_commands(supervisor);
@@ -265,10 +278,18 @@ static void supervise(struct supervisor *supervisor)
         time_ns now = clock_now();
         if (!supervisor->stopping && now >= supervisor->stop_at) {
             supervisor->stopping = true;
+            if (supervisor->exit_code >= 0)
+                warn_if_any_is_left(supervisor, "coracle: the program has exited, and left processes behind; stopping "
+                                                "them. A server must stay in the foreground\n");
             if (is_service(supervisor)) supervisor->kill_at = now + supervisor->grace;
             deliver_signal(supervisor, SIGTERM);
         }
-        if (now >= supervisor->kill_at) signal_supervised(supervisor, SIGKILL);
+        if (now < supervisor->kill_at) continue;
+        if (!has_killed)
+            warn_if_any_is_left(supervisor, "coracle: killing the processes that are left of the program. If a script "
+                                            "starts the server, let it use exec\n");
+        has_killed = true;
+        signal_supervised(supervisor, SIGKILL);
     }
 }
 

@@ -3,6 +3,8 @@
 
 # suite: ci
 
+import os
+import shutil
 import signal
 import sys
 
@@ -48,11 +50,11 @@ class EnvWatchTest(CommandLine):
         puts = [{"op": "put", "k": key, "v": value} for key, value in values.items()]
         self.assertEqual(self.node.request("POST", "/v1/txn", {"then": puts}).status, 200)
 
-    def watch(self, *flags):
+    def watch(self, *flags, prefix=(), wrapper=()):
         log = self.directory() / "log"
         with log.open("w") as file:
             program = sys.executable, "-ISc", SERVICE, log.with_name("lock")
-            process = self.launch("env", "common/", "app/", "--watch", *flags, "--", *program, stderr=file, prefix=["env", "--default-signal"])
+            process = self.launch("env", "common/", "app/", "--watch", *flags, "--", *wrapper, *program, stderr=file, prefix=[*prefix, "env", "--default-signal"])
         process.log = log.read_text
         return process
 
@@ -94,7 +96,7 @@ class EnvWatchTest(CommandLine):
     def test_signals_reach_the_program_alone_and_its_exit_code_returns(self):
         process = self.watch()
         self.wait_for_colors(process, "red")
-        for number in signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2, signal.SIGQUIT:
+        for number in signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2, signal.SIGQUIT:  # after the last one, restarts pause for a while
             process.send_signal(number)
             self.wait_for(process, lambda number=number: f"main {number.name}" in process.output(), "the signal has arrived")
 
@@ -104,6 +106,26 @@ class EnvWatchTest(CommandLine):
         self.assertEqual(self.end(process, signal.SIGTERM), 9)
         self.assertEqual(len(self.starts(process)), 2)
         self.assertNotIn("worker", process.output())
+
+    def test_a_signal_to_the_process_group_arrives_once(self):
+        for wrapper in [], ["setsid"]:
+            process = self.watch(prefix=["setsid"], wrapper=wrapper)
+            self.wait_for_colors(process, "red")
+            for count in range(1, 6):
+                os.killpg(process.pid, signal.SIGHUP)
+                process.send_signal(signal.SIGUSR1)
+                self.wait_for(process, lambda process=process, count=count: process.output().count("main SIGUSR1") == count, "the later signal has arrived")
+            self.assertEqual((self.end(process, signal.SIGTERM), process.output().count("main SIGHUP")), (9, 5))
+
+    def test_a_program_that_becomes_a_daemon_is_reported(self):
+        self.run_failing(0, "must stay in the foreground", "env", "app/", "--watch", "--", "sh", "-c", "setsid sleep 1000 &")
+
+    def test_the_program_cant_read_the_variables_of_the_command(self):
+        binary = shutil.copy(e2e.BINARY, home := self.directory())
+        home.chmod(0o755)
+        user = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] * (os.geteuid() == 0)
+        done = e2e.coracle("env", "app/", "--watch", "--", "sh", "-c", "cat /proc/$PPID/environ", environment=self.environment, prefix=user, binary=binary)
+        self.assertEqual((done.returncode, done.stdout, "Permission denied" in done.stderr), (1, "", True), done)
 
     def test_what_ignores_sigterm_is_killed_with_its_daemons_before_the_next_start(self):
         self.put({"app/color": "stubborn"})

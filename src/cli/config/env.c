@@ -120,10 +120,12 @@ const struct call env_calls[] = {
          "key would change an inherited variable. It also isn't started if a variable's name would be empty,\n"
          "if a key is named .env, or if a value has a zero byte or doesn't fit into 128 KiB. The exit code is\n"
          "127 if PROGRAM isn't found in the caller's PATH, and 126 if it can't be run.\n\n"
-         "With --watch, the command stays, passes signals on, and exits with PROGRAM's code. It restarts\n"
-         "PROGRAM a second after a change. PROGRAM gets SIGTERM, and ten seconds later, whatever is left of it\n"
-         "and its descendants gets SIGKILL. If the restarted PROGRAM fails within ten seconds, it is started\n"
-         "with the previous variables. It keeps running while the cluster is down, or the keys are invalid.\n",
+         "With --watch, the command stays, and exits with PROGRAM's code. It passes on SIGTERM, SIGINT,\n"
+         "SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2 and SIGWINCH. It restarts PROGRAM a second after a change. PROGRAM\n"
+         "gets SIGTERM, and ten seconds later, whatever is left of it and its descendants gets SIGKILL. So a\n"
+         "server must stay in the foreground, and a script must start it with exec. If the restarted PROGRAM\n"
+         "fails within ten seconds, it is started with the last variables that have lasted longer than that.\n"
+         "It keeps running while the cluster is down, or the keys are invalid.\n",
      .examples = "  coracle env app/ -- printenv DB_HOST\n"
                  "  coracle env common/ app/ secrets/app/ --watch --splay=30s -- ./server --port=8080\n",
      .own_flags = CALL_FLAGS(env_flags),

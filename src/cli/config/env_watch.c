@@ -17,7 +17,7 @@ static const int further_signals[] = {SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH};
 enum program_phase {
     PROGRAM_RUNNING,
     PROGRAM_RESTARTING, /* it was told to stop, and starts with `next` once it has */
-    PROGRAM_ENDING,     /* it has got the user's SIGTERM or SIGINT, and isn't started again */
+    PROGRAM_ENDING,     /* the user has told it to stop, so it isn't started again */
     PROGRAM_ENDED,
 };
 
@@ -36,6 +36,7 @@ struct env_watch {
     bool has_exited;
     int exit_code, last_signal; /* the latter is the last one that was passed on to this process, or 0 */
     time_ns trial_ends_at;      /* 0 if it has the variables of `proven` */
+    time_ns resumes_at;         /* when PROGRAM_ENDING turns into PROGRAM_RUNNING again */
     time_ns restart_at;         /* TIME_NS_NEVER unless `next` is waiting */
 
     /* Variables, as in struct env_state. `failed` is empty unless the keys still have a state that has failed its trial. */
@@ -62,7 +63,13 @@ static void env_watch_pass_signal(void *user, int signal_number)
     struct env_watch *watch = user;
     watch->last_signal = signal_number;
     if (watch->process != NULL) os_process_signal(watch->process, signal_number);
-    if (signal_number == SIGTERM || signal_number == SIGINT) watch->phase = PROGRAM_ENDING;
+    if (signal_number != SIGTERM && signal_number != SIGINT && signal_number != SIGQUIT) return;
+
+    /* To an interpreter, SIGINT isn't the end, nor is SIGQUIT to Java. */
+    bool is_final = signal_number == SIGTERM || (watch->phase == PROGRAM_ENDING && watch->resumes_at == TIME_NS_NEVER);
+    watch->resumes_at = is_final ? TIME_NS_NEVER : session_now(watch->session) + ENV_STOP_GRACE;
+    watch->phase = PROGRAM_ENDING;
+    session_wake(watch->session);
 }
 
 /* A program that can't be started counts as one that has exited. */
@@ -200,8 +207,10 @@ static void env_watch_step(struct env_watch *watch)
         env_watch_pass_signal(watch, signal_number);
     } else if (watch->has_exited) {
         env_watch_handle_exit(watch);
+    } else if (watch->phase == PROGRAM_ENDING && now >= watch->resumes_at) {
+        watch->phase = PROGRAM_RUNNING;
     } else if (watch->phase != PROGRAM_RUNNING) {
-        session_wait(watch->session, TIME_NS_NEVER);
+        session_wait(watch->session, watch->phase == PROGRAM_ENDING ? watch->resumes_at : TIME_NS_NEVER);
     } else if (now >= watch->restart_at) {
         env_watch_begin_restart(watch);
     } else if (now >= watch->follower.read_at) {

@@ -417,7 +417,8 @@ static enum export_outcome write_version(const struct current_link *link, const 
     buffer_free(&tree.manifest);
     if (outcome == EXPORT_OK) outcome = publish_version(link, version, result);
     if (outcome != EXPORT_OK) remove_version(link, version);
-    return outcome;
+    bool is_littered = outcome == EXPORT_CHECK_FAILED && entry_exists(link->directory_fd, version->directory);
+    return is_littered ? EXPORT_CHECK_LITTERED : outcome;
 }
 
 static enum export_outcome replace_version(struct current_link *link, const struct version *previous,

@@ -19,12 +19,13 @@ struct export_source {
 
 enum export_outcome {
     EXPORT_OK,
-    EXPORT_READ_FAILED,  /* a request has failed, or a signal has arrived; the session has the reason */
-    EXPORT_REPLACED,     /* the pages came from different clusters */
-    EXPORT_EMPTY,        /* there is no key without a lease */
-    EXPORT_BAD_KEYS,     /* some keys can't be paths */
-    EXPORT_WRITE_FAILED, /* the visitor, or another step that writes files, has failed */
-    EXPORT_CHECK_FAILED, /* the user's check has rejected the files */
+    EXPORT_READ_FAILED,    /* a request has failed, or a signal has arrived; the session has the reason */
+    EXPORT_REPLACED,       /* the pages came from different clusters */
+    EXPORT_EMPTY,          /* there is no key without a lease */
+    EXPORT_BAD_KEYS,       /* some keys can't be paths */
+    EXPORT_WRITE_FAILED,   /* the visitor, or another step that writes files, has failed */
+    EXPORT_CHECK_FAILED,   /* the user's check has rejected the files */
+    EXPORT_CHECK_LITTERED, /* the same, and it has left files of its own, so their directory stays */
 };
 
 /* The caller zeroes it before the first use, and frees `problem`. */

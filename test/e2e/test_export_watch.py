@@ -54,6 +54,11 @@ class Command(WatchTest):
         self.wait_for(process, lambda: (self.work / "loaded").read_text() == "2", "the command has got the new directory")
         self.assertEqual((self.runs(), self.entries()), (["1", "2"], [".coracle-export", "current", "version-1", "version-2"]))
 
+    def test_a_failing_check_that_leaves_a_file_is_not_repeated(self):
+        process = self.watch('--check-command=touch "$CORACLE_EXPORT_DIRECTORY/log"; false')
+        self.wait_for_log(process, "current doesn't exist yet; waiting for a change")
+        self.assertEqual(self.entries(), [".coracle-export", "version-1"])
+
     def test_the_last_version_that_was_reloaded_stays(self):
         for values in ("1", "2", "bad-3"), ("bad-4", "bad-5"):
             self.put({"app/a": values[0]})

@@ -56,9 +56,10 @@ class ConfigurationGuide(e2e.TestCase):
     def test_the_guide_and_a_killed_leader(self):
         page = Page(self, "guides/configuration")
         self.host.paste(page.block("git init"))
-        (self.host.root / "etc/nginx/conf.d").mkdir()
-        nginx.start(self.host, "include /etc/nginx/conf.d/*.conf;")
+        nginx.configure(self.host, "upstream taken { server 127.0.0.1:1; }")
         shutil.copy(self.host.home / "nginx.conf", self.host.root / "etc/nginx")
+        self.host.paste(page.block("touch /etc/nginx"))
+        nginx.start(self.host, "include /etc/nginx/shop.conf; upstream taken { server 127.0.0.1:1; }")
         self.host.paste(page.block("printenv"))
         (self.host.home / "server").write_text('#!/bin/sh\necho "serving with $DB_HOST"\nexec sleep 1000\n')
         (self.host.home / "server").chmod(0o755)
@@ -76,7 +77,8 @@ class ConfigurationGuide(e2e.TestCase):
         e2e.wait_until(lambda: "serving with db2.example.org" in server_log(), "the program has restarted")
 
         command, stop = apply.splitlines()[0].replace("--if-unchanged-since=4", ""), threading.Event()
-        (self.host.home / "shop/defaults/nginx/greeting.conf").write_text("broken")
+        with (self.host.home / "shop/defaults/nginx/greeting.conf").open("a") as file:
+            file.write("upstream taken { server 127.0.0.1:2; }")  # wrong only beside the rest of the configuration
         self.host.paste(command)
         e2e.wait_until(lambda: "failed the check" in export_log(), "nginx has rejected the version")
         self.host.paste("nginx -t")

@@ -182,7 +182,7 @@ const struct call export_calls[] = {
      .examples = "  coracle export app/ > app.json\n"
                  "  coracle export app/ ./config\n"
                  "  coracle export app/ ./before --at=-10m\n"
-                 "  coracle export nginx/ /etc/nginx/live --watch --mode=0644 -- nginx -s reload\n",
+                 "  coracle export app/ /run/app --watch --owner=app:app -- systemctl reload app\n",
      .own_flags = CALL_FLAGS(export_flags),
      .own_json = true,
      .takes_empty_prefix = true,

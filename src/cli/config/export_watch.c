@@ -42,6 +42,7 @@ struct export_watch {
     time_ns write_retry_delay;
     time_ns gives_up_at; /* TIME_NS_NEVER unless the last version couldn't be written */
     time_ns maintain_at;
+    bool stays_incomplete; /* the user knows that files are missing */
     struct export_result result;
     enum export_outcome reported; /* the last outcome that the user knows of */
     struct buffer reported_text;
@@ -99,6 +100,12 @@ static void export_watch_log_switch(const struct export_watch *watch)
     buffer_free(&summary);
 }
 
+/* Returns true if reading the same keys again wouldn't help. A check that litters would fill the directory. */
+static bool needs_other_keys(enum export_outcome outcome)
+{
+    return outcome == EXPORT_EMPTY || outcome == EXPORT_BAD_KEYS || outcome == EXPORT_CHECK_LITTERED;
+}
+
 /* Says why the link isn't up to date, unless that was the last message. The text of a failed request varies from one
    attempt to the next, so only the first one is printed. */
 static void export_watch_report_failure(struct export_watch *watch, enum export_outcome outcome, const char *text)
@@ -111,7 +118,7 @@ static void export_watch_report_failure(struct export_watch *watch, enum export_
     struct buffer lines = {0};
     buffer_append_format(&lines, "%s\n%s %s; %s\n", text, watch->link_path,
                          current_link_has_version(watch->link) ? "keeps its last state" : "doesn't exist yet",
-                         outcome == EXPORT_EMPTY || outcome == EXPORT_BAD_KEYS ? "waiting for a change" : "retrying");
+                         needs_other_keys(outcome) ? "waiting for a change" : "retrying");
     cli_print_error(buffer_bytes(&lines));
     buffer_free(&lines);
 }
@@ -202,8 +209,7 @@ static void export_watch_handle_failure(struct export_watch *watch, enum export_
 {
     time_ns now = session_now(watch->session);
     export_watch_report_failure(watch, outcome, buffer_string(&watch->result.problem));
-    if (outcome != EXPORT_EMPTY && outcome != EXPORT_BAD_KEYS)
-        follower_read_again(&watch->follower, now + back_off(&watch->write_retry_delay));
+    if (!needs_other_keys(outcome)) follower_read_again(&watch->follower, now + back_off(&watch->write_retry_delay));
     if (watch->gives_up_at == TIME_NS_NEVER) return;
 
     follower_read_again(&watch->follower, watch->gives_up_at);
@@ -240,8 +246,13 @@ static void export_watch_maintain(struct export_watch *watch)
 {
     time_ns began_at = session_now(watch->session);
     if (export_watch_stop_if_lost(watch)) return;
+    bool is_complete = current_link_maintain(watch->link);
     /* After a failure, the next read is scheduled already, or needs other keys. */
-    if (!current_link_maintain(watch->link) && watch->reported == EXPORT_OK) follower_read_again(&watch->follower, 0);
+    if (!is_complete && watch->reported == EXPORT_OK) follower_read_again(&watch->follower, 0);
+    bool stays_incomplete = !is_complete && watch->reported != EXPORT_OK;
+    if (stays_incomplete && !watch->stays_incomplete)
+        cli_error("files of %s are missing, until a new version can be written", watch->link_path);
+    watch->stays_incomplete = stays_incomplete;
 
     time_ns now = session_now(watch->session);
     watch->maintain_at = now + MAX(MAINTENANCE_INTERVAL, (now - began_at) * 100 / MAINTENANCE_PERCENT_MAX);

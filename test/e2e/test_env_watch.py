@@ -54,7 +54,8 @@ class EnvWatchTest(CommandLine):
         log = self.directory() / "log"
         with log.open("w") as file:
             program = sys.executable, "-ISc", SERVICE, log.with_name("lock")
-            process = self.launch("env", "common/", "app/", "--watch", *flags, "--", *wrapper, *program, stderr=file, prefix=[*prefix, "env", "--default-signal"])
+            words = "env", "common/", "app/", "--watch", *flags, "--", *wrapper, *program
+            process = self.launch(*words, stderr=file, prefix=[*prefix, "env", "--default-signal"])
         process.log = log.read_text
         return process
 

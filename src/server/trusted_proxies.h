@@ -7,7 +7,7 @@
  *
  * Only one kind of header is read, because a proxy that maintains one passes the other on as the client wrote it.
  *
- * Whether a request was forwarded at all is a separate question (forwarding_of). Its answer can only take privileges
+ * Whether a request was forwarded at all is a separate question (forwarding_of). Its result can only take privileges
  * away, so a forged header gains nothing. It therefore needs no trusted proxy, and reads all entries of all headers.
  */
 #ifndef CORACLE_SERVER_TRUSTED_PROXIES_H

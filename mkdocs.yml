@@ -138,7 +138,6 @@ nav:
       - etcd:
           - reference/etcd.md
           - reference/as-etcd.md
-          - reference/etcd-differences.md
       - Configuration:
           - reference/configuration.md
           - reference/settings.md

@@ -362,7 +362,7 @@ SCOPES = {
 ETCD_ERRORS = """Clients of the [etcd API](etcd.md) get etcd's statuses and messages. A message that begins with `coracle:` has no counterpart in etcd. The
 column *HTTP* is the status that the JSON gateway sends. After `UNAVAILABLE`, the outcome of a write is unknown, unless Coracle's code in the last column
 is marked as safe to retry in the tables above.
-A [transaction whose response turns out too large](etcd-differences.md#large-transactions) may have been applied; its message then says so."""
+A [transaction whose response turns out too large](etcd.md#large-transactions) may have been applied; its message then says so."""
 
 
 def retry_of(error):

@@ -2,7 +2,7 @@
 
 #include "http/grpc.h"
 
-/* A request has the traits of all rows that it matches. docs/reference/etcd-differences.md has this table for users. */
+/* A request has the traits of all rows that it matches. docs/reference/etcd.md has this table for users. */
 static const struct known_client {
     const char *header;
     const char *value_prefix;

@@ -80,7 +80,7 @@ static void write_operations(struct ctl_mirror *mirror, size_t first, size_t cou
     }
 
     /* If a single put is too large, retry it with a condition that is always true. Coracle accepts its largest values
-       only in a conditional write (docs/reference/etcd-differences.md). */
+       only in a conditional write (docs/reference/etcd.md). */
     Etcdserverpb__Compare always = ETCDSERVERPB__COMPARE__INIT, *conditions[] = {&always};
     if (error == ERR_TOO_LARGE) {
         always.key = proto_binary(mirror_batch_key(&mirror->batch, first));

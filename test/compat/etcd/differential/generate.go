@@ -433,7 +433,7 @@ func (g *generator) txn(depth int) *pb.TxnRequest {
 	return request
 }
 
-// spareEtcd removes what crashes a real etcd (docs/reference/etcd-differences.md, 'Transactions that crash etcd'). Such an etcd doesn't notice that
+// spareEtcd removes what crashes a real etcd (docs/reference/etcd.md, 'Transactions that crash etcd'). Such an etcd doesn't notice that
 // a delete of all keys from a given key onward overlaps a put. Then it misses the key whose value or lease the put wants to keep, or,
 // after a compaction at that revision, the key itself.
 func spareEtcd(request *pb.TxnRequest) {
@@ -505,7 +505,7 @@ func (g *generator) compaction() *pb.CompactionRequest {
 	default:
 		request.Revision = pick(g, g.compacted-1, g.revision+1, 0, -1, math.MaxInt64, math.MinInt64)
 	}
-	// docs/reference/etcd-differences.md, 'Compaction at 0': etcd accepts it once, before any other compaction.
+	// docs/reference/etcd.md, 'Compaction at 0': etcd accepts it once, before any other compaction.
 	if request.Revision == 0 && g.compacted <= 0 {
 		request.Revision = -1
 	}

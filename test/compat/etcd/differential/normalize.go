@@ -23,7 +23,7 @@ const thisMember = 1
 const newMember = 2
 
 // stableSortMost is the largest number of keys for which etcd's sort keeps the order of equal ones. Above it, their order is
-// random (docs/reference/etcd-differences.md, 'Order of ties').
+// random (docs/reference/etcd.md, 'Order of ties').
 const stableSortMost = 12
 
 // Go's protobuf writes one or two spaces between fields, which depends on the build.
@@ -170,7 +170,7 @@ func sortedBy(request *pb.RangeRequest) func(a, b *mvccpb.KeyValue) int {
 	return nil
 }
 
-// forgetLeases is only for ranges without values, where etcd 3.7 leaves out the leases in most cases (docs/reference/etcd-differences.md, 'Leases
+// forgetLeases is only for ranges without values, where etcd 3.7 leaves out the leases in most cases (docs/reference/etcd.md, 'Leases
 // of keys without values').
 func forgetLeases(request *pb.RangeRequest, response *pb.RangeResponse) {
 	if !request.KeysOnly {

@@ -80,7 +80,7 @@ type target struct {
 	scheme    string // of the gateway's URLs
 	conns     []*grpc.ClientConn
 	http      *http.Client
-	// leaky: a real etcd, whose watchers may get the previous value that another watcher requested (docs/reference/etcd-differences.md, 'Unrequested
+	// leaky: a real etcd, whose watchers may get the previous value that another watcher requested (docs/reference/etcd.md, 'Unrequested
 	// previous values').
 	leaky bool
 	// tamper and tamperWatch change responses, to test the comparison itself.

@@ -226,7 +226,7 @@ func txnOp(request *pb.TxnRequest) *pb.RequestOp {
 }
 
 // withFreshName gives a lock or an election a new name. If a client that is already queued repeats its request, only Coracle
-// creates a revision (docs/reference/etcd-differences.md).
+// creates a revision (docs/reference/etcd.md).
 func (s *sequence) withFreshName(request proto.Message) proto.Message {
 	switch r := request.(type) {
 	case *v3lockpb.LockRequest:

@@ -31,7 +31,7 @@ import (
 )
 
 const (
-	differencesPage = "../../../../docs/reference/etcd-differences.md"
+	differencesPage = "../../../../docs/reference/etcd.md"
 	password        = "secret"
 	// A visit that hangs is canceled after this time.
 	visitTimeMax = 2 * minutes

@@ -25,7 +25,7 @@ var compact = flag.Bool("compact", false, "add etcd's client that compacts ten t
 
 // restartingCompactor restarts etcd's compacting client after one particular panic. That client picks a random revision
 // between its last one and that of a member's Status. Unlike etcd, a new member responds to Status before it has caught
-// up ("Requests right after a start" in docs/reference/etcd-differences.md), so the range can be empty. Only faults that
+// up ("Requests right after a start" in docs/reference/etcd.md), so the range can be empty. Only faults that
 // start a member may use it.
 type restartingCompactor struct {
 	traffic.Traffic

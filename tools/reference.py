@@ -138,7 +138,7 @@ def help_blocks(lines):
 def etcdctl_blocks(one):
     """Its commands and flags are etcd's, so they are only listed."""
     commands = interface.etcdctl_commands(one)
-    yield paragraph(prose(" ".join(one.sections["DESCRIPTION"][0])) + " [Running in etcd's place](../as-etcd.md#etcdctls-commands) lists the differences.")
+    yield paragraph(prose(" ".join(one.sections["DESCRIPTION"][0])) + " [etcd's flags and tools](../as-etcd.md#etcdctls-commands) lists the differences.")
     yield paragraph(f"Commands: {code_list(commands)}.")
     yield "`etcdctl COMMAND --help` lists a command's flags. `coracle etcdctl --help` lists the global flags, and their variables."
     yield from help_blocks(one.sections["EXIT STATUS"][0])

@@ -159,7 +159,6 @@ nav:
           - design/architecture.md
           - design/specified-parts.md
           - design/recovery.md
-          - design/slow-members.md
           - repository/SECURITY.md
           - design/security.md
           - design/dependencies.md

@@ -1,6 +1,9 @@
 /*
  * health.h - decides which voters are slow, who should lead instead, and who should shed clients. No other module
- * compares times. Pure: health_monitor.c measures and acts, and docs/design/slow-members.md gives the reasons.
+ * compares times. Pure: health_monitor.c measures and acts. docs/design/recovery.md has the promise and its limits.
+ *
+ * To Raft, a slow member is alive. Yet every request waits for a slow leader, and a slow follower delays its
+ * clients. Members are compared with each other, because moving leadership or clients helps only if a quorum is faster.
  *
  * Each voter measures five kinds of time, and reports them to all others:
  *

@@ -64,7 +64,7 @@ static void forget_votes(const struct inspection *inspection, struct raft_state 
     if (state->recovering && state->no_vote_before_term == 0) state->no_vote_before_term = 1;
 }
 
-/* Called if there is no readable raft state (docs/design/recovery.md, 'A lost raft state'). */
+/* Called if there is no readable raft state (see the decisions in startup_recovery.h). */
 static enum error inspect_remains(const struct inspection *inspection, struct raft_state *state,
                                   struct identity_verdict *out, char text[static ERROR_TEXT_BYTES])
 {

@@ -62,7 +62,7 @@ static void init_fresh_state(const struct startup *startup, struct raft_state *s
     }
 }
 
-/* ---- Rebuilding a lost raft state (docs/design/recovery.md, 'A lost raft state') ---- */
+/* ---- Rebuilding a lost raft state ---- */
 
 static void count_startup_corruption(const struct startup *startup, enum corrupt_file file)
 {

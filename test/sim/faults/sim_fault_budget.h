@@ -21,7 +21,7 @@
  * recovering, and more than a minority may miss it.
  *
  * *Harmless* corruption is always allowed, even in a single-node cluster. It hits a WAL segment that a valid snapshot
- * covers, while the log continues in a later segment (docs/design/recovery.md). It makes no member suspect, and it is a
+ * covers, while the log continues in a later segment (replog/log/wal_scan.h). It makes no member suspect, and it is a
  * violation if a member enters recovery because of it.
  *
  * A witness has no replica of the entries that it has dropped. Rule 1 still leaves one, because all data members had

@@ -86,7 +86,6 @@ nav:
           - guides/reverse-proxy.md
       - Back up and restore:
           - guides/backup.md
-          - guides/restore.md
           - guides/archive.md
           - guides/s3.md
           - guides/undo.md

@@ -112,7 +112,7 @@ class ThreeMachinesTest(e2e.TestCase):
 
         archive = Page(None, "guides/archive")  # install/package also runs the block for restores
         self.operator.set_up_three_machines()
-        self.operator.back_up()
+        self.operator.back_up(Page(None, "guides/backup"))
         self.operator.start_archive(archive)
         self.operator.drill(archive)
 

@@ -180,24 +180,24 @@ class Operator:
         self.test, self.computer, self.nodes, self.spare = test, computer, nodes, spare
 
     def follow_all_guides(self, s3_host, next_binary):
-        restore = Page(self.test, "guides/restore")
+        backup = Page(self.test, "guides/backup")
         archive = Page(self.test, "guides/archive")
         self.set_up_three_machines()
-        self.back_up()
-        self.restore_backup(restore)
+        self.back_up(backup)
+        self.restore_backup(backup)
         self.start_archive(archive)
         self.drill(archive)
         self.observe()
-        self.restore_point_in_time(restore, archive, timeline=2, next_color="green")
-        self.restore_point_in_time(restore, archive, timeline=3, next_color="yellow")
+        self.restore_point_in_time(backup, archive, timeline=2, next_color="green")
+        self.restore_point_in_time(backup, archive, timeline=3, next_color="yellow")
         self.retire_archive(archive)
-        self.archive_to_s3(Page(self.test, "guides/s3"), restore, s3_host)
+        self.archive_to_s3(Page(self.test, "guides/s3"), backup, s3_host)
         self.replace_secrets()
         self.restart_and_upgrade(next_binary)
         self.troubleshoot()
-        self.recover_from_disasters(restore)
+        self.recover_from_disasters(backup)
 
-    def recover_from_disasters(self, restore):
+    def recover_from_disasters(self, backup):
         """Each step meets what the earlier ones have left on the machines."""
         lost_quorum = Page(self.test, "guides/lost-quorum")
         one, two, three = self.nodes
@@ -206,10 +206,10 @@ class Operator:
         self.undo_wrong_recovery(lost_quorum, wrong=two)
         self.undo_wrong_recovery(lost_quorum, wrong=two, emptied=three)
         # Not earlier: right after a restore, the members may not know each other's keys yet, and so don't obey a fork (reference/recover.md).
-        self.restore_after_deleted_files(restore)
+        self.restore_after_deleted_files(backup)
         self.change_all_addresses(lost_quorum, ["10.0.0.11", "10.0.0.12", "10.0.0.13"])
         self.change_all_addresses(lost_quorum, ["10.0.0.1", "10.0.0.2", "10.0.0.3"])
-        self.restore_on_new_machines(restore)
+        self.restore_on_new_machines(backup)
         self.add_and_remove_member()
         self.spare.move_to("10.0.0.5")
         self.replace_machine()
@@ -250,8 +250,7 @@ class Operator:
         self.assert_color("blue")
         self.computer.paste_until("! CORACLE_CERT= CORACLE_KEY= coracle get app/color", "certificate")
 
-    def back_up(self):
-        page = Page(self.test, "guides/backup")
+    def back_up(self, page):
         self.computer.paste(page.block("backup first.snap"))
         self.put_color("changed-after-the-backup")
         self.test.assertRegex(self.computer.paste(page.block("coracle serve")), r"(?ms)^restored test: 1 key .*^blue$")
@@ -276,9 +275,9 @@ class Operator:
             writer.given_up = writer.acknowledged() - writer.backed_up
         shown = [node.paste(page.block("chown")) for node in self.nodes]
         self.test.assertEqual(len({re.search(r"the new cluster is \w+", text)[0] for text in shown}), 1)
-        at_once(self.nodes, page.block("systemctl enable"))
+        at_once(self.nodes, page.block("member/state"))
         self.wait_until_ready()
-        self.computer.paste_until(page.block("coracle get"), f"^{color}\n")
+        self.computer.paste_until(page.block("restored.snap"), f"^{color}\n")
         self.assert_color(color)
 
     def restore_after_deleted_files(self, page):
@@ -303,7 +302,7 @@ class Operator:
 
             self.computer.paste(Page(None, "guides/three-machines").block("cert init"))
             at_once(self.nodes, page.block("apt install"))
-            self.test.assertNotEqual(self.nodes[0].try_paste(page.block("systemctl enable") + "systemctl is-active coracle").returncode, 0)
+            self.test.assertNotEqual(self.nodes[0].try_paste(page.block("member/state") + "systemctl is-active coracle").returncode, 0)
             self.restore(page, "orange", writer)
             self.test.assertLessEqual(writer.given_up, before_the_loss)
             writer.wait_for_progress()
@@ -374,7 +373,7 @@ class Operator:
         self.computer.paste(page.block("archive forget"))
         self.test.assertNotIn("node-1:", self.computer.paste_until("coracle archive list"))
 
-    def archive_to_s3(self, page, restore, host):
+    def archive_to_s3(self, page, backup, host):
         server = s3_servers.Server(self.test, host=host)
         names = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REGION"
         variables = {"AWS_ENDPOINT_URL": server.environment["AWS_ENDPOINT_URL_S3"], **{name: server.environment[name] for name in names}}
@@ -383,10 +382,10 @@ class Operator:
         at_once(self.nodes[:2], page.block("rm archive.env"))
         self.computer.paste_until(page.block("archive check s3"), "restore drill passed")
         self.computer.paste_until("! coracle archive check s3://backups/coracle", "encrypted")
-        self.computer.paste_until(restore.block("--archive=s3"))
+        self.computer.paste_until(backup.block("--archive=s3"))
         at_once(self.nodes[:2], "systemctl stop coracle-archive")
         self.put_color("wrong")
-        self.restore(restore, "yellow")
+        self.restore(backup, "yellow")
 
     def replace_secrets(self):
         page = Page(self.test, "guides/certificates")

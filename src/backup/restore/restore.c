@@ -365,7 +365,7 @@ static enum error restore_check_destination(const struct config *config, char te
 
     return error_format(text, ERR_EXISTS,
                         "a node's data already exists (%s, %s, %s); use another --data-dir, or follow "
-                        "docs/guides/restore.md, which keeps that data",
+                        "'Restore a cluster' in docs/guides/backup.md, which keeps that data",
                         config->raft_state_file, config->log_directory, config->snapshot_directory);
 }
 

@@ -27,7 +27,7 @@ add_project_arguments(
     ),
     language: 'c',
 )
-# The oldest release from which a cluster can be upgraded to this one while it serves. See docs/reference/compatibility.md.
+# The oldest release from which a cluster can be upgraded to this one while it serves. See docs/guides/upgrade.md.
 oldest_rolling_release = '0.11'
 
 if get_option('simulation')

@@ -150,7 +150,6 @@ nav:
           - reference/memory.md
           - reference/formats.md
       - Releases:
-          - reference/compatibility.md
           - repository/CHANGELOG.md
           - repository/deploy/index.md
   - Design:

@@ -21,7 +21,7 @@ def source(path):
     return (ROOT / path).read_text()
 
 
-# ---- the promise (docs/reference/compatibility.md) ----
+# ---- the promise (docs/guides/upgrade.md) ----
 
 # All settings, metrics and error codes are promised. Of the commands and routes, only these are, with what is below them.
 PROMISED_COMMANDS = ("put", "get", "del", "txn", "watch", "lease", "lock", "elect", "serve", "etcd", "backup", "archive", "restore", "connection")

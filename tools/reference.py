@@ -150,7 +150,7 @@ def command_blocks(one, general_exit_codes):
     yield f"{'#' * min(len(one.words), 3)} {name}"
     yield fenced("text", [sections["SYNOPSIS"][0][0].replace("     (or: ", "\n(or: ")])
     if len(one.words) == 2 and not interface.is_promised_command(one.words[1]):
-        yield "*This command [may change](../compatibility.md#open-to-change) in a later release.*"
+        yield "*This command [may change](../../guides/upgrade.md#open-to-change) in a later release.*"
     if name == "coracle etcdctl":
         yield from etcdctl_blocks(one)
         return
@@ -198,7 +198,7 @@ def command_pages(program):
         introduction = "[Commands](../commands.md) lists all commands. Unless a command says otherwise, it has the [usual exit codes](../errors.md#exit-codes)."
         pages[path] = page(GROUP_TITLES[group], origin, introduction, *blocks)
         rows = [[f"[`{name}`]({path}#coracle-{name})", prose(top.commands[name]), stability(interface.is_promised_command(name))] for name in commands]
-        index += [f"## {group}", table(["command", "what it does", "[compatibility](compatibility.md#interfaces)"], rows)]
+        index += [f"## {group}", table(["command", "what it does", "[compatibility](../guides/upgrade.md#interfaces)"], rows)]
 
     introduction = """One binary, `coracle`, is the server and all its tools. `coracle COMMAND --help` and the manual pages have the same text as these
         pages. Results go to stdout, and everything else to stderr. With `--json`, the result is printed as JSON. Scripts can rely on the
@@ -473,7 +473,7 @@ def operation_blocks(operation, first_uses):
     yield f"### {operation.method} {operation.path}"
     yield paragraph(sentence(definition["summary"]))
     if not interface.is_promised_route(operation.path):
-        yield "*This request [may change](compatibility.md#open-to-change) in a later release.*"
+        yield "*This request [may change](../guides/upgrade.md#open-to-change) in a later release.*"
     yield from map(paragraph, definition.get("description", "").split("\n\n"))
     if operation.parameters:
         rows = [
@@ -498,7 +498,7 @@ def rest_page():
     operations = interface.operations(document)
     index = [[link_to_operation(one), one.definition["summary"].partition(". ")[0], stability(interface.is_promised_route(one.path))] for one in operations]
     blocks = [*map(paragraph, document["info"]["description"].split("\n\n"))]
-    blocks += ["## Requests", table(["request", "what it does", "[compatibility](compatibility.md#interfaces)"], index)]
+    blocks += ["## Requests", table(["request", "what it does", "[compatibility](../guides/upgrade.md#interfaces)"], index)]
     first_uses = {}
     blocks += [block for one in operations for block in operation_blocks(one, first_uses)]
     blocks.append("## Objects")

@@ -33,7 +33,7 @@ const char *version_string(void);
 const char *version_user_agent(void);
 
 /* Returns the oldest release from which a cluster can be upgraded to this binary node by node, while it serves, such as
-   "0.5" (docs/reference/compatibility.md). */
+   "0.5" (docs/guides/upgrade.md). */
 const char *version_oldest_rolling_release(void);
 
 #endif

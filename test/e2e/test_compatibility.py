@@ -1,4 +1,4 @@
-"""Tests that docs/reference/compatibility.md names tests that exist, and versions that these tests use; and that the binary, the page and the baseline
+"""Tests that docs/guides/upgrade.md names tests that exist, and versions that these tests use; and that the binary, the page and the baseline
 agree on the oldest release for a rolling upgrade."""
 
 # suite: ci
@@ -60,7 +60,7 @@ def read(path):
 
 def rows(first_heading):
     """Returns the cells of the rows of all tables whose first column has this heading."""
-    tables = re.findall(rf"^\| {first_heading} \|.*\n\| ---.*\n((?:\|.*\n)+)", read("docs/reference/compatibility.md"), re.M)
+    tables = re.findall(rf"^\| {first_heading} \|.*\n\| ---.*\n((?:\|.*\n)+)", read("docs/guides/upgrade.md"), re.M)
     assert tables, first_heading
     return [line[2:-2].split(" | ") for line in "".join(tables).splitlines()]
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The promised part of the interface only grows (docs/reference/compatibility.md). tools/interface.py says which commands and routes it has.
+"""The promised part of the interface only grows (docs/guides/upgrade.md). tools/interface.py says which commands and routes it has.
 
 data/interface/ has a sorted list for each part of it, with one fact per line. A case fails if a recorded fact is no longer true, and also if a
 new one isn't recorded. `./dev generate` adds the new ones, and never removes a line. Don't remove or change a line that was released.

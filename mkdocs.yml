@@ -145,17 +145,15 @@ nav:
       - Members:
           - Admitting new members: reference/admission.md
           - reference/recover.md
-      - Limits and formats:
+      - Limits:
           - reference/limits.md
           - reference/memory.md
-          - reference/formats.md
       - Releases:
           - repository/CHANGELOG.md
           - repository/deploy/index.md
   - Design:
       - How it works:
           - design/architecture.md
-          - design/specified-parts.md
           - design/recovery.md
           - repository/SECURITY.md
           - design/security.md

@@ -38,7 +38,7 @@ NODE_FLAGS = ("--id=one --data-dir=/mnt/coracle/data --listen-host=0.0.0.0 --tru
               "--log-segment-bytes=4MiB --snapshot-log-bytes=1MiB --log-tail-bytes=0")
 VALUE_BYTES_MAX = 2000
 
-# What the disk sees of a node's files (docs/reference/formats.md). Their names pass through the file system's journal.
+# What the disk sees of a node's files (docs/design/architecture.md, 'Formats'). Their names pass through the file system's journal.
 SEGMENT_HEADER, SNAPSHOT_HEADER, SNAPSHOT_METADATA = rb"(?s)\A.{8}CLSG", rb"(?s)\A.{16}CSNP", rb"(?s)\A.{4}CSMD"
 THIRD_SEGMENT_NAME, REUSED_SEGMENT_NAME = rb"log-0+3\.seg", rb"log-\d+-\d+\.seg"
 

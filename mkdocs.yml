@@ -1,4 +1,4 @@
-# The manual as a site. `./dev docs` builds it, and docs/contributing/manual.md says how to write a page.
+# The manual as a site. `./dev docs` builds it, and docs/contributing/changes.md says how to write a page.
 site_name: Coracle
 site_description: The manual of Coracle, a replicated key-value store
 site_dir: build/site
@@ -165,5 +165,4 @@ nav:
       - How to change it:
           - repository/CONTRIBUTING.md
           - contributing/changes.md
-          - contributing/manual.md
           - contributing/releases.md

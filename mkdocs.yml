@@ -59,8 +59,6 @@ nav:
   - Home: index.md
   - Getting started:
       - start/first-cluster.md
-      - start/containers.md
-      - start/tour.md
       - start/install.md
   - Concepts:
       - concepts/keys.md

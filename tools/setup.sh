@@ -183,7 +183,7 @@ check_versions() {
     die "$(
         say "this distribution is too old to build Coracle, so nothing was installed. It has:"
         printf '  %s\n' "${too_old[@]}"
-        say "Use Debian 12 or 13. To run Coracle in a container instead, see docs/start/containers.md."
+        say "Use Debian 12 or 13. To run Coracle in a container instead, see 'Start in containers' in docs/start/first-cluster.md."
     )"
 }
 

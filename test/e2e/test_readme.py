@@ -1,4 +1,4 @@
-"""Pastes the commands that `./dev run` prints, and those of the README, the first cluster, the long tour and the concepts, into a shell.
+"""Pastes the commands that `./dev run` prints, and those of the README, the quick start and the concepts, into a shell.
 
 The output must be what these pages show: a `text` block that follows an `sh` block is its output. The shell is mostly an interactive zsh, the default
 of macOS, in which `#` starts no comment.
@@ -59,20 +59,25 @@ class Readme(e2e.TestCase):
         api, rpc = e2e.free_ports(6)[::3]
         self.addCleanup(subprocess.run, [work_dir / "dev", "stop"], capture_output=True)
         self.dev(work_dir, "build")  # so that the page's own build is quick
-        page = Page(self, "start/first-cluster")
-        page.remaining()
-        single_node = Step(page.block("--single-node"), "")
-        steps = steps_of(page.text.replace("cluster init\n", f"cluster init --api-port-start={api} --rpc-port-start={rpc}\n"))
-        steps.remove(single_node)  # test_config.py runs this command
+        single_node = Page(self, "start/first-cluster", "Run a single node")
+        self.assertEqual(single_node.remaining(), ["coracle serve --single-node\n"])  # test_config.py runs this command
+        sections = [
+            Page(self, "start/first-cluster", "Start three nodes"),
+            Page(self, "start/first-cluster", "Kill the leader"),
+            Page(self, "start/first-cluster", "Stop the nodes"),
+        ]
+        for section in sections:
+            section.remaining()
+        text = "".join(section.text for section in sections)
+        steps = steps_of(text.replace("cluster init\n", f"cluster init --api-port-start={api} --rpc-port-start={rpc}\n"))
         self.assertRegex(self.follow(0, steps, work_dir, api), r"(?s)is unreachable.*\nNODE +API")
 
     def test_the_commands_for_docker_are_the_tested_ones(self):
-        """test/packaging/install/test_image.py runs those of the page about containers."""
-        tested = (DOCS / "start/containers.md").read_text().splitlines()
-        for text in README, (DOCS / "start/first-cluster.md").read_text():
-            commands = re.findall(r"(?m)(?:^|`)(docker \w+ [^`\n]+)", re.sub(r"\\\n +", "", text))
-            self.assertTrue(commands)
-            self.assertEqual([command for command in commands if command not in tested], [])
+        """test/packaging/install/test_image.py runs those of the quick start."""
+        tested = Page(None, "start/first-cluster", "Start in containers").text.splitlines()
+        commands = re.findall(r"(?m)(?:^|`)(docker \w+ [^`\n]+)", re.sub(r"\\\n +", "", README))
+        self.assertTrue(commands)
+        self.assertEqual([command for command in commands if command not in tested], [])
 
     def test_the_concepts(self):
         examples = {path.name: steps for path in DOCS.glob("concepts/*.md") if (steps := steps_of(path.read_text()))}
@@ -95,7 +100,7 @@ class Readme(e2e.TestCase):
         self.assertRegex(shell.stdout, r"(?s)Done: 1 created.*\ndb\.example\.org\n")
 
     def test_the_tours_can_be_pasted(self):
-        self.assertEqual(Page(self, "start/tour").remaining(), [step.commands for step in TOUR])
+        self.assertEqual(Page(self, "start/first-cluster", "Take the tour").remaining(), [step.commands for step in TOUR])
         work_dir = self.checkout()
         api, rpc = e2e.free_ports(6)[::3]
         self.addCleanup(subprocess.run, [work_dir / "dev", "stop"], capture_output=True)

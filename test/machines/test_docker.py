@@ -74,7 +74,7 @@ class DockerTest(e2e.TestCase):
 
     def test_the_page_on_containers(self):
         """test/e2e/test_readme.py checks that the README's commands are among these."""
-        page = Page(self, "start/containers")
+        page = Page(self, "start/first-cluster", "Start in containers")
         self.paste(page.block("docker build"))
         self.follow_one_node(page)
         self.follow_three_nodes(page)

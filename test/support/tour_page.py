@@ -1,9 +1,9 @@
-"""Turns a page such as docs/start/tour.md into a script, and compares its output with the page."""
+"""Turns a page such as docs/start/first-cluster.md into a script, and compares its output with the page."""
 
 import collections
 import re
 
-from support.guide import DOCS, fenced_blocks
+from support.guide import Page, fenced_blocks
 
 # Runs a command until it has printed a number of lines that aren't empty, and then stops it, as the reader does. BusyBox runs this, too.
 UNTIL_CTRL_C = """: >watched
@@ -21,7 +21,8 @@ def steps_of(text):
     return [Step(body, output) for (language, body), output in zip(blocks, outputs) if language == "sh"]
 
 
-TOUR = steps_of((DOCS / "start/tour.md").read_text())
+TOUR = steps_of(Page(None, "start/first-cluster", "Take the tour").text)
+FAILOVER = steps_of(Page(None, "start/first-cluster", "Kill the leader").text)
 
 
 def lines(output):

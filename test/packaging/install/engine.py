@@ -1,4 +1,4 @@
-"""Runs containers under runc, and imitates the `docker` commands of docs/start/containers.md with them."""
+"""Runs containers under runc, and imitates the `docker` commands of docs/start/first-cluster.md with them."""
 
 import argparse
 import copy

@@ -65,7 +65,7 @@ class ImageTest(e2e.TestCase):
 
     def test_a_node_isn_t_open_unasked(self):
         """This is the page's `docker run`, without the word about the network."""
-        words = shlex.split(Page(None, "start/containers").block("docker run"))
+        words = shlex.split(Page(None, "start/first-cluster", "Start in containers").block("docker run"))
         command = [word for word in words[words.index("serve") :] if word != "--trusted-network"]
         mounts = {"/var/lib/coracle": self.volume("/var/lib/coracle")}
         node = Container(self, "coracle", *command, mounts=mounts, namespace=self.network(1).names[0])
@@ -90,7 +90,7 @@ class ImageTest(e2e.TestCase):
         self.assertEqual(images.config_of(for_etcd), images.config_of(f"oci-archive:{self.etcd_archive}"))
 
     def test_the_page_on_containers(self):
-        page, name = Page(self, "start/containers"), images.name_of(self.archive)
+        page, name = Page(self, "start/first-cluster", "Start in containers"), images.name_of(self.archive)
         self.assertEqual(page.block("docker build"), f"docker build -f deploy/Dockerfile -t {name} .\n")  # the case above builds it
 
         docker = Engine(self, name)

@@ -28,7 +28,7 @@ def unpack(test, architecture=NATIVE):
     return program
 
 
-# What `./dev run` does before the long tour.
+# What `./dev run` does before the tour.
 BEFORE_TOUR = """
 export CORACLE_CLUSTER_DIR=$PWD/cluster
 { coracle cluster init && coracle cluster up --detach && coracle put message hello; } >&2
@@ -36,9 +36,10 @@ export CORACLE_CLUSTER_DIR=$PWD/cluster
 
 
 def take_tour(test, preparation, shell):
-    """Pastes docs/start/tour.md into `shell`, in new namespaces in which `preparation` has run."""
+    """Pastes the tour and the failover of docs/start/first-cluster.md into `shell`, in new namespaces in which `preparation` has run."""
+    steps = [*tour_page.TOUR, *(step for step in tour_page.FAILOVER if step.output)]
     namespaces = ["unshare", "--map-root-user", "--mount", "--net", "--pid", "--mount-proc", "--kill-child"]
     command = [*namespaces, "sh", "-ec", f"ip link set lo up; {preparation}; exec {shell}"]
-    done = subprocess.run(command, input=BEFORE_TOUR + tour_page.tour(0), cwd=test.directory(), env=e2e.clean_environment(),
+    done = subprocess.run(command, input=BEFORE_TOUR + tour_page.tour(0, steps), cwd=test.directory(), env=e2e.clean_environment(),
                           capture_output=True, text=True, timeout=e2e.WAIT_S)
-    tour_page.check_tour(test, 0, done.stdout, done.stderr)
+    tour_page.check_tour(test, 0, done.stdout, done.stderr, steps)

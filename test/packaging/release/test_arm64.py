@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the unit tests and the long tour for arm64, under qemu-user. This doesn't test arm64's weak memory ordering."""
+"""Runs the unit tests and the tour for arm64, under qemu-user. This doesn't test arm64's weak memory ordering."""
 
 # suite: named
 # needs: ca-certificates skopeo umoci

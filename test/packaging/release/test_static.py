@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the static binary on other systems, and on a system whose settings name modules to load.
 
-CORACLE_TEST_ROOTS=DIRECTORY:…  more root directories for the long tour, such as an unpacked "mini root filesystem" of Alpine
+CORACLE_TEST_ROOTS=DIRECTORY:…  more root directories for the tour, such as an unpacked "mini root filesystem" of Alpine
 """
 
 # suite: named

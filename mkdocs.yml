@@ -142,7 +142,6 @@ nav:
           - reference/console.md
       - Members:
           - Admitting new members: reference/admission.md
-          - reference/recover.md
       - Limits:
           - reference/limits.md
           - reference/memory.md

@@ -205,7 +205,7 @@ class Operator:
         self.recover_lost_quorum(lost_quorum, survivor=three)
         self.undo_wrong_recovery(lost_quorum, wrong=two)
         self.undo_wrong_recovery(lost_quorum, wrong=two, emptied=three)
-        # Not earlier: right after a restore, the members may not know each other's keys yet, and so don't obey a fork (reference/recover.md).
+        # Not earlier: right after a restore, the members may not know each other's keys yet, and so don't obey a fork (guides/lost-quorum.md).
         self.restore_after_deleted_files(backup)
         self.change_all_addresses(lost_quorum, ["10.0.0.11", "10.0.0.12", "10.0.0.13"])
         self.change_all_addresses(lost_quorum, ["10.0.0.1", "10.0.0.2", "10.0.0.3"])

@@ -1,6 +1,6 @@
 /*
  * recover_request.c - the node's side of `coracle recover`: checks whether this member is the right one to fork
- * (recovery/fork.h). recovery/recover_mailbox.h has the dialog, and docs/reference/recover.md the operator's view.
+ * (recovery/fork.h). recovery/recover_mailbox.h has the dialog, and docs/guides/lost-quorum.md the operator's view.
  *
  *      a new request ──▶ CHECKING ──the checks pass──▶ CONFIRMING ──they still pass──▶ FORKING
  *                           └─────────────rejected, or withdrawn─┴──▶ another final state
@@ -147,7 +147,7 @@ static void recover_explain_restore(struct member *member, const struct log_surv
                         "If it already runs, it is cut off or has moved, so repeat this command where it runs.\n",
                         names);
     }
-    recover_explain(member, "If no member has usable data, see 'Restoring instead' in docs/reference/recover.md.\n");
+    recover_explain(member, "If no member has usable data, see 'Restoring instead' in docs/guides/lost-quorum.md.\n");
 }
 
 /* ---- the checks ---- */

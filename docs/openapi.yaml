@@ -1163,9 +1163,9 @@ components:
       description: Why this node doesn't take part in its cluster. Missing if it does
       required: [reason, what, advice, command]
       properties:
-        reason: {type: string, description: 'A code such as `no_quorum`; docs/guides/troubleshooting.md lists them'}
+        reason: {type: string, description: 'A code such as `no_quorum`; docs/reference/errors.md lists them'}
         what: {type: string, description: The reason as a sentence}
-        advice: {type: string, description: 'What else the node knows, and the section of a guide that applies'}
+        advice: {type: string, description: 'What else the node knows, and what to do or which section of a guide to read'}
         command: {type: string, description: 'A command that shows more, and changes nothing'}
     Level: {enum: [note, warning, bad], description: The severity. The level `note` requires no action}
     Tag: {type: string, pattern: '^(\*|(W/)?("[1-9][0-9]{0,17}"|[1-9][0-9]{0,17}))$'}

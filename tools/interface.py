@@ -120,6 +120,24 @@ def errors():
     ]
 
 
+# ---- why a node doesn't take part ----
+
+Obstacle = collections.namedtuple("Obstacle", "code sentence meaning remedy")
+
+SECTION_OF_GUIDE = re.compile(r"See '(.+)' in docs/(\S+\.md)")
+
+
+def obstacles():
+    """Returns the reasons of src/replog/host/obstacle.h. A meaning or remedy that obstacle.c lacks is empty."""
+    text = re.sub(r'"\n +"', "", source("src/replog/host/obstacle.c"))  # a long text continues in the next line
+    advice = dict(re.findall(r"\n +\[(OBSTACLE_\w+)\] = \{\n(.*?)\n +\},", text, re.DOTALL))
+    found = []
+    for name, code, sentence in table_rows("src/replog/host/obstacle.h", r'(\w+), +"(\w+)", +\w+, +\w+, +"(.*)"\)'):
+        fields = dict(re.fullmatch(r' +\.(meaning|remedy) = "(.*)",', line).groups() for line in advice.get(name, "").splitlines())
+        found.append(Obstacle(code, sentence, fields.get("meaning", ""), fields.get("remedy", "")))
+    return [one for one in found if one.code != "none"]
+
+
 # ---- metrics ----
 
 Metric = collections.namedtuple("Metric", "name type labels help")

@@ -40,7 +40,12 @@ def prose(text):
     parts = CODE.split(text)
     parts[0::2] = [re.sub(r"([*_])", r"\\\1", part).replace("<", "&lt;") for part in parts[0::2]]
     parts[1::2] = [f"`{part.strip('`')}`" for part in parts[1::2]]
-    return re.sub(r"See docs/(\S+\.md)", link_to_page, "".join(parts))
+    return re.sub(r"See docs/(\S+\.md)", link_to_page, interface.SECTION_OF_GUIDE.sub(link_to_section, "".join(parts)))
+
+
+def link_to_section(match):
+    anchor = re.sub(r"[^\w -]", "", match[1].lower()).replace(" ", "-")
+    return f"See [{match[1]}](../{match[2]}#{anchor})"
 
 
 def link_to_page(match):
@@ -364,6 +369,10 @@ column *HTTP* is the status that the JSON gateway sends. After `UNAVAILABLE`, th
 is marked as safe to retry in the tables above.
 A [transaction whose response turns out too large](etcd.md#large-transactions) may have been applied; its message then says so."""
 
+OBSTACLES = """A node that can't take part in its cluster keeps running, and reports one of these reasons in its log (after `reason=`), in `/readyz`, in
+`coracle doctor` and in the console. The field `missing=` names the members that it waits for. Programs find the reason in the field `obstacle` of
+`/v1/findings`, or of `/v1/cluster` once the node has joined."""
+
 
 def retry_of(error):
     if error.may_retry:
@@ -400,6 +409,8 @@ def errors_page():
         for one in sorted(interface.etcd_errors().values())
     ]
     blocks += ["## Errors of the etcd API", paragraph(ETCD_ERRORS), table(["message", "gRPC", "HTTP", "Coracle's code"], rows)]
+    rows = [[f"`{one.code}`", prose(one.sentence), prose(f"{one.meaning} {one.remedy}".strip())] for one in sorted(interface.obstacles())]
+    blocks += ["## Why a node doesn't take part", paragraph(OBSTACLES), table(["reason", "message", "advice"], rows)]
     return page("Errors and exit codes", "the tables of errors in the sources", *blocks)
 
 

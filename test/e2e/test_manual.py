@@ -14,6 +14,7 @@ import threading
 from support import browser
 from support import cluster as e2e
 from support.guide import Page, fenced_blocks
+from tools import interface
 
 ROOT = e2e.REPOSITORY
 FENCED_BLOCK = re.compile(r"^ *```.*?^ *```$", re.M | re.S)
@@ -91,6 +92,23 @@ def faults_of_markdown(text):
             yield f"not indented by four spaces: {first[:60]}"
 
 
+def section_of(text, title):
+    """Returns the text between the heading and the next one, or "" if there is no such heading."""
+    found = re.search(rf"^#+ {re.escape(title)}\n(.*?)(?=^#|\Z)", prose(text), re.M | re.S)
+    return found[1] if found else ""
+
+
+def reasons_without_own_remedy(obstacles):
+    """Yields the codes whose remedy is missing, is another reason's, or leads to a section that doesn't name the code."""
+    for one in obstacles:
+        if named := interface.SECTION_OF_GUIDE.search(one.remedy):
+            is_own = f"`{one.code}`" in section_of(texts()[f"docs/{named[2]}"], named[1])
+        else:
+            is_own = one.remedy and [other.remedy for other in obstacles].count(one.remedy) == 1
+        if not is_own:
+            yield one.code
+
+
 class TestCase(e2e.TestCase):
     def assert_none(self, find, files):
         """Fails with a list of everything that find(name, text) yields."""
@@ -109,6 +127,15 @@ class TextTest(TestCase):
         example = "See 'Guides' in docs/index.md, 'Gone' in\n * docs/index.md. See docs/gone.md and docs/index.md ('Lost')."
         self.assertEqual(list(broken_mentions(example)), ["docs/index.md Gone", "docs/gone.md", "docs/index.md Lost"])
         self.assert_none(lambda _, text: broken_mentions(text), texts())
+
+    def test_each_obstacle_leads_to_its_own_remedy(self):
+        """test_reference.py checks that the table in docs/reference/errors.md is current."""
+        see = "See 'DNS fails' in docs/guides/troubleshooting.md."
+        remedies = {"unresolved_names": see, "diverged": see, "own": "Wait.", "empty": "", "first": "Retry.", "second": "Retry."}
+        example = [interface.Obstacle(code, "", "", remedy) for code, remedy in remedies.items()]
+        self.assertEqual(list(reasons_without_own_remedy(example)), ["diverged", "empty", "first", "second"])
+        self.assertIn("no_quorum", [one.code for one in interface.obstacles()])
+        self.assertEqual(list(reasons_without_own_remedy(interface.obstacles())), [])
 
     def test_markdown_is_portable(self):
         self.assertEqual(len(list(faults_of_markdown("Text:\n- item\n\n  more\n\n```\ncode\n```\n"))), 3)
@@ -201,11 +228,6 @@ class NamesTest(TestCase):
 
         self.assertEqual(unknown("README.md", "`--data-dir=x`, `--data-directory`, `helm get --all`, `--all`"), ["--data-directory"])
         self.assert_none(unknown, self.pages)
-
-    def test_each_obstacle_is_explained(self):
-        codes = set(re.findall(r'X\(OBSTACLE_\w+, +"(\w+)"', sources("src/replog/host/obstacle.h"))) - {"none"}
-        self.assertIn("no_quorum", codes)
-        self.assertEqual(codes - set(code_of((e2e.REPOSITORY / "docs/guides/troubleshooting.md").read_text())), set())
 
     def test_metrics(self):
         # Some settings, fields and functions begin like metrics, so a name may be any word of the code.

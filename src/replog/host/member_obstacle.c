@@ -234,7 +234,9 @@ void member_get_obstacle(const struct member *member, struct obstacle *out)
     /* Most guides stop or restart the node at some step. */
     if (member->stats.lacks_files && out->reason != OBSTACLE_FILES_DELETED)
         obstacle_explain(out, DELETED_FILES_ADVICE " ");
-    obstacle_explain(out, "%s", obstacle_advice(out->reason));
+    struct obstacle_advice advice = obstacle_advice(out->reason);
+    if (advice.meaning != NULL) obstacle_explain(out, "%s ", advice.meaning);
+    obstacle_explain(out, "%s", advice.remedy);
     if (compares_logs) {
         obstacle_explain(out, " The suggested command only compares the members' logs, and changes nothing. "
                               "Run it on this node's machine.");

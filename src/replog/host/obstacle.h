@@ -1,5 +1,5 @@
 /*
- * obstacle.h - why a node doesn't take part in its cluster, and which section of a guide applies.
+ * obstacle.h - why a node doesn't take part in its cluster, and what to do about it.
  *
  * This is the only list of such reasons. The node's log, /readyz, the status, `coracle doctor` and the console all print
  * from it. An obstacle is computed from the member's current state (member_get_obstacle), and changes nothing.
@@ -21,8 +21,8 @@
  * logged only after a delay. ERROR is for reasons that stop the cluster, or put data at risk.
  *
  * A new reason needs a row here, its advice in obstacle.c, and a rule in member_obstacle.c that finds it.
- * docs/guides/troubleshooting.md lists the codes, which a test checks. An obstacle only reports: to keep a node out
- * of its cluster, see member_is_out_of_service.
+ * `./dev generate` then adds it to docs/reference/errors.md. An obstacle only reports: to keep a node out of its
+ * cluster, see member_is_out_of_service.
  */
 // clang-format off
 #define OBSTACLE_REASONS(X) \
@@ -74,11 +74,17 @@ struct obstacle {
     char command[576]; /* `coracle status`, or `coracle recover` without --run; for a POSIX shell */
 };
 
-/* All three return static text. A sentence begins in lowercase and has no final period, as a log message. The advice is
-   complete sentences, and the last one names a section of a guide. */
+/* Complete sentences. Every reason but OBSTACLE_NONE has a remedy of its own: either all that there is to do, or a text
+   that ends with the section of a guide that handles this reason by its code. A test checks that. */
+struct obstacle_advice {
+    const char *meaning; /* NULL if the reason's sentence says it all */
+    const char *remedy;
+};
+
+/* All three return static text. A sentence begins in lowercase and has no final period, as a log message. */
 const char *obstacle_code(enum obstacle_reason reason);
 const char *obstacle_sentence(enum obstacle_reason reason);
-const char *obstacle_advice(enum obstacle_reason reason);
+struct obstacle_advice obstacle_advice(enum obstacle_reason reason);
 enum logger_level obstacle_log_level(enum obstacle_reason reason);
 bool obstacle_log_is_delayed(enum obstacle_reason reason);
 

@@ -144,6 +144,7 @@ if unit_tests
             'recover_mailbox',
             'recover',
             'reference',
+            'register',
             'removal',
             'request_cost',
             'resource_limits',

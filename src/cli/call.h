@@ -115,7 +115,7 @@ extern const struct call own_auth_calls[];
 extern const struct call hashkv_calls[], move_leader_calls[], member_calls[], status_calls[], doctor_calls[];
 extern const struct call compare_calls[], backup_calls[], history_calls[], undo_calls[], usage_calls[];
 extern const struct call mirror_calls[], quota_calls[], provision_calls[], top_calls[];
-extern const struct call import_calls[], export_calls[], env_calls[], edit_calls[];
+extern const struct call import_calls[], export_calls[], env_calls[], edit_calls[], register_calls[];
 /* Commands that only etcdctl has. */
 extern const struct call ctl_node_calls[], ctl_member_calls[], ctl_mirror_calls[];
 

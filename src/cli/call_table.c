@@ -11,7 +11,7 @@ static const struct call *const tables[] = {
     lock_calls,        user_calls,   role_calls,   auth_calls,    own_auth_calls,  alarm_calls,  hashkv_calls,
     move_leader_calls, member_calls, status_calls, doctor_calls,  compare_calls,   backup_calls, history_calls,
     undo_calls,        usage_calls,  mirror_calls, quota_calls,   provision_calls, top_calls,    import_calls,
-    export_calls,      env_calls,    edit_calls};
+    export_calls,      env_calls,    edit_calls,   register_calls};
 
 #define GROUP_CALLS_MAX 16u
 #define FLAGS_MAX 32u

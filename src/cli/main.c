@@ -67,6 +67,7 @@ static const struct cli_subcommand commands[] = {
     {.name = "export"},
     {.name = "env"},
     {.name = "edit"},
+    {.name = "register"},
     {"", NULL, "History"},
     {.name = "history"},
     {.name = "undo"},

@@ -33,7 +33,7 @@ struct current_link {
 /* The names of a version. Numbers begin at 1, and 0 stands for no version. */
 struct version {
     int64_t number;
-    char directory[32], manifest[24];
+    char directory[32], manifest[24], leased[32];
 };
 
 static struct version version_of(int64_t number)
@@ -41,6 +41,7 @@ static struct version version_of(int64_t number)
     struct version version = {.number = number};
     snprintf(version.directory, sizeof version.directory, VERSION_NAME_BEGIN "%" PRId64, number);
     snprintf(version.manifest, sizeof version.manifest, "%" PRId64, number);
+    snprintf(version.leased, sizeof version.leased, "%" PRId64 ".leased", number);
     return version;
 }
 
@@ -141,6 +142,7 @@ static bool remove_version_files(const struct current_link *link, const struct v
         observer_warn(link->options.observer, "%s/%s stays, because it has files that the export didn't write",
                       link->options.path, name);
     }
+    unlinkat(link->state_fd, version->leased, 0);
     return unlinkat(link->state_fd, version->manifest, 0) == 0;
 }
 
@@ -356,6 +358,13 @@ static enum export_outcome current_link_fail(const struct current_link *link, st
     return EXPORT_WRITE_FAILED;
 }
 
+static bool record_leases(const struct current_link *link, const struct version *version, bool has_leased)
+{
+    if (has_leased == entry_exists(link->state_fd, version->leased)) return true;
+    return has_leased ? write_state_file(link, version->leased, bytes_of("", 0))
+                      : unlinkat(link->state_fd, version->leased, 0) == 0;
+}
+
 /* Returns the next version whose names are free. */
 static struct version choose_next_version(const struct current_link *link)
 {
@@ -378,8 +387,8 @@ static enum export_outcome publish_version(const struct current_link *link, cons
                                            struct export_result *result)
 {
     const char *name = version->directory;
-    if (fsync(link->state_fd) != 0 || renameat(link->state_fd, name, link->directory_fd, name) != 0 ||
-        fsync(link->directory_fd) != 0)
+    if (!record_leases(link, version, result->has_leased) || fsync(link->state_fd) != 0 ||
+        renameat(link->state_fd, name, link->directory_fd, name) != 0 || fsync(link->directory_fd) != 0)
         return current_link_fail(link, result);
 
     char *path = version_path(link, version);
@@ -450,6 +459,16 @@ static enum export_outcome replace_version(struct current_link *link, const stru
     return EXPORT_OK;
 }
 
+static enum export_outcome reject_loss_of_leases(const struct export_source *source, struct export_result *result)
+{
+    buffer_clear(&result->problem);
+    buffer_append_string(&result->problem, "no key with a lease is left below ");
+    buffer_append_quoted(&result->problem, source->prefix);
+    buffer_append_string(&result->problem, ", but the instances may only be cut off from the cluster. If they are gone "
+                                           "for good, start the export without --leased");
+    return EXPORT_EMPTY;
+}
+
 enum export_outcome current_link_update(struct current_link *link, const struct export_source *source,
                                         struct export_result *result, bool *has_switched)
 {
@@ -459,6 +478,12 @@ enum export_outcome current_link_update(struct current_link *link, const struct 
                                   .owner = expected_owner(link, &previous)};
     bool is_equal;
     enum export_outcome outcome = compare_version(link, &previous, &base, source, result, &is_equal);
+    bool loses_leases = source->includes_leased && !result->has_leased && base.root_fd >= 0 &&
+                        entry_exists(link->state_fd, previous.leased);
+    if (loses_leases && (outcome == EXPORT_EMPTY || (outcome == EXPORT_OK && !is_equal)))
+        outcome = reject_loss_of_leases(source, result);
+    if (outcome == EXPORT_OK && is_equal && !record_leases(link, &previous, result->has_leased))
+        outcome = current_link_fail(link, result);
     if (outcome == EXPORT_OK && !is_equal) outcome = replace_version(link, &previous, &base, source, result);
     if (base.root_fd >= 0) close(base.root_fd);
     if (outcome == EXPORT_OK && is_equal) link->current = previous.number;

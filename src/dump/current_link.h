@@ -8,6 +8,7 @@
  *      DIRECTORY/.coracle-export/created       exists if the export has created DIRECTORY, and so sets its mode
  *      DIRECTORY/.coracle-export/reloaded      the number of the last version that a server has loaded
  *      DIRECTORY/.coracle-export/7, 8, 9       the manifest of each version (file_tree.h); modified when the link leaves it
+ *      DIRECTORY/.coracle-export/8.leased      exists if the version has keys with a lease
  *      DIRECTORY/.coracle-export/version-9/    a version that is being written or removed
  *
  * Versions are numbered consecutively, and not by revision, because a restored cluster may repeat a revision. These
@@ -18,6 +19,8 @@
  *    for the old path, and doesn't take the remaining files for all of them.
  * 3. A manifest is created before its version, and removed after it. Nothing is removed that isn't in a manifest.
  * 4. The link points only to a version that has passed its check.
+ * 5. If the source includes keys with a lease, a version without any never replaces one that has some. They stand for
+ *    instances, and a partition can expire the leases of all of them while they keep serving.
  *
  * Three versions always stay: the current one, the previous one, and the last one that was reloaded. Any other stays for
  * CURRENT_LINK_KEEP_S after the link has left it. Versions share their equal files through hard links.

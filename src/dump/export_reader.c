@@ -39,10 +39,11 @@ static enum export_outcome export_visit_pages(const struct export_source *source
         if (kv == NULL) return EXPORT_OK;
         if (pages->at % STEP_KEYS == 0 && !export_report_step(source, phase, pages)) return EXPORT_READ_FAILED;
 
-        if (kv->lease != 0) {
+        if (kv->lease != 0 && !source->includes_leased) {
             result->leased_count++;
         } else if (visit(user, proto_bytes(kv->key), proto_bytes(kv->value), result)) {
             result->key_count++;
+            result->has_leased |= kv->lease != 0;
         } else {
             return EXPORT_WRITE_FAILED;
         }

@@ -1,5 +1,5 @@
 /*
- * export_reader.h - reads what an export consists of: the keys below a prefix that have no lease, at one revision.
+ * export_reader.h - reads what an export consists of: the keys below a prefix, at one revision.
  *
  * Keys are read in pages, so memory doesn't grow with their number. Only the etcd API is used.
  */
@@ -13,6 +13,7 @@ struct export_source {
     struct session *session;
     struct archive_state *archived; /* if not NULL, it is read instead of the cluster */
     struct bytes prefix;
+    bool includes_leased;            /* otherwise keys with a lease are left out */
     store_revision revision;         /* 0 for the cluster's current one */
     const struct observer *observer; /* gets the progress; may be NULL */
 };
@@ -21,7 +22,7 @@ enum export_outcome {
     EXPORT_OK,
     EXPORT_READ_FAILED,    /* a request has failed, or a signal has arrived; the session has the reason */
     EXPORT_REPLACED,       /* the pages came from different clusters */
-    EXPORT_EMPTY,          /* there is no key without a lease */
+    EXPORT_EMPTY,          /* there is no key to export, or none with a lease where one is required */
     EXPORT_BAD_KEYS,       /* some keys can't be paths */
     EXPORT_WRITE_FAILED,   /* the visitor, or another step that writes files, has failed */
     EXPORT_CHECK_FAILED,   /* the user's check has rejected the files */
@@ -33,6 +34,7 @@ struct export_result {
     store_revision revision;
     uint64_t cluster_id;
     uint64_t key_count, leased_count; /* the keys that are exported, and those that are left out */
+    bool has_leased;                  /* an exported key has a lease */
     struct buffer problem;            /* the message for each failure but EXPORT_READ_FAILED; may have several lines */
 };
 

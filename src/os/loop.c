@@ -191,8 +191,9 @@ void os_loop_poll(struct os_loop *loop)
     uv_run(&loop->uv, UV_RUN_NOWAIT);
 }
 
-static void start_signal_handlers(struct os_loop *loop)
+void os_loop_catch_signals(struct os_loop *loop)
 {
+    if (loop->signalled == NULL || loop->handles_signals) return;
     loop->handles_signals = true;
     static const int numbers[ARRAY_COUNT(loop->signals)] = {SIGINT, SIGTERM, SIGHUP};
     for (size_t i = 0; i < ARRAY_COUNT(loop->signals); i++) {
@@ -326,7 +327,7 @@ void os_loop_run(struct os_loop *loop)
 {
     CHECK(!loop->running);
     loop->running = true;
-    if (loop->signalled != NULL && !loop->handles_signals) start_signal_handlers(loop);
+    os_loop_catch_signals(loop);
     /* Refresh libuv's cached time, which isn't updated while the loop isn't running. */
     uv_update_time(&loop->uv);
     os_loop_note_event(loop);
@@ -340,6 +341,37 @@ void os_loop_run(struct os_loop *loop)
     }
     loop->stopping = false;
     loop->running = false;
+}
+
+struct os_job {
+    uv_work_t work;
+    struct os_loop *loop;
+    void (*run)(void *user), (*done)(void *user);
+    void *user;
+};
+
+static void job_run(uv_work_t *work)
+{
+    struct os_job *job = work->data;
+    job->run(job->user);
+}
+
+static void job_finish(uv_work_t *work, int status)
+{
+    (void)status;
+    struct os_job *job = work->data;
+    os_loop_note_event(job->loop);
+    job->done(job->user);
+    mem_free(job);
+}
+
+bool os_loop_run_job(struct os_loop *loop, void (*run)(void *user), void (*done)(void *user), void *user)
+{
+    if (!os_thread_start_pool(&loop->uv)) return false;
+    struct os_job *job = mem_alloc(sizeof *job);
+    *job = (struct os_job){.work.data = job, .loop = loop, .run = run, .done = done, .user = user};
+    CHECK(uv_queue_work(&loop->uv, &job->work, job_run, job_finish) == 0);
+    return true;
 }
 
 static _Atomic bool has_abandoned_work;

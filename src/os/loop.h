@@ -43,6 +43,8 @@ struct loop *os_loop_port(struct os_loop *loop);
  * called again after it returns. While the loop isn't running, loop_now doesn't cache the time.
  */
 void os_loop_run(struct os_loop *loop);
+/* Installs those signal handlers before the first os_loop_run. */
+void os_loop_catch_signals(struct os_loop *loop);
 /* Blocks the termination signals until the next loop runs, so that none is lost between two loops. */
 void os_loop_defer_signals(void);
 /* Handles the events that have arrived since the loop stopped, such as signals. Doesn't wait. */
@@ -69,6 +71,10 @@ void os_signal_free(struct os_signal *watcher);
 struct os_ticker;
 struct os_ticker *os_ticker_new(struct os_loop *loop, uint64_t interval_ms, void (*tick)(void *user), void *user);
 void os_ticker_free(struct os_ticker *ticker);
+
+/* Calls `run` on a thread of libuv's pool, and then `done` on the loop, at the latest during os_loop_free, unless that
+   abandons the thread. Returns false, and calls neither, if the pool's threads can't be created. */
+bool os_loop_run_job(struct os_loop *loop, void (*run)(void *user), void (*done)(void *user), void *user);
 
 /* For the other parts of src/os: */
 

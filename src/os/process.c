@@ -71,7 +71,8 @@ struct supervisor {
     sigset_t sent;  /* signals that the parent has asked us to forward */
     bool stopping;  /* SIGTERM was sent to all supervised processes */
     time_ns stop_at, kill_at;
-    time_ns grace;           /* 0 unless the child is a service */
+    time_ns grace; /* 0 unless the child is a service */
+    bool outlives_parent;
     struct pid_set sessions; /* sessions in which a supervised process was seen */
 };
 
@@ -226,6 +227,7 @@ static void read_commands(struct supervisor *supervisor)
         }
     }
     if (got != 0) return;
+    if (supervisor->outlives_parent) _exit(0);
     supervisor->command_fd = -1;
     supervisor->stop_at = 0;
 }
@@ -314,6 +316,7 @@ static void interrupt_ppoll(int signal_number)
 struct supervision {
     struct os_child child;
     time_ns stop_at, kill_at, grace;
+    bool outlives_parent;
 };
 
 /* Call it after fork, with all signals blocked. Exits with the child's exit code. `command_fd` is the read end of a
@@ -325,7 +328,8 @@ static _Noreturn void supervisor_run(const struct supervision *supervision, int 
                                     .command_fd = command_fd,
                                     .stop_at = supervision->stop_at,
                                     .kill_at = supervision->kill_at,
-                                    .grace = supervision->grace};
+                                    .grace = supervision->grace,
+                                    .outlives_parent = supervision->outlives_parent};
     sigemptyset(&supervisor.sent);
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     signal(SIGCHLD, interrupt_ppoll); /* install a handler, so that SIGCHLD interrupts ppoll */
@@ -409,7 +413,7 @@ static enum error start_process(struct os_loop *loop, struct supervision supervi
     CHECK(uv_signal_init(os_loop_uv(loop), &process->children) == 0);
     /* Watch for SIGCHLD before the fork, so that no exit is missed. */
     CHECK(uv_signal_start(&process->children, on_sigchld, SIGCHLD) == 0);
-    supervision.child.parent_death_signal = SIGKILL;
+    supervision.child.parent_death_signal = supervision.outlives_parent ? 0 : SIGKILL;
     int reason = spawn_supervisor(process, &supervision);
     if (reason == 0) {
         *out = process;
@@ -431,14 +435,15 @@ enum error os_process_start(struct os_loop *loop, char *const *arguments, char *
     return error;
 }
 
-enum error os_process_start_service(struct os_loop *loop, char *const *arguments, char *const *environment,
-                                    time_ns grace, os_process_exited *ended, void *user, struct os_process **out)
+enum error os_process_start_service(struct os_loop *loop, const struct os_service *service, os_process_exited *ended,
+                                    void *user, struct os_process **out)
 {
-    CHECK(grace > 0);
-    struct supervision supervision = {.child = {.arguments = arguments, .environment = environment},
+    CHECK(service->grace > 0);
+    struct supervision supervision = {.child = {.arguments = service->arguments, .environment = service->environment},
                                       .stop_at = TIME_NS_NEVER,
                                       .kill_at = TIME_NS_NEVER,
-                                      .grace = grace};
+                                      .grace = service->grace,
+                                      .outlives_parent = service->outlives_parent};
     return start_process(loop, supervision, ended, user, out);
 }
 

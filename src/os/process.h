@@ -23,13 +23,19 @@ typedef void os_process_exited(void *user, int exit_code);
 enum error os_process_start(struct os_loop *loop, char *const *arguments, char *const *variables, time_ns stop_at,
                             time_ns kill_at, os_process_exited *ended, void *user, struct os_process **out);
 /*
- * Like os_process_start, for a *service*, with exactly this environment. A service manages its own descendants, so
- * signals go to it alone. But its successor may need their ports, so none of them outlives it, not even a daemon. Those
- * that are left `grace` after it was stopped, or a second after it has exited by itself, get SIGKILL. Only then is the
- * exit reported.
+ * A *service* manages its own descendants, so signals go to it alone. But its successor may need their ports, so none of
+ * them outlives it, not even a daemon. Those that are left `grace` after it was stopped, or a second after it has exited by
+ * itself, get SIGKILL. Only then is the exit reported.
  */
-enum error os_process_start_service(struct os_loop *loop, char *const *arguments, char *const *environment,
-                                    time_ns grace, os_process_exited *ended, void *user, struct os_process **out);
+struct os_service {
+    char *const *arguments;
+    char *const *environment; /* all of it */
+    time_ns grace;
+    bool outlives_parent; /* if this process dies, the service keeps running, without a supervisor */
+};
+/* Like os_process_start. */
+enum error os_process_start_service(struct os_loop *loop, const struct os_service *service, os_process_exited *ended,
+                                    void *user, struct os_process **out);
 /* Sends SIGTERM, and begins the grace period. */
 void os_process_stop_service(struct os_process *process);
 /* Signals the child and its descendants, unless a terminal has already sent this signal to the foreground process
@@ -41,7 +47,7 @@ void os_process_signal(struct os_process *process, int signal_number);
  * earlier `kill_at` has an effect.
  */
 void os_process_set_deadlines(struct os_process *process, time_ns stop_at, time_ns kill_at);
-/* Call only after the exit callback has run. */
+/* Call only in the exit callback, or after it. */
 void os_process_free(struct os_process *process);
 
 #endif

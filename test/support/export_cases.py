@@ -211,6 +211,30 @@ class Watch(WatchTest):
         self.assertEqual((self.end(process), process.log()), (0, ""))
         self.assertRegex(process.output(), rf"\A(exported \d+ keys? at revision \d+ to {self.current}\n){{3}}\Z")
 
+    def test_leased_keys_are_followed_but_the_last_ones_stay(self):
+        self.put({"app/a": "static"})
+        process = self.watch("--leased")
+        self.wait_for_runs(process, "static")
+        for name in "b", "c":
+            self.put_leased({f"app/{name}": name})
+        self.wait_for(process, lambda: sorted(files_in(self.current)) == [b"a", b"b", b"c"], "both instances are there")
+        self.call("kv/deleterange", key=encoded("app/b"))
+        self.wait_for(process, lambda: sorted(files_in(self.current)) == [b"a", b"c"], "one instance is left")
+
+        self.call("kv/deleterange", key=encoded("app/c"))
+        self.wait_for_log(process, 'no key with a lease is left below "app/"')
+        self.end(process)
+        process = self.watch("--leased")  # a restart doesn't forget that
+        self.wait_for_log(process, "start the export without --leased")
+        self.assertEqual(sorted(files_in(self.current)), [b"a", b"c"])
+        self.end(process)
+
+        for flags, value in ([], "two"), (["--leased"], "three"):
+            self.put({"app/a": value})
+            process = self.watch(*flags)
+            self.wait_for(process, lambda value=value: files_in(self.current) == {b"a": value.encode()}, "the instances are gone")
+            self.end(process)
+
     def test_a_change_that_leaves_the_files_equal_is_no_new_state(self):
         self.put({"app/a": "1", "app/b": ""})
         process = self.watch()

@@ -305,6 +305,25 @@ class RenewingHolder(Renewer):
             self.assert_fails_with("its lease couldn't be renewed")
 
 
+class Instance(Command):
+    """Keeps a key registered, whatever happens. It never exits."""
+
+    def wait_until_current(self):
+        self.assert_reaches(lambda: self.store.keys(self.name), "its key is there")
+
+    wait_until_started = wait_until_current
+
+    def change(self):
+        self.store.delete(f"{self.name}/instance")
+
+    change_after_backup = change
+
+    def prove(self):
+        self.wait_until_current()
+        self.change()
+        self.wait_until_current()
+
+
 class Listener(Command):
     """Prints the leaders of an election. As the first row of the table, it sees two leaders with the same revision if a restore keeps the revisions."""
 
@@ -442,6 +461,7 @@ COMMANDS = [
     (RenewingHolder, f"lock {{name}} --ttl={SHORT_TTL_S}"),
     (Renewer, "lease keepalive {lease}"),
     (Renewer, "etcdctl lease keep-alive {lease}"),
+    (Instance, f"register {{name}}/instance address --ttl={LONG_TTL_S}"),
     (Follower, "watch {name}/ --prefix"),
     (Follower, "watch {name}/ --prefix -- echo $CORACLE_WATCH_KEY"),
     (Follower, "etcdctl watch {name}/ --prefix"),

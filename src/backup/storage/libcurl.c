@@ -46,7 +46,7 @@ enum error libcurl_load(char *text)
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, load_library);
     if (load_problem[0] == '\0') return ERR_OK;
-    return error_format(text, ERR_CONFIG, "S3 needs libcurl 7.87 or later (%s); install the package libcurl4",
+    return error_format(text, ERR_CONFIG, "libcurl 7.87 or later can't be loaded (%s); install the package libcurl4",
                         load_problem);
 }
 

@@ -14,7 +14,8 @@
 /* clang-format off */
 #define LIBCURL_FUNCTIONS(X)                                                                                           \
     X(global_init) X(getdate) X(slist_append) X(slist_free_all) X(easy_init) X(easy_reset) X(easy_setopt)              \
-    X(easy_perform) X(easy_getinfo) X(easy_header) X(easy_strerror) X(easy_cleanup)
+    X(easy_perform) X(easy_getinfo) X(easy_header) X(easy_strerror) X(easy_cleanup) X(url) X(url_set) X(url_get)       \
+    X(url_strerror) X(url_cleanup) X(free)
 /* clang-format on */
 
 #define LIBCURL_DECLARE(name) __typeof__(curl_##name) *name;

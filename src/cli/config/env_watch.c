@@ -7,12 +7,9 @@
 #include "base/mem.h"
 #include "base/shell_word.h"
 #include "cli/config/follower.h"
-#include "cli/keys/subprocess.h"
+#include "cli/config/service.h"
 
 #define SETTLE_TIME TIME_NS_PER_S
-
-/* The session catches SIGINT, SIGTERM and SIGHUP. */
-static const int further_signals[] = {SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH};
 
 enum program_phase {
     PROGRAM_RUNNING,
@@ -32,12 +29,11 @@ struct env_watch {
     struct buffer reported; /* otherwise, the problems of the state that the user knows of */
 
     enum program_phase phase;
-    struct os_process *process;
-    bool has_exited;
-    int exit_code, last_signal; /* the latter is the last one that was passed on to this process, or 0 */
-    time_ns trial_ends_at;      /* 0 if it has the variables of `proven` */
-    time_ns resumes_at;         /* when PROGRAM_ENDING turns into PROGRAM_RUNNING again */
-    time_ns restart_at;         /* TIME_NS_NEVER unless `next` is waiting */
+    struct service program;
+    int last_signal;       /* the last one that was passed on to this process, or 0 */
+    time_ns trial_ends_at; /* 0 if it has the variables of `proven` */
+    time_ns resumes_at;    /* when PROGRAM_ENDING turns into PROGRAM_RUNNING again */
+    time_ns restart_at;    /* TIME_NS_NEVER unless `next` is waiting */
 
     /* Variables, as in struct env_state. `failed` is empty unless the keys still have a state that has failed its trial. */
     struct buffer running, proven, next, failed;
@@ -50,11 +46,9 @@ static struct shell_word program_name(const struct env_watch *watch)
 
 /* ---- the program ---- */
 
-static void env_watch_on_exit(void *user, int exit_code)
+static void env_watch_on_exit(void *user)
 {
     struct env_watch *watch = user;
-    watch->has_exited = true;
-    watch->exit_code = exit_code;
     follower_interrupt(&watch->follower);
 }
 
@@ -62,17 +56,16 @@ static void env_watch_pass_signal(void *user, int signal_number)
 {
     struct env_watch *watch = user;
     watch->last_signal = signal_number;
-    if (watch->process != NULL) os_process_signal(watch->process, signal_number);
+    service_signal(&watch->program, signal_number);
     if (signal_number != SIGTERM && signal_number != SIGINT && signal_number != SIGQUIT) return;
 
     /* To an interpreter, SIGINT isn't the end, nor is SIGQUIT to Java. */
     bool is_final = signal_number == SIGTERM || (watch->phase == PROGRAM_ENDING && watch->resumes_at == TIME_NS_NEVER);
-    watch->resumes_at = is_final ? TIME_NS_NEVER : session_now(watch->session) + ENV_STOP_GRACE;
+    watch->resumes_at = is_final ? TIME_NS_NEVER : session_now(watch->session) + SERVICE_STOP_GRACE;
     watch->phase = PROGRAM_ENDING;
     session_wake(watch->session);
 }
 
-/* A program that can't be started counts as one that has exited. */
 static void env_watch_start(struct env_watch *watch, const struct buffer *variables, time_ns trial_ends_at)
 {
     buffer_set(&watch->running, buffer_bytes(variables));
@@ -81,11 +74,8 @@ static void env_watch_start(struct env_watch *watch, const struct buffer *variab
     watch->last_signal = 0;
 
     char **environment = env_variables_list(&watch->running);
-    enum error error = os_process_start_service(session_loop(watch->session), watch->run->child, environment,
-                                                ENV_STOP_GRACE, env_watch_on_exit, watch, &watch->process);
+    service_start(&watch->program, environment);
     mem_free(environment);
-    watch->has_exited = error != ERR_OK;
-    if (error != ERR_OK) watch->exit_code = env_fail_to_run(watch->run->child[0], error, subprocess_error_text(error));
 }
 
 static bool is_on_trial(const struct env_watch *watch)
@@ -100,7 +90,7 @@ static void env_watch_begin_restart(struct env_watch *watch)
     if (!is_on_trial(watch)) buffer_set(&watch->proven, buffer_bytes(&watch->running));
     watch->phase = PROGRAM_RESTARTING;
     watch->restart_at = TIME_NS_NEVER;
-    os_process_stop_service(watch->process);
+    os_process_stop_service(watch->program.process);
 }
 
 static void env_watch_fall_back(struct env_watch *watch)
@@ -108,7 +98,7 @@ static void env_watch_fall_back(struct env_watch *watch)
     cli_error(
         "%s exited with code %d right after its restart; starting it with the previous variables, and waiting for "
         "another change",
-        program_name(watch).text, watch->exit_code);
+        program_name(watch).text, watch->program.exit_code);
     buffer_set(&watch->failed, buffer_bytes(&watch->running));
     if (bytes_equal(buffer_bytes(&watch->next), buffer_bytes(&watch->proven))) watch->restart_at = TIME_NS_NEVER;
     env_watch_start(watch, &watch->proven, 0);
@@ -116,11 +106,8 @@ static void env_watch_fall_back(struct env_watch *watch)
 
 static void env_watch_handle_exit(struct env_watch *watch)
 {
-    if (watch->process != NULL) os_process_free(watch->process);
-    watch->process = NULL;
-
-    bool has_failed =
-        watch->exit_code != 0 && (watch->last_signal == 0 || watch->exit_code != 128 + watch->last_signal);
+    int exit_code = watch->program.exit_code;
+    bool has_failed = exit_code != 0 && (watch->last_signal == 0 || exit_code != 128 + watch->last_signal);
     if (watch->phase == PROGRAM_RESTARTING) {
         env_watch_start(watch, &watch->next, session_now(watch->session) + ENV_TRIAL_TIME);
     } else if (watch->phase == PROGRAM_RUNNING && has_failed && is_on_trial(watch)) {
@@ -205,7 +192,7 @@ static void env_watch_step(struct env_watch *watch)
     time_ns now = session_now(watch->session);
     if (signal_number != 0) {
         env_watch_pass_signal(watch, signal_number);
-    } else if (watch->has_exited) {
+    } else if (watch->program.has_exited) {
         env_watch_handle_exit(watch);
     } else if (watch->phase == PROGRAM_ENDING && now >= watch->resumes_at) {
         watch->phase = PROGRAM_RUNNING;
@@ -233,24 +220,18 @@ int env_watch_run(struct call_run *run, const struct env_state *first, bool over
     /* The follower's first read finds the same state, unless it has changed in this time. */
     follower_pause(&watch.follower);
 
-    /* A signal that the caller ignores stays ignored, also in the program. */
-    struct os_signal *handlers[ARRAY_COUNT(further_signals)] = {NULL};
-    for (size_t i = 0; i < ARRAY_COUNT(handlers); i++) {
-        struct sigaction before;
-        sigaction(further_signals[i], NULL, &before);
-        if (before.sa_handler != SIG_IGN)
-            handlers[i] = os_signal_new(session_loop(run->session), further_signals[i], env_watch_pass_signal, &watch);
-    }
-
+    service_init(&watch.program, &(struct service_options){.session = run->session,
+                                                           .arguments = run->child,
+                                                           .exited = env_watch_on_exit,
+                                                           .signalled = env_watch_pass_signal,
+                                                           .user = &watch});
     env_watch_start(&watch, &first->variables, 0);
     while (watch.phase != PROGRAM_ENDED) env_watch_step(&watch);
 
-    for (size_t i = 0; i < ARRAY_COUNT(handlers); i++) {
-        if (handlers[i] != NULL) os_signal_free(handlers[i]);
-    }
+    service_free(&watch.program);
     follower_free(&watch.follower);
     struct buffer *buffers[] = {&watch.state.variables, &watch.state.problems, &watch.reported, &watch.running,
                                 &watch.proven,          &watch.next,           &watch.failed};
     for (size_t i = 0; i < ARRAY_COUNT(buffers); i++) buffer_free(buffers[i]);
-    return watch.exit_code;
+    return watch.program.exit_code;
 }

@@ -12,8 +12,7 @@
 
 #include "cli/config/env_variables.h"
 
-/* The command's help and the manual state both. */
-#define ENV_STOP_GRACE (10 * TIME_NS_PER_S)
+/* The command's help and the manual state it. */
 #define ENV_TRIAL_TIME (10 * TIME_NS_PER_S)
 
 /* Starts run->child with the variables of `first`, which run->session has just read. That session must catch signals.

@@ -17,7 +17,7 @@
 
 static const char *at_time, *mode_text, *owner_text, *check_command;
 static uint64_t revision;
-static bool watches, allows_all_keys;
+static bool watches, includes_leased, allows_all_keys;
 static struct history_archive archive;
 
 static mode_t read_file_mode(struct call_run *run)
@@ -57,6 +57,9 @@ static void check_export_flags(struct call_run *run, const char *prefix, const c
         call_reject(run, CTL_BAD_ARGUMENTS, "--watch follows the cluster, so omit --rev, --at and --archive");
     if (!watches && (owner_text != NULL || check_command != NULL))
         call_reject(run, CTL_BAD_ARGUMENTS, "--%s needs --watch", owner_text != NULL ? "owner" : "check-command");
+    if (!watches && includes_leased)
+        call_reject(run, CTL_BAD_ARGUMENTS,
+                    "--leased needs --watch; to list such keys once, use `coracle get --prefix`");
     if (directory == NULL && watches) call_reject(run, CTL_BAD_ARGUMENTS, "--watch needs a DIRECTORY");
     if (directory == NULL && mode_text != NULL) call_reject(run, CTL_BAD_ARGUMENTS, "--mode needs a DIRECTORY");
     const char *extension = directory != NULL ? strrchr(directory, '.') : NULL;
@@ -79,8 +82,7 @@ static bool choose_export_state(struct call_run *run, struct export_source *sour
         source->archived = history_load_archive(run, &archive, at_time, source->revision, source->prefix);
         if (source->archived == NULL) return false;
         source->revision = archive_state_point(source->archived).revision;
-        /* A session catches signals only after its loop has run, and no request will run it. */
-        session_wait(run->session, session_now(run->session) + 10 * TIME_NS_PER_MS);
+        os_loop_catch_signals(session_loop(run->session)); /* no request will run the loop */
     } else if (at_time != NULL) {
         const Coracle__HistoryPage *page =
             history_query_at(run, source->prefix.size > 0 ? source->prefix : bytes_of("", 1), at_time);
@@ -115,8 +117,10 @@ static int run_export(struct call_run *run)
     /* An interrupted export to a directory removes its files before it exits. */
     if (!call_connect(run, directory != NULL)) return run->exit_code;
 
-    struct export_source source = {
-        .session = run->session, .prefix = bytes_of_string(prefix), .observer = cli_observer()};
+    struct export_source source = {.session = run->session,
+                                   .prefix = bytes_of_string(prefix),
+                                   .includes_leased = includes_leased,
+                                   .observer = cli_observer()};
     if (watches) return export_watch_run(run, &source, &watch_options);
     if (!choose_export_state(run, &source)) return run->exit_code;
 
@@ -139,6 +143,9 @@ static int run_export(struct call_run *run)
 
 static const struct option_row export_flags[] = {
     OPT_SWITCH("watch", &watches, "Keep DIRECTORY/current up to date, and run COMMAND for each new state."),
+    OPT_SWITCH("leased", &includes_leased,
+               "With --watch, include keys with a lease, such as those of `coracle register`. A version without any "
+               "never replaces one that has some."),
     OPT_TEXT("mode", &mode_text, "MODE",
              "The files' mode in octal, whatever the umask is. The default is 0600. Directories get the matching mode, "
              "such as 0755 for 0644. A DIRECTORY that the export hasn't created keeps its own mode."),

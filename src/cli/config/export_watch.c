@@ -368,9 +368,11 @@ int export_watch_run(struct call_run *run, const struct export_source *source,
         watch.link_path =
             mem_format("%s%s" CURRENT_LINK_NAME, directory, directory[strlen(directory) - 1] == '/' ? "" : "/");
         watch.maintain_at = session_now(run->session) + MAINTENANCE_INTERVAL;
-        follower_init(&watch.follower,
-                      &(struct follower_options){
-                          .run = run, .prefix_count = 1, .failed = export_watch_on_failed_request, .user = &watch});
+        follower_init(&watch.follower, &(struct follower_options){.run = run,
+                                                                  .prefix_count = 1,
+                                                                  .includes_leased = source->includes_leased,
+                                                                  .failed = export_watch_on_failed_request,
+                                                                  .user = &watch});
         while (export_watch_continues(&watch) || watch.command_state == COMMAND_RUNNING) export_watch_step(&watch);
         follower_free(&watch.follower);
         current_link_close(watch.link);

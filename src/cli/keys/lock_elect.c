@@ -8,112 +8,62 @@
 #include "base/types.h"
 #include "cli/call.h"
 #include "cli/cli.h"
+#include "cli/keys/keep_alive.h"
 #include "cli/keys/subprocess.h"
 #include "cli/remote.h"
 
-/* ==== lease keep-alive ==== */
+/* ==== the lease ==== */
 
 /*
- * Renews a lease in the background, while the client session waits for the responses to other requests.
- *
- * The TTL is counted from the time that the renewal request was sent. The server can't have renewed the lease before
- * that time, so the client never overestimates how long the lease lasts. A lock holder that stops at LEASE_LOSING
- * therefore never overlaps with the next holder, provided that all clocks run at the same rate.
+ * The lease is renewed in the background, while the client session waits for the responses to other requests. The client
+ * never overestimates how long it lasts (keep_alive.h). So a holder that stops at LEASE_LOSING never overlaps with the next.
  */
 
-enum keep_alive_state {
+enum lock_lease_state {
     LEASE_KEPT,
     LEASE_LOSING, /* three quarters of the TTL have passed without a renewal */
     LEASE_LOST,   /* the lease has expired or was revoked */
 };
 
-/* Durations, as fractions of the lease's TTL:
-   - RENEW_AFTER: from one renewal to the next.
-   - RESPONSE_TIMEOUT: the wait for a renewal's response, before the next node is tried.
-   - STOP_AFTER: from the last renewal until the child process gets SIGTERM.
-   - KILL_AFTER: from the last renewal until the child process gets SIGKILL, shortly before the lease can expire. */
-#define RENEW_AFTER(ttl) ((ttl) / 3)
-#define RESPONSE_TIMEOUT(ttl) ((ttl) / 6)
-#define STOP_AFTER(ttl) ((ttl) / 4 * 3)
-#define KILL_AFTER(ttl) ((ttl) / 20 * 19)
-/* The delay before reopening a stream that the server closed. */
-#define RETRY_PAUSE (100 * TIME_NS_PER_MS)
-
-struct lease_keep_alive {
+struct lock_lease {
     struct session *session;
-    struct session_stream *stream; /* NULL while no stream is open */
-    int64_t id;
-    time_ns ttl;
-    time_ns renewed_at;   /* when the last confirmed renewal was requested */
-    time_ns requested_at; /* when the renewal in flight was sent; 0 if there is none */
-    time_ns next;         /* the earliest time for the next request */
-    enum keep_alive_state state;
+    struct keep_alive renewal;
+    enum lock_lease_state state;
 };
+
+/* Returns when the child process gets SIGTERM, unless the lease is renewed. */
+static time_ns lock_lease_stop_at(const struct lock_lease *lease)
+{
+    return lease->renewal.renewed_at + lease->renewal.ttl / 4 * 3;
+}
+
+/* Returns when it gets SIGKILL, shortly before the lease can expire. */
+static time_ns lock_lease_kill_at(const struct lock_lease *lease)
+{
+    return lease->renewal.renewed_at + lease->renewal.ttl / 20 * 19;
+}
 
 /* Advances the lease's state toward LEASE_LOST; the state never moves back. If it changes, aborts the request that the
    client session is waiting for, such as a lock request. */
-static void keep_alive_set_state(struct lease_keep_alive *keep_alive, enum keep_alive_state state)
+static void lock_lease_set_state(struct lock_lease *lease, enum lock_lease_state state)
 {
-    if (state <= keep_alive->state) return;
-    keep_alive->state = state;
-    session_abort_call(keep_alive->session, ERR_LEASE_NOT_FOUND);
+    if (state <= lease->state) return;
+    lease->state = state;
+    session_abort_call(lease->session, ERR_LEASE_NOT_FOUND);
 }
 
-static void keep_alive_close_stream(struct lease_keep_alive *keep_alive)
+static time_ns lock_lease_tick(void *user)
 {
-    session_stream_free(keep_alive->stream);
-    keep_alive->stream = NULL;
-    keep_alive->requested_at = 0;
-}
+    struct lock_lease *lease = user;
+    struct keep_alive *renewal = &lease->renewal;
+    time_ns now = session_now(lease->session);
+    keep_alive_receive(renewal);
+    if (renewal->is_gone || now >= renewal->renewed_at + renewal->ttl) lock_lease_set_state(lease, LEASE_LOST);
+    if (now >= lock_lease_stop_at(lease)) lock_lease_set_state(lease, LEASE_LOSING);
+    if (lease->state != LEASE_KEPT) return TIME_NS_NEVER;
 
-static void keep_alive_read_responses(struct lease_keep_alive *keep_alive)
-{
-    Etcdserverpb__LeaseKeepAliveResponse *response;
-    while (keep_alive->stream != NULL && (response = session_stream_poll(keep_alive->stream)) != NULL) {
-        if (response->ttl <= 0) {
-            keep_alive_set_state(keep_alive, LEASE_LOST);
-        } else if (keep_alive->requested_at != 0) {
-            keep_alive->renewed_at = keep_alive->requested_at;
-            keep_alive->requested_at = 0;
-            keep_alive->next = keep_alive->renewed_at + RENEW_AFTER(keep_alive->ttl);
-            session_wake(keep_alive->session);
-        }
-    }
-    if (keep_alive->stream != NULL && session_stream_ended(keep_alive->stream)) {
-        keep_alive_close_stream(keep_alive);
-        keep_alive->next = session_now(keep_alive->session) + RETRY_PAUSE;
-    }
-}
-
-static void keep_alive_send_renewal(struct lease_keep_alive *keep_alive, time_ns now)
-{
-    Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
-    request.id = keep_alive->id;
-    if (keep_alive->stream == NULL) {
-        keep_alive->stream = session_stream_open(keep_alive->session, ETCD_LEASE_KEEP_ALIVE, &request.base);
-    } else {
-        session_stream_send(keep_alive->stream, &request.base);
-    }
-    keep_alive->requested_at = now;
-}
-
-static time_ns keep_alive_tick(void *user)
-{
-    struct lease_keep_alive *keep_alive = user;
-    time_ns now = session_now(keep_alive->session);
-    keep_alive_read_responses(keep_alive);
-    if (now >= keep_alive->renewed_at + keep_alive->ttl) keep_alive_set_state(keep_alive, LEASE_LOST);
-    if (now >= keep_alive->renewed_at + STOP_AFTER(keep_alive->ttl)) keep_alive_set_state(keep_alive, LEASE_LOSING);
-    if (keep_alive->state != LEASE_KEPT) return TIME_NS_NEVER;
-    if (keep_alive->requested_at != 0 && now >= keep_alive->requested_at + RESPONSE_TIMEOUT(keep_alive->ttl)) {
-        keep_alive_close_stream(keep_alive);
-        session_use_next_node(keep_alive->session);
-    }
-    if (keep_alive->requested_at == 0 && now >= keep_alive->next) keep_alive_send_renewal(keep_alive, now);
-    time_ns next =
-        keep_alive->requested_at != 0 ? keep_alive->requested_at + RESPONSE_TIMEOUT(keep_alive->ttl) : keep_alive->next;
-    time_ns stop = keep_alive->renewed_at + STOP_AFTER(keep_alive->ttl);
-    return MIN(next, stop);
+    time_ns next = keep_alive_send(renewal);
+    return MIN(next, lock_lease_stop_at(lease));
 }
 
 /* Sends a lease grant or revoke, and retries while the outcome is unknown, for example after a leader change. Retrying
@@ -134,7 +84,7 @@ static void *retry_while_outcome_unknown(struct session *session, enum client_me
 
 /* Grants a lease of at least `ttl_s` seconds, and starts renewing it. Returns NULL on failure, or if `until` passes
    first; remote_fail prints the reason. */
-static struct lease_keep_alive *keep_alive_new(struct session *session, uint64_t ttl_s, time_ns until)
+static struct lock_lease *lock_lease_new(struct session *session, uint64_t ttl_s, time_ns until)
 {
     Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     request.ttl = (int64_t)ttl_s;
@@ -142,31 +92,26 @@ static struct lease_keep_alive *keep_alive_new(struct session *session, uint64_t
     Etcdserverpb__LeaseGrantResponse *response =
         retry_while_outcome_unknown(session, ETCD_LEASE_GRANT, &request.base, until);
     if (response == NULL) return NULL;
-    struct lease_keep_alive *keep_alive = mem_alloc_zero(sizeof *keep_alive);
-    keep_alive->session = session;
-    keep_alive->id = response->id;
-    keep_alive->ttl = (time_ns)response->ttl * TIME_NS_PER_S;
-    keep_alive->renewed_at = requested_at;
-    keep_alive->next = requested_at + RENEW_AFTER(keep_alive->ttl);
-    session_set_background_work(session, keep_alive_tick, keep_alive);
-    return keep_alive;
+    struct lock_lease *lease = mem_alloc_zero(sizeof *lease);
+    lease->session = session;
+    keep_alive_begin(&lease->renewal, session, response->id, response->ttl, requested_at);
+    session_set_background_work(session, lock_lease_tick, lease);
+    return lease;
 }
 
-/* Revokes the lease, which deletes its keys, and frees the keep-alive. Returns false if the revoke failed; the lease
-   then expires. */
-static bool keep_alive_free(struct lease_keep_alive *keep_alive)
+/* Revokes the lease, which deletes its keys, and frees it. Returns false if the revoke failed; the lease then expires. */
+static bool lock_lease_free(struct lock_lease *lease)
 {
-    if (keep_alive == NULL) return true;
-    session_set_background_work(keep_alive->session, NULL, NULL);
-    keep_alive_close_stream(keep_alive);
+    if (lease == NULL) return true;
+    session_set_background_work(lease->session, NULL, NULL);
+    keep_alive_end(&lease->renewal);
 
     Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
-    request.id = keep_alive->id;
-    bool gone =
-        keep_alive->state == LEASE_LOST ||
-        retry_while_outcome_unknown(keep_alive->session, ETCD_LEASE_REVOKE, &request.base, TIME_NS_NEVER) != NULL ||
-        session_error(keep_alive->session) == ERR_LEASE_NOT_FOUND;
-    mem_free(keep_alive);
+    request.id = lease->renewal.id;
+    bool gone = lease->state == LEASE_LOST ||
+                retry_while_outcome_unknown(lease->session, ETCD_LEASE_REVOKE, &request.base, TIME_NS_NEVER) != NULL ||
+                session_error(lease->session) == ERR_LEASE_NOT_FOUND;
+    mem_free(lease);
     return gone;
 }
 
@@ -181,7 +126,7 @@ struct campaign {
 
     time_ns until; /* the deadline for acquiring the lock or the leadership */
     struct session *session;
-    struct lease_keep_alive *keep_alive;
+    struct lock_lease *lease;
     struct buffer key; /* the key that represents the acquired lock or leadership */
     /* The create revision of `key`, which serves as a fencing token. Every later holder has a larger one, so the
        resource that the lock protects can reject requests from earlier holders. */
@@ -308,7 +253,7 @@ static bool holder_detect_loss(struct holder *run)
 {
     const struct campaign *campaign = run->campaign;
     if (run->loss != NULL) return false;
-    if (campaign->keep_alive->state != LEASE_KEPT) run->loss = "its lease couldn't be renewed";
+    if (campaign->lease->state != LEASE_KEPT) run->loss = "its lease couldn't be renewed";
     if (run->loss == NULL) run->loss = holder_poll_watch(run);
     if (run->loss == NULL) run->loss = holder_poll_read(run);
     if (run->loss == NULL) return false;
@@ -325,12 +270,12 @@ static bool holder_detect_loss(struct holder *run)
    supervisor process. If the lock was just lost, SIGTERM is due now. */
 static void holder_update_deadlines(struct holder *run, bool just_lost)
 {
-    const struct lease_keep_alive *keep_alive = run->campaign->keep_alive;
+    const struct lock_lease *lease = run->campaign->lease;
     /* Unless the lease is renewed, the child must begin to stop at stop_at, and must have exited by kill_at. */
-    time_ns stop_at = keep_alive->renewed_at + STOP_AFTER(keep_alive->ttl);
-    time_ns kill_at = keep_alive->renewed_at + KILL_AFTER(keep_alive->ttl);
+    time_ns stop_at = lock_lease_stop_at(lease);
+    time_ns kill_at = lock_lease_kill_at(lease);
     if (just_lost) {
-        time_ns now = session_now(keep_alive->session);
+        time_ns now = session_now(lease->session);
         if (now + kill_at - stop_at < kill_at) kill_at = now + kill_at - stop_at;
         stop_at = now;
     }
@@ -364,9 +309,9 @@ static int holder_run(const struct campaign *campaign, char *const *variables)
 {
     struct holder run = {.campaign = campaign};
     /* The child has its deadlines from the start, since this process might be paused before it can send any. */
-    const struct lease_keep_alive *keep_alive = campaign->keep_alive;
-    time_ns stop_at = keep_alive->renewed_at + STOP_AFTER(keep_alive->ttl);
-    time_ns kill_at = keep_alive->renewed_at + KILL_AFTER(keep_alive->ttl);
+    const struct lock_lease *lease = campaign->lease;
+    time_ns stop_at = lock_lease_stop_at(lease);
+    time_ns kill_at = lock_lease_kill_at(lease);
     if (campaign->run->child != NULL &&
         !subprocess_start(&run.child, campaign->session, campaign->run->child, variables, stop_at, kill_at)) {
         return CLI_FAILED;
@@ -393,8 +338,8 @@ static int campaign_start(struct campaign *campaign)
     if (campaign->wait_s > 0) {
         campaign->until = session_now(campaign->session) + (time_ns)campaign->wait_s * TIME_NS_PER_S;
     }
-    campaign->keep_alive = keep_alive_new(campaign->session, campaign->ttl_s, campaign->until);
-    return campaign->keep_alive != NULL ? CLI_OK : remote_fail(campaign->session, "can't grant a lease");
+    campaign->lease = lock_lease_new(campaign->session, campaign->ttl_s, campaign->until);
+    return campaign->lease != NULL ? CLI_OK : remote_fail(campaign->session, "can't grant a lease");
 }
 
 /* Prints why the campaign failed, and returns the exit code. */
@@ -411,7 +356,7 @@ static int campaign_fail(const struct campaign *campaign, const char *what)
 static int campaign_release(struct campaign *campaign, int exit_code)
 {
     if (campaign->session != NULL) session_clear_signal(campaign->session);
-    if (!keep_alive_free(campaign->keep_alive)) {
+    if (!lock_lease_free(campaign->lease)) {
         remote_fail(campaign->session, "can't release the lock or leadership; it stays held until its lease expires");
         if (exit_code == CLI_OK) exit_code = CLI_FAILED;
     }
@@ -431,13 +376,13 @@ static void *campaign_wait_for_win(struct campaign *campaign, enum client_method
     for (;;) {
         time_ns left = campaign->until;
         if (left != TIME_NS_NEVER) left -= session_now(campaign->session);
-        *lease = campaign->keep_alive->id;
+        *lease = campaign->lease->renewal.id;
         void *response = session_call(campaign->session, method, request, left > 0 ? left : 1);
-        bool lost = campaign->keep_alive->state != LEASE_KEPT;
+        bool lost = campaign->lease->state != LEASE_KEPT;
         if (response != NULL || !lost || session_signal(campaign->session) != 0) return response;
-        keep_alive_free(campaign->keep_alive);
-        campaign->keep_alive = keep_alive_new(campaign->session, campaign->ttl_s, campaign->until);
-        if (campaign->keep_alive == NULL) return NULL;
+        lock_lease_free(campaign->lease);
+        campaign->lease = lock_lease_new(campaign->session, campaign->ttl_s, campaign->until);
+        if (campaign->lease == NULL) return NULL;
     }
 }
 

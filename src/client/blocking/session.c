@@ -634,13 +634,13 @@ static void session_stream_closed(void *user, const struct client_outcome *outco
     struct session_stream *stream = user;
     stream->grpc = NULL;
     record_outcome(stream->session, outcome);
-    if (outcome->error != ERR_OK) explain_session_rejection(stream->session, stream->method, NULL);
+    if (outcome->error != ERR_OK) explain_session_rejection(stream->session, stream->method, stream->request);
     stream->result = stream->session->last;
     session_wake(stream->session);
 }
 
-struct session_stream *session_stream_open(struct session *session, enum client_method method,
-                                           const ProtobufCMessage *request)
+struct session_stream *session_call_begin(struct session *session, enum client_method method,
+                                          const ProtobufCMessage *request, time_ns timeout)
 {
     static const struct client_handler handler = {.message = session_stream_message, .closed = session_stream_closed};
     struct session_stream *stream = mem_alloc_zero(sizeof *stream);
@@ -653,13 +653,19 @@ struct session_stream *session_stream_open(struct session *session, enum client_
     CHECK(stream->request != NULL);
     buffer_free(&packed);
 
-    struct client_request call = request_of(method, TIME_NS_NEVER);
+    struct client_request call = request_of(method, timeout);
     call.handler = &handler;
     call.user = stream;
     stream->grpc = client_open(session->client, &call);
     session_stream_send(stream, request);
     if ((client_method_row(method)->traits & CALL_STREAM) == 0) client_end(stream->grpc);
     return stream;
+}
+
+struct session_stream *session_stream_open(struct session *session, enum client_method method,
+                                           const ProtobufCMessage *request)
+{
+    return session_call_begin(session, method, request, TIME_NS_NEVER);
 }
 
 void session_stream_send(struct session_stream *stream, const ProtobufCMessage *request)

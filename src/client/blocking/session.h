@@ -151,6 +151,9 @@ bool session_record_cancellation(struct session *session, enum client_method met
 struct session_stream;
 struct session_stream *session_stream_open(struct session *session, enum client_method method,
                                            const ProtobufCMessage *request);
+/* Like session_call, but doesn't wait. The response is the stream's only message. */
+struct session_stream *session_call_begin(struct session *session, enum client_method method,
+                                          const ProtobufCMessage *request, time_ns timeout);
 void session_stream_send(struct session_stream *stream, const ProtobufCMessage *request);
 /* Waits for the stream's next message, which is valid until another message is read. Returns NULL if a signal arrived
    or the stream has ended; session_error then has the reason. */

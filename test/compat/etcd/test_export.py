@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`coracle export` with a real etcd."""
+"""`coracle export` and `coracle register` with a real etcd."""
 
 # suite: ci
 # needs: go
@@ -7,7 +7,7 @@
 import types
 
 from support import cluster as e2e
-from support import export_cases, mirrors
+from support import export_cases, mirrors, register_cases
 from support.real_etcd import Etcd, build_programs
 
 
@@ -36,6 +36,10 @@ class Once(WithEtcd, export_cases.Once):
 
 
 class Watch(WithEtcd, export_cases.Watch):
+    pass
+
+
+class Register(WithEtcd, register_cases.KeyCases):
     pass
 
 

@@ -9,6 +9,7 @@ import scenarios
 
 class Shell(scenarios.All):
     languages = ("shell",)
+    test_discovery = None  # the shell has no such recipe, but `coracle register`
 
 
 if __name__ == "__main__":

@@ -100,6 +100,7 @@ nav:
           - guides/lost-quorum.md
       - Use it:
           - guides/configuration.md
+          - guides/discovery.md
           - guides/scripts.md
           - guides/recipes.md
       - Move from etcd:

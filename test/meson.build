@@ -105,6 +105,8 @@ if unit_tests
             'deleted_files',
             'full_disk',
             'guide_configuration',
+            'guide_discovery',
+            'guide_dns',
             'guides_data',
             'handshake_cost',
             'hardening',

@@ -24,6 +24,7 @@ readonly OPENAPI_GENERATOR_VERSION=7.16.0
 readonly OPENAPI_GO_MODULE=gopkg.in/validator.v2@v2.0.1 # what the Go client of that generator imports
 readonly HELM_VERSION=4.2.0
 readonly ACTIONLINT_VERSION=1.7.12
+readonly COREDNS_VERSION=1.8.4 # conda-forge's newest
 readonly GECKODRIVER_VERSION=0.37.1
 readonly GO_VERSION=1.26.0 # etcd's modules require it
 
@@ -188,7 +189,7 @@ check_versions() {
 }
 
 # need PACKAGE...: installs the missing packages, which have Debian's names. Some names are special: `go` is a Go that is new
-# enough, `geckodriver` and `helm` aren't in Debian, `mkdocs` and `patroni` come from PyPI, `openapi-generators` from PyPI, npm and Go,
+# enough, `coredns`, `geckodriver` and `helm` aren't in Debian, `mkdocs` and `patroni` come from PyPI, `openapi-generators` from PyPI, npm and Go,
 # `docker-registry`, `nginx`, `postgresql` and `promtool` are unpacked but not installed, because their packages start a service, and
 # `sanitizers` come with Debian's gcc.
 need() {
@@ -205,6 +206,7 @@ need() {
         case $package in
         sanitizers) ;;
         go) need_go ;;
+        coredns) need_coredns ;;
         geckodriver) need_geckodriver ;;
         helm) need_helm ;;
         mkdocs) need_mkdocs ;;
@@ -285,6 +287,10 @@ need_helm() {
     ! command -v helm >/dev/null || return 0
     [ -x build/helm/bin/helm ] || fetch_go_program helm "kubernetes-helm=$HELM_VERSION" "helm.sh/helm/v4/cmd/helm@v$HELM_VERSION"
     export PATH=$PATH:$PWD/build/helm/bin
+}
+
+need_coredns() {
+    [ -x build/coredns/bin/coredns ] || fetch_go_program coredns "coredns=$COREDNS_VERSION" "github.com/coredns/coredns@v$COREDNS_VERSION"
 }
 
 # Installs Firefox's WebDriver from conda-forge into build/geckodriver, unless it is in PATH.

@@ -245,6 +245,41 @@ class ProvisionTest(AccessTest):
         self.assertEqual(self.quotas().keys(), {"/adopted/", "/manual/"})
         self.assertEqual(status_of(node, "adopted:secret", "GET", "/v1/data//app/key"), 403)
 
+    def test_a_user_has_only_a_certificate_if_the_file_says_so(self):
+        [node] = self.begin(1, self.flag, "--api-timeout=30000")
+        with_password = self.user("ci", read="/app/")
+        without = {"name": "ci", "no_password": True, "permissions": with_password["permissions"]}
+        for text, bad in [('write "no_password": true', {"name": "ci"}), ('write "no_password": true', {**without, "no_password": False}),
+                          ("true or false", {**without, "no_password": "true"}), ("mutually exclusive", {**with_password, **without})]:
+            self.assertIn(text, self.provision({"users": [bad]}, code=2))
+
+        self.assertIn('created user "ci"', self.provision({"auth": "on", "users": [without]}))
+        self.assertEqual(self.provision({"users": [without]}), "nothing to change\n")
+        logins = [send(node, None, "POST", "/v3/auth/authenticate", {"name": name, "password": "guess"}) for name in ("ci", "root", "nobody")]
+        self.assertEqual(len({(login.status, login.body) for login in logins}), 1, logins)
+
+        for user, problem, status in [(with_password, "its first password", 404), (without, "lose its password", 401)]:
+            before = self.coracle("auth", "status")
+            self.assertRegex(self.provision({"users": [self.user("other"), user]}, code=1), f"{problem}.*Add --prune")
+            planned = self.provision({"users": [user]}, "--prune", "--dry-run")
+            self.assertEqual(self.coracle("auth", "status"), before)
+            self.assertEqual(self.provision({"users": [user]}, "--prune"), planned.replace("would have ", ""))
+            self.assertEqual(status_of(node, "ci:secret", "GET", "/v1/data//app/key"), status)
+            self.assertEqual(self.provision({"users": [user]}), "nothing to change\n")
+
+        # What was granted or created by hand would be lost.
+        self.coracle("user", "grant-role", "ci", "root")
+        self.coracle("user", "add", "manual", "--no-password")
+        for users in [with_password], [without, self.user("manual")]:
+            self.assertIn("coracle user delete", self.provision({"users": users}, "--prune", code=1))
+
+    def test_a_password_that_is_no_longer_declared_stays_useless_once_authentication_is_on(self):
+        [node] = self.begin(1)
+        self.provision({"users": [self.user("ci", read="")]})
+        self.provision({"users": [{"name": "ci", "no_password": True}]})
+        self.restart(node, add=[self.flag])
+        self.assertEqual(status_of(node, "ci:secret", "GET", "/v1/data/key"), 401)
+
     def test_a_second_file_deletes_nothing_unless_it_is_meant_to(self):
         self.begin(1, self.flag, "--api-timeout=30000")
         self.provision({"auth": "on", "users": [self.user("first", read="/a/")], "quotas": [{"prefix": "/a/", "keys": 1}]})

@@ -179,6 +179,13 @@ static void change_finish(struct etcd_call *call, const struct kv_result *result
 
 /* ---- Authenticate ---- */
 
+static bool is_login_by_admin(const struct etcd_call *call)
+{
+    struct caller caller = call->awaited_request.caller;
+    caller.quiet = true;
+    return permissions_check_admin(kv_users(call->api->kv), &caller) == ERR_OK;
+}
+
 static void check_password(struct etcd_call *call)
 {
     void *unpacked;
@@ -193,8 +200,8 @@ static void check_password(struct etcd_call *call)
     } else if (!credentials_permit_password(password, call->awaited_request.caller.is_remote)) {
         call->api->host->logins_failed++;
         etcd_fail(call, ETCD_ERROR_EMPTY_PASSWORD);
-    } else if (user != NULL && user->no_password) {
-        etcd_fail_with(call, GRPC_UNKNOWN, "auth: authentication failed, password was given for no password user");
+    } else if (user != NULL && user->no_password && is_login_by_admin(call)) {
+        etcd_fail_with(call, GRPC_UNKNOWN, USERS_NO_PASSWORD_TEXT);
     } else {
         call->authenticate.user_id = user != NULL ? user->id : 0;
         call->awaited_request.check_password.password = keep_password(call, password);

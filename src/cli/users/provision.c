@@ -15,7 +15,10 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
+#include <unistd.h>
 
+#include "base/check.h"
+#include "base/hex.h"
 #include "cli/call.h"
 #include "cli/users/provision_file.h"
 
@@ -29,23 +32,34 @@
 #define ROLE_ENTRY "role/"
 #define QUOTA_ENTRY "quota/"
 
+#define RANDOM_PASSWORD_BYTES 24u
 #define PASS_PAUSE (500 * TIME_NS_PER_MS)
 #define WAIT_MAX_S (24u * 3600)
 
 static const char *provision_wait = "4m";
 static bool prunes, keeps_others, is_dry_run;
 
+/* How the cluster's user compares with its declaration. etcd's API tells that only in response to a login. */
+enum login_state {
+    LOGIN_UNKNOWN, /* authentication is off, so nobody can log in */
+    LOGIN_NO_USER,
+    LOGIN_AS_DECLARED,
+    LOGIN_OTHER_PASSWORD,
+    LOGIN_OTHER_KIND, /* the user has a password and is declared without one, or the reverse */
+};
+
 struct provision {
     struct session *session;
     struct provision_file file;
-    const char **passwords; /* of file.users */
+    const char **passwords; /* of file.users; NULL for a user without one */
     bool prints_json;
     struct buffer changes;                     /* a line for each change so far */
     char entry_prefix[ENTRY_PREFIX_BYTES + 1]; /* of this cluster's entries */
 
-    struct arena arena;   /* for one pass */
-    const char *awaited;  /* what the pass has stopped to wait for; NULL if a request has failed instead */
-    const char *obstacle; /* why no pass can complete; NULL if there is no such reason */
+    struct arena arena;       /* for one pass */
+    enum login_state *logins; /* of file.users, before the pass has changed anything */
+    const char *awaited;      /* what the pass has stopped to wait for; NULL if a request has failed instead */
+    const char *obstacle;     /* why no pass can complete; NULL if there is no such reason */
 };
 
 /* ---- helpers for a pass; a function that returns NULL or false has ended it ---- */
@@ -172,28 +186,75 @@ static bool provision_permissions(struct provision *provision, const struct prov
     return true;
 }
 
-/* Setting a password invalidates the user's auth tokens, even if it is the same. So try to log in first. That is
-   impossible while authentication is off, but then there are no tokens. */
-static bool provision_password(struct provision *provision, const char *name, const char *password)
+/* Returns a password that nobody knows. */
+static char *random_password(struct provision *provision)
 {
-    Etcdserverpb__AuthenticateRequest login = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
-    Etcdserverpb__AuthUserChangePasswordRequest change = ETCDSERVERPB__AUTH_USER_CHANGE_PASSWORD_REQUEST__INIT;
-    login.name = change.name = (char *)name;
-    login.password = change.password = (char *)password;
-    if (session_call(provision->session, ETCD_AUTHENTICATE, &login.base, 0) != NULL) return true;
+    uint8_t bytes[RANDOM_PASSWORD_BYTES];
+    CHECK(getentropy(bytes, sizeof bytes) == 0);
+    char *text = arena_alloc(&provision->arena, HEX_TEXT_BYTES(sizeof bytes));
+    hex_encode(bytes_of(bytes, sizeof bytes), text);
+    return text;
+}
 
-    enum error error = session_error(provision->session);
-    if (error != ERR_BAD_PASSWORD && error != ERR_AUTH_DISABLED) return false;
+/* Returns NULL if there is no such user, too. The error is then ERR_USER_NOT_FOUND. */
+static const Etcdserverpb__AuthUserGetResponse *read_user(struct provision *provision, const char *name)
+{
+    Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
+    request.name = (char *)name;
+    return request_state(provision, ETCD_USER_GET, &request.base);
+}
+
+/* Fills logins[index]. Authentication must be on. */
+static bool read_login_state(struct provision *provision, uint32_t index)
+{
+    const char *name = provision->file.users[index].name, *password = provision->passwords[index];
+    enum login_state *state = &provision->logins[index];
+    *state = LOGIN_NO_USER;
+    if (read_user(provision, name) == NULL) return session_error(provision->session) == ERR_USER_NOT_FOUND;
+
+    Etcdserverpb__AuthenticateRequest login = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
+    login.name = (char *)name;
+    login.password = password != NULL ? (char *)password : random_password(provision);
+    if (session_call(provision->session, ETCD_AUTHENTICATE, &login.base, 0) != NULL) {
+        *state = LOGIN_AS_DECLARED;
+    } else if (strcmp(session_error_text(provision->session), USERS_NO_PASSWORD_TEXT) == 0) {
+        *state = password == NULL ? LOGIN_AS_DECLARED : LOGIN_OTHER_KIND;
+    } else if (session_error(provision->session) == ERR_BAD_PASSWORD) {
+        *state = password == NULL ? LOGIN_OTHER_KIND : LOGIN_OTHER_PASSWORD;
+    }
+    return *state != LOGIN_NO_USER;
+}
+
+/* While authentication is off, a user who is declared without a password might have one. It must not work once
+   authentication is on, so a random one replaces it. A user who has none stays without. */
+static bool set_password(struct provision *provision, const char *name, const char *password)
+{
+    Etcdserverpb__AuthUserChangePasswordRequest change = ETCDSERVERPB__AUTH_USER_CHANGE_PASSWORD_REQUEST__INIT;
+    change.name = (char *)name;
+    change.password = password != NULL ? (char *)password : random_password(provision);
     if (!request_change(provision, ETCD_USER_CHANGE_PASSWORD, &change.base)) return false;
-    report_change(provision, "set the password of user", name);
+    report_change(provision, password != NULL ? "set the password of user" : "discarded any password of user", name);
+    return true;
+}
+
+static bool prune_user(struct provision *provision, const char *name)
+{
+    Etcdserverpb__AuthUserDeleteRequest request = ETCDSERVERPB__AUTH_USER_DELETE_REQUEST__INIT;
+    request.name = (char *)name;
+    if (!request_change(provision, ETCD_USER_DELETE, &request.base))
+        return session_error(provision->session) == ERR_USER_NOT_FOUND;
+    report_change(provision, "deleted user", name);
     return true;
 }
 
 static bool create_user(struct provision *provision, const char *name, const char *password)
 {
     Etcdserverpb__AuthUserAddRequest request = ETCDSERVERPB__AUTH_USER_ADD_REQUEST__INIT;
+    Authpb__UserAddOptions options = AUTHPB__USER_ADD_OPTIONS__INIT;
+    options.no_password = password == NULL;
     request.name = (char *)name;
-    request.password = (char *)password;
+    request.options = &options;
+    if (password != NULL) request.password = (char *)password;
     if (!add_to_inventory(provision, USER_ENTRY, name) || !request_change(provision, ETCD_USER_ADD, &request.base))
         return false;
     report_change(provision, "created user", name);
@@ -217,16 +278,25 @@ static void warn_about_other_roles(const char *name, const Etcdserverpb__AuthUse
     }
 }
 
-static bool provision_user(struct provision *provision, const struct provision_user *user, const char *password)
+/* Setting a password invalidates the user's auth tokens, even if it is the same, so only a wrong one is set. etcd's API
+   can neither add a password to a user nor remove one, so a user of the other kind is created again. */
+static bool provision_user(struct provision *provision, uint32_t index)
 {
-    Etcdserverpb__AuthUserGetRequest get = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
+    const struct provision_user *user = &provision->file.users[index];
+    const char *password = provision->passwords[index];
+    enum login_state login = provision->logins[index];
     Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
-    get.name = grant.user = (char *)user->name;
+    grant.user = (char *)user->name;
     grant.role = join_names(provision, USER_ROLE, user->name);
 
-    const Etcdserverpb__AuthUserGetResponse *current = request_state(provision, ETCD_USER_GET, &get.base);
+    const Etcdserverpb__AuthUserGetResponse *current = read_user(provision, user->name);
     if (current == NULL && session_error(provision->session) != ERR_USER_NOT_FOUND) return false;
-    if (!(current == NULL ? create_user : provision_password)(provision, user->name, password)) return false;
+    if (current != NULL && login == LOGIN_OTHER_KIND) {
+        if (!prune_user(provision, user->name)) return false;
+        current = NULL;
+    }
+    if (current == NULL && !create_user(provision, user->name, password)) return false;
+    if (current != NULL && login != LOGIN_AS_DECLARED && !set_password(provision, user->name, password)) return false;
     if (current != NULL) warn_about_other_roles(user->name, current, grant.role);
 
     if (current == NULL ||
@@ -300,16 +370,6 @@ static bool declares_quota(const struct provision_file *file, const char *prefix
     return false;
 }
 
-static bool prune_user(struct provision *provision, const char *name)
-{
-    Etcdserverpb__AuthUserDeleteRequest request = ETCDSERVERPB__AUTH_USER_DELETE_REQUEST__INIT;
-    request.name = (char *)name;
-    if (!request_change(provision, ETCD_USER_DELETE, &request.base))
-        return session_error(provision->session) == ERR_USER_NOT_FOUND;
-    report_change(provision, "deleted user", name);
-    return true;
-}
-
 static bool prune_quota(struct provision *provision, const char *prefix)
 {
     if (!request_quota(provision, &(struct prefix_quota){.pattern = bytes_of_string(prefix)}))
@@ -331,10 +391,7 @@ static bool prune_role(struct provision *provision, const char *user)
 /* A restore may bring back a user that the file has dropped since the backup. */
 static bool warn_about_restored_user(struct provision *provision, const char *name)
 {
-    Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
-    request.name = (char *)name;
-    if (request_state(provision, ETCD_USER_GET, &request.base) == NULL)
-        return session_error(provision->session) == ERR_USER_NOT_FOUND;
+    if (read_user(provision, name) == NULL) return session_error(provision->session) == ERR_USER_NOT_FOUND;
 
     struct buffer text = {0};
     buffer_append_string(&text, "coracle: warning: user ");
@@ -429,17 +486,43 @@ static bool check_undeclared(struct provision *provision, const Etcdserverpb__Au
 static bool check_ambiguous_passwords(struct provision *provision)
 {
     for (uint32_t i = 0; i < provision->file.user_count; i++) {
-        Etcdserverpb__AuthenticateRequest login = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
-        login.name = (char *)provision->file.users[i].name;
-        login.password = (char *)provision->passwords[i];
-        if (!users_password_is_ambiguous(login.password) ||
-            session_call(provision->session, ETCD_AUTHENTICATE, &login.base, 0) != NULL)
+        const char *password = provision->passwords[i];
+        if (password == NULL || !users_password_is_ambiguous(password) || provision->logins[i] == LOGIN_AS_DECLARED)
             continue;
 
-        enum error error = session_error(provision->session);
-        if (error == ERR_BAD_PASSWORD || error == ERR_AUTH_DISABLED)
-            provision->obstacle =
-                join_names(provision, provision->file.users[i].password_file, ": " USERS_AMBIGUOUS_PASSWORD_TEXT);
+        provision->obstacle =
+            join_names(provision, provision->file.users[i].password_file, ": " USERS_AMBIGUOUS_PASSWORD_TEXT);
+        return false;
+    }
+    return true;
+}
+
+/* Creating a user again interrupts its clients, so it takes --prune. It would also lose the roles that were granted by
+   hand. */
+static bool check_changed_kinds(struct provision *provision, const Etcdserverpb__AuthRoleGetResponse *inventory)
+{
+    for (uint32_t i = 0; i < provision->file.user_count; i++) {
+        if (provision->logins[i] != LOGIN_OTHER_KIND) continue;
+        const char *name = provision->file.users[i].name;
+        const Etcdserverpb__AuthUserGetResponse *user = read_user(provision, name);
+        if (user == NULL) return false;
+
+        const char *role = join_names(provision, USER_ROLE, name);
+        bool has_other_roles = user->n_roles > 1 || (user->n_roles == 1 && strcmp(user->roles[0], role) != 0);
+        bool is_own = inventory_has(provision, inventory, USER_ENTRY, name) && !has_other_roles;
+        if (is_own && prunes) continue;
+
+        struct buffer text = {0};
+        buffer_append_string(&text, "nothing was changed, because user ");
+        buffer_append_quoted(&text, bytes_of_string(name));
+        buffer_append_format(&text, " %s, which takes deleting the user and creating it again. %s",
+                             provision->passwords[i] != NULL ? "would get its first password"
+                                                             : "would lose its password",
+                             is_own ? "Add --prune to do that"
+                                    : "It was created by hand, or has other roles, so delete it with `coracle user "
+                                      "delete`, and run this command again");
+        provision->obstacle = arena_copy(&provision->arena, text.data, text.size);
+        buffer_free(&text);
         return false;
     }
     return true;
@@ -464,16 +547,12 @@ static bool check_quota_count(struct provision *provision, const Etcdserverpb__A
 /* The command would lock itself out if it deleted its own user, or changed that user's password. */
 static bool check_own_user(struct provision *provision, const Etcdserverpb__AuthRoleGetResponse *inventory)
 {
-    Etcdserverpb__AuthenticateRequest login = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
-    login.name = (char *)session_options_of(provision->session)->credentials.user;
-    if (login.name == NULL) return true;
+    const char *name = session_options_of(provision->session)->credentials.user;
+    if (name == NULL) return true;
 
-    bool locks_out = prunes && inventory_has(provision, inventory, USER_ENTRY, login.name);
+    bool locks_out = prunes && inventory_has(provision, inventory, USER_ENTRY, name);
     for (uint32_t i = 0; i < provision->file.user_count; i++) {
-        if (strcmp(provision->file.users[i].name, login.name) != 0) continue;
-        login.password = (char *)provision->passwords[i];
-        locks_out = session_call(provision->session, ETCD_AUTHENTICATE, &login.base, 0) == NULL;
-        if (locks_out && session_error(provision->session) != ERR_BAD_PASSWORD) return false;
+        if (strcmp(provision->file.users[i].name, name) == 0) locks_out = provision->logins[i] != LOGIN_AS_DECLARED;
     }
     if (locks_out)
         provision->obstacle = "the file deletes the user of --user, or changes its password; use --user=root";
@@ -523,8 +602,14 @@ static bool run_provision_pass(struct provision *provision)
     const Etcdserverpb__AuthRoleGetResponse *inventory = read_role(provision, INVENTORY_ROLE);
     if (inventory == NULL || !check_undeclared(provision, inventory) || !check_quota_count(provision, inventory))
         return false;
-    if (!check_ambiguous_passwords(provision)) return false;
+
+    provision->logins = arena_alloc(&provision->arena, file->user_count * sizeof provision->logins[0]);
+    for (uint32_t i = 0; i < file->user_count; i++) {
+        provision->logins[i] = LOGIN_UNKNOWN;
+        if (auth->enabled && !read_login_state(provision, i)) return false;
+    }
     if (auth->enabled && !check_own_user(provision, inventory)) return false;
+    if (!check_ambiguous_passwords(provision) || !check_changed_kinds(provision, inventory)) return false;
 
     /* Delete first, so that a quota can replace another at PREFIX_QUOTAS_MAX. */
     for (size_t i = 0; i < inventory->n_perm; i++) {
@@ -532,7 +617,7 @@ static bool run_provision_pass(struct provision *provision)
     }
     if (!provision_quotas(provision)) return false;
     for (uint32_t i = 0; i < file->user_count; i++) {
-        if (!provision_user(provision, &file->users[i], provision->passwords[i])) return false;
+        if (!provision_user(provision, i)) return false;
     }
     return file->auth != PROVISION_AUTH_OFF || !auth->enabled || disable_auth(provision);
 }
@@ -606,6 +691,9 @@ static bool load_provision_file(const char *path, struct arena *arena, struct pr
     if (good) provision->passwords = arena_alloc(arena, provision->file.user_count * sizeof provision->passwords[0]);
     for (uint32_t i = 0; good && i < provision->file.user_count; i++) {
         const char *password_file = provision->file.users[i].password_file;
+        provision->passwords[i] = NULL;
+        if (password_file == NULL) continue;
+
         good = password_read(password_file, &text);
         if (good && text.size - 1 > USERS_PASSWORD_BYTES_MAX)
             good = cli_error("%s: the password is longer than %u bytes", password_file, USERS_PASSWORD_BYTES_MAX);
@@ -654,7 +742,9 @@ const struct call provision_calls[] = {
          "   \"users\": [{\"name\": \"app\", \"password_file\": \"/etc/coracle/app.password\",\n"
          "              \"permissions\": [{\"prefix\": \"/app/\", \"access\": \"readwrite\"}]}],\n"
          "   \"quotas\": [{\"prefix\": \"/app/\", \"bytes\": \"2GiB\", \"keys\": 100000}]}\n\n"
-         "\"access\" is read, write or readwrite, and the prefix \"\" is all keys.\n\n"
+         "\"access\" is read, write or readwrite, and the prefix \"\" is all keys. A user who has only a\n"
+         "certificate has \"no_password\": true instead of \"password_file\". To change a user from one kind to\n"
+         "the other, the command must delete it and create it again, which it does only with --prune.\n\n"
          "With \"auth\": \"on\", the command waits until authentication is on before it changes anything. With\n"
          "\"auth\": \"off\", it disables authentication as its last step, once all members run without\n"
          "--root-password-file. Without \"auth\", it neither waits for authentication nor disables it.\n\n"

@@ -78,25 +78,43 @@ static bool is_valid_user_name(const char *name)
     return name[0] != '\0' && strlen(name) <= PROVISION_NAME_BYTES_MAX;
 }
 
+/* A user without a password says so, so that a forgotten "password_file" isn't taken for that. */
+static bool parse_password_file(struct provision_parser *parser, const json_t *user, const char **out)
+{
+    const json_t *no_password = json_object_get(user, "no_password");
+    if (no_password != NULL && !json_is_boolean(no_password))
+        return reject_declaration(parser, "\"no_password\" must be true or false");
+
+    if (json_is_true(no_password)) {
+        *out = NULL;
+        return json_object_get(user, "password_file") == NULL ||
+               reject_declaration(parser, "\"no_password\": true and \"password_file\" are mutually exclusive");
+    }
+    *out = json_get_text(user, "password_file");
+    return (*out)[0] != '\0' ||
+           reject_declaration(parser, "\"password_file\" must be a path; for a user who has only a certificate, write "
+                                      "\"no_password\": true instead");
+}
+
 /* Fills users[index]. */
 static bool parse_user(struct provision_parser *parser, json_t *value, struct provision_user *users, uint32_t index)
 {
+    static const char *const fields[] = {"name", "password_file", "no_password", "permissions", NULL};
     text_format(parser->position, POSITION_BYTES, "users[%u]: ", index);
-    if (!check_declared_fields(parser, value, (const char *const[]){"name", "password_file", "permissions", NULL}) ||
+    if (!check_declared_fields(parser, value, fields) ||
         !check_declared_list(parser, value, "permissions", PROVISION_PERMISSIONS_MAX)) {
         return false;
     }
 
     struct provision_user *user = &users[index];
     user->name = json_get_text(value, "name");
-    user->password_file = json_get_text(value, "password_file");
     if (!is_valid_user_name(user->name)) {
         return buffer_fail(parser->problem, "%s\"name\" must have 1 to %u bytes, and no colon or control character",
                            parser->position, PROVISION_NAME_BYTES_MAX);
     }
     if (strcmp(user->name, USERS_ROOT) == 0)
         return reject_declaration(parser, "root can't be declared; see --root-password-file in `coracle help serve`");
-    if (user->password_file[0] == '\0') return reject_declaration(parser, "\"password_file\" must be a path");
+    if (!parse_password_file(parser, value, &user->password_file)) return false;
     for (uint32_t i = 0; i < index; i++) {
         if (strcmp(users[i].name, user->name) == 0) return reject_declaration(parser, "the name is declared twice");
     }

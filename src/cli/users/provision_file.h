@@ -17,8 +17,8 @@
 enum provision_auth { PROVISION_AUTH_ANY, PROVISION_AUTH_ON, PROVISION_AUTH_OFF };
 
 struct provision_user {
-    const char *name; /* unique, and not root */
-    const char *password_file;
+    const char *name;               /* unique, and not root */
+    const char *password_file;      /* NULL for a user who has only a certificate */
     struct permission *permissions; /* their ranges differ */
     uint32_t permission_count;
 };

@@ -644,14 +644,14 @@ TEST(test_a_wait_inherits_nothing_from_the_previous_one)
     end();
 }
 
-TEST(test_a_user_without_a_password_cannot_log_in)
+TEST(test_a_login_of_a_user_without_a_password_looks_like_a_wrong_password)
 {
     begin();
     fixture_enable_auth(&fixture);
     fixture_change_users(&fixture,
                          &(struct users_change){.kind = USER_ADD, .name = bytes_of_string("bob"), .no_password = true});
-    assert_int_equal(log_in("bob", ""), API_DONE);
-    assert_string_equal(call.text, "auth: authentication failed, password was given for no password user");
+    assert_int_equal(log_in("bob", ""), API_CHECK_PASSWORD);
+    assert_true(bytes_equal(call.awaited_request.check_password.hash, user_password_hash(NULL)));
     assert_int_equal(response.size, 0);
     end();
 }

@@ -138,6 +138,18 @@ static enum error caller_find_user(const struct users *users, const struct calle
     return *out != NULL ? ERR_OK : ERR_BAD_AUTH_TOKEN;
 }
 
+void permissions_note_user(const struct users *users, const struct caller *caller, struct buffer *name)
+{
+    const struct user *user = caller->user != 0 ? users_find_id(users, caller->user) : NULL;
+    if (user != NULL) buffer_set(name, buffer_bytes(&user->name));
+}
+
+void permissions_follow_user(const struct users *users, struct bytes name, struct caller *caller)
+{
+    const struct user *user = name.size > 0 ? users_find(users, name) : NULL;
+    if (user != NULL) caller->user = user->id;
+}
+
 static bool user_is_admin(const struct user *user)
 {
     return user_has_role(user, bytes_of_string(USERS_ROOT));

@@ -54,6 +54,15 @@ static inline uint64_t caller_owner(const struct caller *caller)
 }
 
 /*
+ * A request that cleans up after a call may be sent after the user has got another password, and so another ID.
+ * permissions_note_user stores the name of the caller's user, if it has one. permissions_follow_user makes the caller
+ * the user that has this name now, if there is one, whose permissions then apply. Use it only for a command that the
+ * server has built while the caller's credentials were valid.
+ */
+void permissions_note_user(const struct users *users, const struct caller *caller, struct buffer *name);
+void permissions_follow_user(const struct users *users, struct bytes name, struct caller *caller);
+
+/*
  * While authentication is disabled, permissions_identify and the permissions_check functions return ERR_CLOSED if the
  * caller needs a login, and ERR_OK if not. While it is enabled, their errors are: caller->problem if it is set; ERR_ANONYMOUS without credentials; ERR_BAD_AUTH_TOKEN if the user no
  * longer exists; ERR_STALE_AUTH_TOKEN if keys are accessed with a stale JSON Web Token; ERR_DENIED if the user lacks

@@ -37,6 +37,7 @@ struct recheck {
 struct follower {
     TAILQ_ENTRY(follower) in_requests;
     uint64_t number, previous_number;
+    struct buffer user_name; /* see permissions_note_user */
     struct awaited_request request;
 };
 
@@ -46,6 +47,7 @@ struct delayed_proposal {
     uint64_t number;
     time_ns due_at;
     size_t bytes;
+    struct buffer user_name; /* see permissions_note_user */
     struct awaited_request request;
 };
 
@@ -279,6 +281,14 @@ static enum error check_and_submit(struct awaited_requests *requests, uint64_t n
     return reject_awaited_request(request, error);
 }
 
+/* Submits a cleanup that has waited, during which its user may have got another password. */
+static enum error submit_cleanup(struct awaited_requests *requests, uint64_t number, struct awaited_request *request,
+                                 const struct buffer *user_name)
+{
+    permissions_follow_user(kv_users(requests->api->kv), buffer_bytes(user_name), &request->caller);
+    return check_and_submit(requests, number, request);
+}
+
 /* Returns false if the proposal can't be delayed. Otherwise takes ownership of its command. */
 static bool delay_proposal(struct awaited_requests *requests, uint64_t number, const struct awaited_request *request)
 {
@@ -288,6 +298,7 @@ static bool delay_proposal(struct awaited_requests *requests, uint64_t number, c
     struct delayed_proposal *delayed = mem_alloc(sizeof *delayed);
     *delayed = (struct delayed_proposal){
         .number = number, .due_at = loop_now(requests->loop) + API_PROPOSAL_DELAY, .bytes = bytes, .request = *request};
+    permissions_note_user(kv_users(requests->api->kv), &request->caller, &delayed->user_name);
     TAILQ_INSERT_TAIL(&requests->delayed, delayed, in_requests);
     requests->delayed_bytes += bytes;
     return true;
@@ -299,8 +310,9 @@ static void submit_first_delayed(struct awaited_requests *requests)
     TAILQ_REMOVE(&requests->delayed, delayed, in_requests);
     requests->delayed_bytes -= delayed->bytes;
 
-    enum error error = check_and_submit(requests, delayed->number, &delayed->request);
+    enum error error = submit_cleanup(requests, delayed->number, &delayed->request, &delayed->user_name);
     if (error != ERR_OK) audit_not_proposed(requests->api->audit, delayed->number, error);
+    buffer_free(&delayed->user_name);
     mem_free(delayed);
 }
 
@@ -334,6 +346,7 @@ static enum error submit_proposal(struct awaited_requests *requests, uint64_t nu
     if (request->propose.follows_previous && last->number != 0) {
         struct follower *follower = mem_alloc(sizeof *follower);
         *follower = (struct follower){.number = number, .previous_number = last->number, .request = *request};
+        permissions_note_user(kv_users(requests->api->kv), &request->caller, &follower->user_name);
         TAILQ_INSERT_TAIL(&requests->followers, follower, in_requests);
         return ERR_OK;
     }
@@ -356,9 +369,11 @@ static void release_follower(struct awaited_requests *requests, const struct kv_
 
     TAILQ_REMOVE(&requests->followers, follower, in_requests);
     if (result->error == ERR_OK) api_follow_revision(&follower->request, result->revision);
-    enum error error = result->error == ERR_OK ? check_and_submit(requests, follower->number, &follower->request)
-                                               : reject_awaited_request(&follower->request, ERR_PRECONDITION);
+    enum error error = result->error == ERR_OK
+                           ? submit_cleanup(requests, follower->number, &follower->request, &follower->user_name)
+                           : reject_awaited_request(&follower->request, ERR_PRECONDITION);
     if (error != ERR_OK) audit_not_proposed(requests->api->audit, follower->number, error);
+    buffer_free(&follower->user_name);
     mem_free(follower);
 }
 
@@ -520,10 +535,12 @@ void awaited_requests_free(struct awaited_requests *requests)
     for (struct follower *follower; (follower = TAILQ_FIRST(&requests->followers)) != NULL; mem_free(follower)) {
         TAILQ_REMOVE(&requests->followers, follower, in_requests);
         api_drop_awaited_request(&follower->request);
+        buffer_free(&follower->user_name);
     }
     for (struct delayed_proposal *delayed; (delayed = TAILQ_FIRST(&requests->delayed)) != NULL; mem_free(delayed)) {
         TAILQ_REMOVE(&requests->delayed, delayed, in_requests);
         api_drop_awaited_request(&delayed->request);
+        buffer_free(&delayed->user_name);
     }
     while (!LIST_EMPTY(&requests->abandoned_hashes)) free_abandoned_hash(LIST_FIRST(&requests->abandoned_hashes));
     shares_free(&requests->recheck_shares);

@@ -206,6 +206,73 @@ class LockTest(LockCase):
             self.assertIn(text, response.json()["error"]["message"])
         self.assertEqual(self.ok("GET", "/v1/data?prefix=jobs")["data"], [])
 
+    def test_a_client_that_gives_up_learns_what_is_in_its_way(self):
+        self.begin(1)
+        holder, other = self.grant(), self.grant()
+
+        def messages():
+            """Returns those of REST, `coracle lock` and `coracle elect`."""
+            def gives_up(*arguments):
+                done = e2e.coracle(*arguments, "--wait=1", f"--endpoints={self.node.endpoint()}")
+                return "can't grant a lease" not in done.stderr and done
+
+            commands = [self.pool.submit(e2e.wait_until, lambda words=words: gives_up(*words), "the lock is requested")
+                        for words in (("lock", "jobs/daily"), ("elect", "jobs/daily", "me"))]
+            self.assertEqual([command.result().returncode for command in commands], [1, 1])
+            return [self.lock(other, "&wait=0").json()["error"]["message"], *(command.result().stderr for command in commands)]
+
+        key = self.lock(holder, value=b"host-a\x1b").json()["k"]
+        for message, lease in zip(messages(), (holder, f"{int(holder):x}", f"{int(holder):x}")):
+            self.assertIn(f'another client holds it (key "{key}", lease {lease}, value "host-a\\x1b")', message)
+
+        self.ok("PUT", "/v1/data/jobs/daily/1", b"an ordinary key")
+        self.unlock(holder)
+        for message in messages():
+            self.assertIn('the key "jobs/daily/1" blocks it, and has no lease', message)
+
+
+class UsersTest(LockCase):
+    def admin(self, command):
+        done = e2e.coracle(*command.split(), "--user=root:root", f"--endpoints={self.node.endpoint()}")
+        self.assertEqual(done.returncode, 0, done)
+
+    def request_as_alice(self, lease, password):
+        """Returns the connection, once the request is in the queue."""
+        connection = socket.create_connection((self.node.api_host, self.node.api_port), e2e.WAIT_S)
+        self.addCleanup(connection.close)
+        login = base64.b64encode(f"alice:{password}".encode()).decode()
+        connection.sendall(f"POST /v1/locks/jobs/daily?lease={lease} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic {login}\r\n\r\n".encode())
+        e2e.wait_until(lambda: lease in self.queue(), "the request waits")
+        return connection
+
+    def test_a_waiter_leaves_with_the_permissions_that_its_user_has_then(self):
+        self.begin(1, {"bcrypt-cost": 4})
+        for command in ("user add root:root", "user add alice:first", "role add jobs", "role grant-permission jobs readwrite jobs/ --prefix",
+                        "user grant-role alice jobs", "auth enable"):
+            self.admin(command)
+        self.node.user = "root:root"
+        holder, rejected, gone_before, gone_after, denied = (self.grant() for _ in range(5))
+        self.lock(holder)
+
+        connections = {lease: self.request_as_alice(lease, "first") for lease in (rejected, gone_before, gone_after)}
+        connections[gone_before].close()
+        self.admin("user passwd alice --new-user-password=second")
+        connections[gone_after].close()
+        e2e.wait_until(lambda: self.queue().keys() == {holder, rejected}, "two waiters have left")
+        self.unlock(holder)
+        self.assertIn(b" 401 ", connections[rejected].recv(4096))
+        e2e.wait_until(lambda: not self.queue(), "the rejected waiter doesn't get the lock")
+
+        self.lock(holder)
+        connection = self.request_as_alice(denied, "second")
+        self.admin("user revoke-role alice jobs")
+        self.admin("user passwd alice --new-user-password=third")
+        self.unlock(holder)
+        self.assertIn(b" 401 ", connection.recv(4096))
+        connection.close()
+        self.grant()  # a write that follows the cleanup
+        self.assertEqual(list(self.queue()), [denied])
+
 
 class FailureTest(LockCase):
     def test_a_waiter_is_sent_away_by_a_member_that_is_cut_off_and_by_one_that_stops(self):

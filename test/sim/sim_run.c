@@ -886,7 +886,13 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
 static void log_in_as_root(struct run *run)
 {
     const char *password = SIM_USERS_ROOT_PASSWORD;
-    sim_holders_set_user(&run->holders, "root", password);
+    run->users.has_holder = run->holders.password_is_reset =
+        run->users.checker != NULL && run->holders.use_rest && run->holders.count > 0;
+    if (run->users.has_holder) {
+        sim_holders_set_user(&run->holders, SIM_USERS_HOLDER, SIM_USERS_HOLDER_PASSWORD);
+    } else {
+        sim_holders_set_user(&run->holders, "root", password);
+    }
     for (unsigned i = 0; i < run->watchers.count; i++)
         client_set_user(run->watchers.watchers[i].caller.client, "root", password);
     if (run->members.cluster != NULL) client_set_user(run->members.caller.client, "root", password);

@@ -89,6 +89,8 @@ static const struct store_record *waiter_validate(struct lock_waiter *waiter)
     enum error rejected = wait_queue_check(api, caller, buffer_bytes(&waiter->prefix));
     if (rejected == ERR_OK) rejected = permissions_check_write(kv_users(api->kv), caller, key, bytes_of(NULL, 0));
     if (rejected != ERR_OK) {
+        /* A key that this call has only taken over may be at the front, and its client may know that. */
+        if (waiter->step == WAITER_ENTER && waiter->created != waiter->entered) waiter->step = WAITER_DONE;
         waiter_fail(waiter, rejected);
         return NULL;
     }
@@ -269,6 +271,7 @@ void lock_waiter_begin(struct etcd_stream *stream, const struct lock_waiter_hand
     waiter->handler = handler;
     waiter->lease = request->lease;
     buffer_set(&waiter->value, request->value);
+    permissions_note_user(kv_users(stream->api->kv), &stream->caller, &waiter->user_name);
     wait_queue_prefix(request->name, &waiter->prefix);
     load_describe(stream->caller.load, LOAD_OTHER, buffer_bytes(&waiter->prefix), bytes_of(NULL, 0));
 
@@ -300,7 +303,9 @@ void lock_waiter_on_close(struct etcd_stream *stream)
     stop_watching(waiter);
     struct entry *command = command_to_leave(waiter);
     /* It isn't repeated if it fails. By then, the client may hold the lock with the same key. */
-    if (command != NULL) etcd_stream_propose_on_close(stream, command, time_to_leave(waiter));
+    if (command != NULL)
+        etcd_stream_propose_on_close(stream, command, time_to_leave(waiter), buffer_bytes(&waiter->user_name));
+    buffer_free(&waiter->user_name);
     buffer_free(&waiter->prefix);
     buffer_free(&waiter->key);
     buffer_free(&waiter->value);

@@ -20,6 +20,9 @@
  * another call reported the lock as held, its client would lose it unaware. That call therefore writes the key once more
  * before it succeeds (RECLAIM). Any later writer finds the key at the front, and never gives up.
  *
+ * The key is deleted with the permissions that the call's user has then, even if its password has changed. If the user
+ * is gone or may no longer write the key, the key stays. That user can't renew the lease either, so the key expires.
+ *
  * A REST client can't keep a silent request open for as long as it likes: its proxy times out, and it asks again. So after
  * a disconnect, such a call deletes its key only API_PROPOSAL_DELAY later, and a new call can take the key over. That is
  * as safe as a node that notices the disconnect late. A call whose put is still unconfirmed has no position to keep.
@@ -77,6 +80,7 @@ struct lock_waiter {
     bool is_out_of_time;
     store_revision requested; /* the store's revision just before this call proposed the put of its key */
     struct buffer value;
+    struct buffer user_name; /* the caller's; empty if it has no user */
 };
 
 /* The fields of the etcd_stream_kind of such a call. */

@@ -202,7 +202,8 @@ void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request
     stream->transport->submit(stream->transport_user, &sent);
 }
 
-void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command, enum cleanup_time when)
+void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command, enum cleanup_time when,
+                                  struct bytes user_name)
 {
     CHECK(stream->finished);
     struct awaited_request awaited_request = {.wait = API_PROPOSE,
@@ -210,6 +211,7 @@ void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *comm
                                                           .follows_previous = when == CLEANUP_AFTER_PREVIOUS,
                                                           .is_delayed = when == CLEANUP_AFTER_DELAY},
                                               .caller = stream->caller};
+    if (user_name.size > 0) permissions_follow_user(kv_users(stream->api->kv), user_name, &awaited_request.caller);
     stream->transport->submit(stream->transport_user, &awaited_request);
 }
 

@@ -111,9 +111,10 @@ void etcd_stream_fail(struct etcd_stream *stream, enum etcd_error error);
 void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request *awaited_request);
 /* When a cleanup command is proposed. The last two are `follows_previous` and `is_delayed` of struct awaited_request. */
 enum cleanup_time { CLEANUP_NOW, CLEANUP_AFTER_PREVIOUS, CLEANUP_AFTER_DELAY };
-/* Proposes a cleanup command, and takes ownership of it. Call it only from the `close` handler. No result is
-   delivered. */
-void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command, enum cleanup_time when);
+/* Proposes a cleanup command, and takes ownership of it. Call it only from the `close` handler. No result is delivered.
+   `user_name` is from permissions_note_user, so that the command works after a change of the password. */
+void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command, enum cleanup_time when,
+                                  struct bytes user_name);
 /* Call it once a call is authorized. From then on, only its user's permissions count, and not whether other users or
    roles have changed since its JSON Web Token was issued. */
 static inline void etcd_stream_accept_auth_token(struct etcd_stream *stream)

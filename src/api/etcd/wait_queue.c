@@ -75,6 +75,26 @@ const struct store_record *wait_queue_before(const struct store *store, struct b
     return find_waiter_key(store, prefix, created);
 }
 
+void wait_queue_describe_holder(struct bytes key, const char *lease, struct bytes value, struct buffer *out)
+{
+    if (lease == NULL) {
+        buffer_append_string(out, "the key ");
+        buffer_append_quoted(out, key);
+        buffer_append_string(out,
+                             " blocks it, and has no lease, so it never expires; use another name, or delete that key");
+        return;
+    }
+
+    buffer_append_string(out, "another client holds it (key ");
+    buffer_append_quoted(out, key);
+    buffer_append_format(out, ", lease %s", lease);
+    if (value.size > 0) {
+        buffer_append_string(out, ", value ");
+        buffer_append_quoted(out, value);
+    }
+    buffer_append_byte(out, ')');
+}
+
 struct entry *wait_queue_change(struct bytes key, store_revision created, struct txn_op *op)
 {
     struct txn_compare same = {.result = COMPARE_EQUAL, .target = COMPARE_CREATE, .key = key, .number = created};

@@ -40,6 +40,11 @@ const struct store_record *wait_queue_before(const struct store *store, struct b
 /* Returns the first waiter's record, or NULL. Borrowed until the store changes. */
 const struct store_record *wait_queue_first(const struct store *store, struct bytes prefix);
 
+/* Appends a clause that names the first waiter to a client that gives up: `another client holds it (key "jobs/1da3",
+   lease 7587, value "host-a")`. `lease` is in that client's notation, or NULL if the key has none. Such a key never
+   expires, so the text then says what to do. */
+void wait_queue_describe_holder(struct bytes key, const char *lease, struct bytes value, struct buffer *out);
+
 /* Returns a command that executes `op` only if the key's create revision is still `created`. */
 struct entry *wait_queue_change(struct bytes key, store_revision created, struct txn_op *op);
 

@@ -112,12 +112,31 @@ static void rest_waiter_on_acquired(struct lock_waiter *waiter, store_revision r
     buffer_free(&body);
 }
 
+/* Appends nothing if the lock has become free, or the caller may no longer read its queue. */
+static void rest_waiter_name_holder(const struct lock_waiter *waiter, struct buffer *why)
+{
+    const struct api *api = waiter->stream.api;
+    struct bytes prefix = buffer_bytes(&waiter->prefix);
+    if (wait_queue_check(api, &waiter->stream.caller, prefix) != ERR_OK) return;
+    const struct store_record *holder = wait_queue_first(kv_store(api->kv), prefix);
+    if (holder == NULL || store_record_lease(holder) == waiter->lease) return;
+
+    char lease[24];
+    struct buffer scratch = {0};
+    text_format(lease, sizeof lease, "%" PRId64, (int64_t)store_record_lease(holder));
+    buffer_append_string(why, "the lock isn't free: ");
+    wait_queue_describe_holder(store_record_key(holder), store_record_lease(holder) != 0 ? lease : NULL,
+                               store_record_value(holder, &scratch), why);
+    buffer_free(&scratch);
+}
+
 static void rest_waiter_on_failed(struct lock_waiter *waiter, const struct kv_result *result)
 {
     struct etcd_stream *stream = &waiter->stream;
     struct buffer why = {0};
     enum error error = permissions_error_for(&stream->caller, result->error);
     if (error == ERR_PREFIX_QUOTA && result->outcome != NULL) buffer_set(&why, result->outcome->text);
+    if (error == ERR_LOCK_HELD) rest_waiter_name_holder(waiter, &why);
     if (error == ERR_NOT_FOUND && store_lease_find(kv_store(stream->api->kv), waiter->lease) == NULL) {
         error = ERR_LEASE_NOT_FOUND;
     } else if (error == ERR_NOT_FOUND) {

@@ -4,6 +4,7 @@
  */
 #include <inttypes.h>
 
+#include "api/etcd/wait_queue.h"
 #include "base/mem.h"
 #include "base/types.h"
 #include "cli/call.h"
@@ -342,13 +343,45 @@ static int campaign_start(struct campaign *campaign)
     return campaign->lease != NULL ? CLI_OK : remote_fail(campaign->session, "can't grant a lease");
 }
 
+/* How long a command that has given up waits to learn who holds the lock. */
+#define HOLDER_QUERY_TIMEOUT (2 * TIME_NS_PER_S)
+
+/* Appends who is ahead of this client, or why that is unknown. The server checks that the user may read it. */
+static void campaign_describe_holder(const struct campaign *campaign, struct buffer *out)
+{
+    V3electionpb__LeaderRequest request = V3ELECTIONPB__LEADER_REQUEST__INIT;
+    request.name = proto_binary(bytes_of_string(campaign->run->arguments[0]));
+    const V3electionpb__LeaderResponse *first =
+        session_call(campaign->session, ETCD_LEADER, &request.base, HOLDER_QUERY_TIMEOUT);
+    if (first == NULL && session_error(campaign->session) != ERR_KEY_MISSING) {
+        char reason[SESSION_EXPLANATION_BYTES];
+        buffer_append_string(out, session_explain_error(campaign->session, "its holder is unknown", reason));
+        return;
+    }
+
+    const Mvccpb__KeyValue *holder = first != NULL ? first->kv : NULL;
+    if (holder == NULL || (campaign->lease != NULL && holder->lease == campaign->lease->renewal.id)) {
+        buffer_append_string(out, "no other client holds it now");
+        return;
+    }
+    char lease[24];
+    text_format(lease, sizeof lease, "%016" PRIx64, (uint64_t)holder->lease);
+    wait_queue_describe_holder(proto_bytes(holder->key), holder->lease != 0 ? lease : NULL, proto_bytes(holder->value),
+                               out);
+}
+
 /* Prints why the campaign failed, and returns the exit code. */
 static int campaign_fail(const struct campaign *campaign, const char *what)
 {
     if (campaign->wait_s == 0 || session_error(campaign->session) != ERR_TIMEOUT)
         return remote_fail(campaign->session, what);
-    remote_fail_with(campaign->session, ERR_TIMEOUT, "timed out while another client holds it");
-    return CLI_FAILED; /* not CLI_UNAVAILABLE, since the cluster is responding */
+
+    struct buffer text = {0};
+    buffer_append_format(&text, "timed out waiting for %s: ", campaign->what);
+    campaign_describe_holder(campaign, &text);
+    remote_fail_with(campaign->session, ERR_TIMEOUT, buffer_string(&text));
+    buffer_free(&text);
+    return CLI_FAILED; /* the code that --wait promises, instead of CLI_UNAVAILABLE */
 }
 
 /* Releases the lock by revoking its lease, and frees the campaign. Returns `exit_code`. If the release fails and

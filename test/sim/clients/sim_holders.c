@@ -128,7 +128,9 @@ static enum sim_operation_outcome rest_outcome_of(const struct sim_holder *holde
     enum sim_operation_outcome result;
     int size = (int)(response->body.size < 200 ? response->body.size : 200);
     const char *text = size > 0 ? (const char *)response->body.data : "";
-    if (!sim_outcome_of_error(response->error, &result) && response->error != expected &&
+    bool has_old_login = holder->all->password_is_reset &&
+                         (response->error == ERR_BAD_AUTH_TOKEN || response->error == ERR_BAD_PASSWORD);
+    if (!sim_outcome_of_error(response->error, &result) && response->error != expected && !has_old_login &&
         response->error != ERR_LEASE_NOT_FOUND) {
         sim_checker_failed(holder->all->checker, SIM_FAILURE_OUTAGE, "a client got HTTP status %d for %s: %.*s",
                            response->status, what, size, text);

@@ -68,6 +68,7 @@ struct sim_holders {
     unsigned count, lock_count;
     bool active;
     bool use_rest;
+    bool password_is_reset; /* their user's password is set again at times, so a REST request may be rejected */
     store_revision fences[SIM_HOLDERS_MAX]; /* for each lock, the highest create revision that a holder got */
     uint64_t granted, renewed, locks_taken;
 };

@@ -15,12 +15,15 @@ enum step {
     ADD_ROOT,
     GRANT_ROOT,
     ADD_VISITOR,
+    ADD_HOLDER,
+    GRANT_HOLDER,
     ENABLE,
     ADD_ROLE,
     GRANT_PERMISSION,
     GRANT_ROLE,
     DELETE_ROLE, /* repeated until the role is known to be deleted */
     WRITE,       /* the visitor must not receive this change */
+    RESET_HOLDER,
     CHANGE_PASSWORD,
     STEP_COUNT,
 };
@@ -47,7 +50,8 @@ static bool is_text(const struct client_outcome *outcome, const char *text)
 static bool is_reached(enum step step, const struct client_outcome *outcome)
 {
     if (outcome->error == ERR_OK) return true;
-    if (step == ADD_ROOT || step == ADD_VISITOR) return is_text(outcome, "etcdserver: user name already exists");
+    if (step == ADD_ROOT || step == ADD_VISITOR || step == ADD_HOLDER)
+        return is_text(outcome, "etcdserver: user name already exists");
     return step == DELETE_ROLE && is_text(outcome, "etcdserver: role name not found");
 }
 
@@ -105,6 +109,8 @@ static void on_admin_response(void *user, const ProtobufCMessage *response, cons
     } else if (step >= ADD_ROLE && step < DELETE_ROLE) {
         users->step = DELETE_ROLE; /* the step may have taken effect, or may do so later: the role must be deleted */
     }
+    if (users->step == ADD_HOLDER && !users->has_holder) users->step = ENABLE;
+    if (users->step == RESET_HOLDER && !users->has_holder) users->step = CHANGE_PASSWORD;
     if (users->step == CHANGE_PASSWORD && users->round % ROUNDS_FOR_A_PASSWORD != 0) users->step = STEP_COUNT;
     if (users->step < STEP_COUNT) return;
     users->step = ADD_ROLE;
@@ -153,14 +159,11 @@ static void send_put(struct sim_users *users, struct sim_caller *caller, const c
     sim_call_send(&caller->call, caller->client, ETCD_PUT, &request.base, TIMEOUT, done, users);
 }
 
-static void change_password(struct sim_users *users)
+static void change_password(struct sim_users *users, const char *name, const char *password)
 {
-    char password[24];
-    users->password++;
-    write_password(users, password);
     Etcdserverpb__AuthUserChangePasswordRequest request = ETCDSERVERPB__AUTH_USER_CHANGE_PASSWORD_REQUEST__INIT;
-    request.name = "visitor";
-    request.password = password;
+    request.name = (char *)name;
+    request.password = (char *)password;
     send_admin_request(users, ETCD_USER_CHANGE_PASSWORD, &request.base);
 }
 
@@ -183,6 +186,12 @@ static void take_step(struct sim_users *users)
     case ADD_VISITOR:
         add_user(users, "visitor", password);
         break;
+    case ADD_HOLDER:
+        add_user(users, SIM_USERS_HOLDER, SIM_USERS_HOLDER_PASSWORD);
+        break;
+    case GRANT_HOLDER:
+        grant_role(users, SIM_USERS_HOLDER, "root");
+        break;
     case ENABLE:
         send_admin_request(users, ETCD_AUTH_ENABLE, &enable.base);
         break;
@@ -204,8 +213,13 @@ static void take_step(struct sim_users *users)
         users->in_flight = true;
         send_put(users, &users->root, SIM_USERS_PREFIX "root", on_admin_response);
         break;
+    case RESET_HOLDER:
+        change_password(users, SIM_USERS_HOLDER, SIM_USERS_HOLDER_PASSWORD);
+        break;
     case CHANGE_PASSWORD:
-        change_password(users);
+        users->password++;
+        write_password(users, password);
+        change_password(users, "visitor", password);
         break;
     case STEP_COUNT:
         break;

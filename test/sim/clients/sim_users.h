@@ -3,7 +3,9 @@
  *
  * There are two simulated processes. The *administrator* (root) enables authentication. Then, again and again, it
  * creates a role for the keys from SIM_USERS_PREFIX on, grants it to the *visitor*, and deletes it. At times, the
- * visitor gets another password. All other clients log in as root. These rules are checked:
+ * visitor gets another password. All other clients log in as root, except for holders that queue for locks
+ * (sim_holders.h). Their user has the root role, and its password is set again in each round, which invalidates the
+ * requests in flight. These rules are checked:
  *
  *   - a request that starts after a permission was granted, and ends before it is removed, isn't denied;
  *   - a request that starts after the permission was removed, and ends before the next one is granted, is denied;
@@ -22,6 +24,8 @@
 /* The prefix of all keys that the two write. */
 #define SIM_USERS_PREFIX "users/"
 #define SIM_USERS_ROOT_PASSWORD "root's"
+#define SIM_USERS_HOLDER "holder"
+#define SIM_USERS_HOLDER_PASSWORD "holder's"
 
 enum sim_permissions { SIM_PERMISSIONS_UNKNOWN, SIM_PERMISSIONS_HELD, SIM_PERMISSIONS_REVOKED };
 
@@ -29,6 +33,7 @@ struct sim_users {
     struct sim_caller root, visitor;
     struct sim_checker *checker; /* receives violations; NULL if there are no users */
     bool active;
+    bool has_holder; /* set it before sim_users_run if there is to be a user SIM_USERS_HOLDER */
     bool is_enabled; /* `auth enable` was acknowledged */
     unsigned step;   /* of the administrator's current round */
     unsigned round;  /* the round's number, which its role has too */

@@ -297,6 +297,9 @@ enum api_wait {
     API_RECEIVE_BODY,   /* the request's large body, which its caller may send; see api_begin */
 };
 
+/* What ERR_BAD_AUTH_TOKEN means to a REST client whose credentials were accepted. It may not have sent a token. */
+#define API_LOST_USER_TEXT "the user was deleted, or has got another password, since the request began"
+
 /*
  * An asynchronous operation that a client's call waits for: a request to the replicated log, or server work such as
  * hashing a password. The server authorizes the operation; if it is denied, that error becomes its result (kv/users.h).

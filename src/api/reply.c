@@ -94,10 +94,35 @@ void api_append_error(enum error error, struct bytes message, struct buffer *bod
     json_append_format(body, "{'error':{'code':%s,'message':%.*s}}\n", error_code(error), JSON_BYTES(message));
 }
 
+/* Appends nothing unless the error is about the caller's user. A wrong password identifies no user, so it reveals none. */
+static void describe_denied_user(const struct api_call *call, enum error error, struct buffer *why)
+{
+    const struct caller *caller = &call->awaited_request.caller;
+    if ((error != ERR_DENIED && error != ERR_BAD_AUTH_TOKEN) || call->api->kv == NULL) return;
+
+    const struct users *users = kv_users(call->api->kv);
+    const struct user *user = caller->user != 0 ? users_find_id(users, caller->user) : NULL;
+    if (permissions_lacks_certified_user(users, caller)) {
+        buffer_append_string(why, "the client certificate names the user ");
+        buffer_append_quoted(why, bytes_of_string(caller->common_name));
+        buffer_append_string(why, ", who was deleted or never created");
+    } else if (caller->problem == ERR_DENIED && caller->common_name == NULL) {
+        buffer_append_string(why, "the auth token names a user who was deleted or never created");
+    } else if (error == ERR_BAD_AUTH_TOKEN && caller->user != 0) {
+        buffer_append_string(why, API_LOST_USER_TEXT);
+    } else if (error == ERR_DENIED && user != NULL) {
+        buffer_append_string(why, "permission denied for user ");
+        buffer_append_quoted(why, buffer_bytes(&user->name));
+        if (caller->common_name != NULL) buffer_append_string(why, " of the client certificate");
+        buffer_append_string(why, advice_of(error));
+    }
+}
+
 void api_describe_error(const struct api_call *call, enum error error, struct buffer *why, struct buffer *body)
 {
     struct buffer text = {0};
     if (why == NULL) why = &text;
+    if (why->size == 0) describe_denied_user(call, error, why);
     if (why->size == 0) {
         bool is_login = error == ERR_OVERLOADED && call->awaited_request.caller.problem == error;
         buffer_append_string(why, error_text(error));

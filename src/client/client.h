@@ -120,7 +120,10 @@ struct client_credentials {
     const char *user, *password; /* both NULL if there is no user */
     const char *password_file;   /* a file whose first line is the password; reread for each login; may be NULL */
     const char *token;           /* an auth token; NULL if there is none */
-    const char *stateful_set;    /* whom they are for: see client_expect_stateful_set; NULL for any server */
+    /* The user whom the client's certificate names, if there is neither `user` nor `token`. Only for messages; a session
+       fills it in. */
+    const char *certified_user;
+    const char *stateful_set; /* whom they are for: see client_expect_stateful_set; NULL for any server */
 };
 
 /*

@@ -182,6 +182,11 @@ enum error permissions_identify(const struct users *users, const struct caller *
     return caller_find_user(users, caller, &user);
 }
 
+bool permissions_lacks_certified_user(const struct users *users, const struct caller *caller)
+{
+    return caller->common_name != NULL && users_find(users, bytes_of_string(caller->common_name)) == NULL;
+}
+
 enum error permissions_check_admin(struct users *users, const struct caller *caller)
 {
     const struct user *user;

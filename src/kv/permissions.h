@@ -41,6 +41,9 @@ struct caller {
     bool waits_for_ready;    /* an unavailable member keeps its streams open, and lets its requests wait */
     bool takes_progress;     /* a watch that is ended gets a progress notification first */
     bool needs_whole_chunks; /* the JSON gateway doesn't split a watch response to save memory */
+    /* The name in the client's certificate, if that has identified the caller, or failed to. Otherwise NULL. It is only
+       for messages, and borrowed until the RPC completes. */
+    const char *common_name;
     /* The audit record of the RPC (api/audit/audit.h), or NULL. Borrowed until the RPC completes. */
     struct audit_call *audit;
     struct load_call *load; /* its record for `coracle top` (api/status/load.h), or NULL; borrowed likewise */
@@ -72,6 +75,8 @@ enum error permissions_identify(const struct users *users, const struct caller *
 /* Converts ERR_ANONYMOUS to ERR_NOT_READY if the caller's credentials weren't verified (caller->unchecked). Returns
    other errors unchanged. */
 enum error permissions_error_for(const struct caller *caller, enum error error);
+/* Returns true if the caller has only a certificate, whose name isn't that of a user, or no longer. */
+bool permissions_lacks_certified_user(const struct users *users, const struct caller *caller);
 enum error permissions_check_admin(struct users *users, const struct caller *caller);
 enum error permissions_check_read(struct users *users, const struct caller *caller, struct bytes key,
                                   struct bytes range_end);

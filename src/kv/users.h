@@ -28,6 +28,9 @@ struct users;
 /* etcd's error for a login of a user who has no password. Coracle sends it only to root, since it reveals the user. */
 #define USERS_NO_PASSWORD_TEXT "auth: authentication failed, password was given for no password user"
 
+/* Why a watch is canceled if its client has no auth token that could be invalid. */
+#define USERS_DELETED_TEXT "coracle: the user whom the client certificate names was deleted"
+
 /* An editor doesn't show a space at the end of a line, so nobody can tell whether it was meant. Such a password is never
    stored from a file, but logging in with one works. */
 #define USERS_AMBIGUOUS_PASSWORD_TEXT "the password ends with a space or a tab, which may not be meant; remove it"

@@ -461,6 +461,7 @@ static bool authenticate_common_name(const struct users *users, const char *name
         return false;
     }
     *out = user != NULL ? (struct caller){.user = user->id} : (struct caller){.problem = ERR_DENIED};
+    out->common_name = name;
     return true;
 }
 

@@ -410,8 +410,9 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
 
     struct kv_result now = {.request = number};
     struct awaited_request own = *request;
-    own.caller.audit = NULL; /* the request might outlive the client call, which owns both records */
+    own.caller.audit = NULL; /* the request might outlive the client call, which these three belong to */
     own.caller.load = NULL;
+    own.caller.common_name = NULL;
     if (request->wait == API_PROPOSE) {
         audit_proposed(request->caller.audit, number, request->propose.command);
         now.error = submit_proposal(requests, number, &own, pending->last_proposal);

@@ -3,6 +3,7 @@
 # suite: ci
 # needs: openssl
 
+import http.client
 import json
 import pathlib
 import socket
@@ -272,6 +273,38 @@ class ShowTest(Certificates):
 
 
 class LocalClusterTest(Certificates):
+    def check_denials_name_alice(self, root, alice, port):
+        """Alice has no permissions at first, and is deleted in the end."""
+        tls = ssl.create_default_context(cafile=alice["CORACLE_CERT"].replace("alice.crt", "ca.crt"))
+        tls.load_cert_chain(alice["CORACLE_CERT"], alice["CORACLE_KEY"])
+
+        def request(path):
+            connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=e2e.WAIT_S, context=tls)
+            self.addCleanup(connection.close)
+            connection.request("GET", path)
+            return connection.getresponse()
+
+        def administer(*commands):
+            for command in commands:
+                self.assertEqual(e2e.coracle(*command.split(), environment=root).returncode, 0, command)
+
+        self.assertRegex(e2e.coracle("put", "a", "d", environment=alice).stderr, 'user "alice" .* may not write "a".*user get alice.*permission_denied')
+        self.assertIn('user "alice" of the client certificate', json.load(request("/v1/data/a"))["error"]["message"])
+
+        administer("role add reader", "role grant-permission reader read a", "user grant-role alice reader")
+        events = request("/v1/watch?key=a")
+        self.assertEqual(events.status, 200)
+        with subprocess.Popen([e2e.BINARY, "watch", "a", "--rev=1"], env=alice, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as watch:
+            self.addCleanup(watch.kill)
+            watch.stdout.readline()
+            administer("user delete alice", "put a e")
+            missing = 'the client certificate names the user "alice", who was deleted'
+            self.assertIn(missing, watch.communicate(timeout=e2e.WAIT_S)[1])
+        self.assertIn(b"the user whom the client certificate names was deleted", events.read())
+        self.assertIn(missing, json.load(request("/v1/data/a"))["error"]["message"])
+        for command in "get a", "user list", "quota list":
+            self.assertIn(missing, e2e.coracle(*command.split(), environment=alice).stderr)
+
     def test_a_secure_cluster_in_two_commands(self):
         certs = self.work_dir / "local/certs"
         client, peer = e2e.free_ports(2)
@@ -299,7 +332,7 @@ class LocalClusterTest(Certificates):
             result = e2e.coracle(*command.split(), environment=access)
             self.assertEqual(result.returncode, 0, result)
         self.assertEqual(e2e.coracle("put", "a", "c", environment=access).stdout, "ok\n")
-        self.assertIn("permission_denied", e2e.coracle("put", "a", "d", environment=alice).stderr)
+        self.check_denials_name_alice(access, alice, client)
         result = e2e.coracle("get", "a", "--timeout=2000", f"--endpoints=https://127.0.0.1:{client}", f"--cacert={certs}/ca.crt")
         self.assertEqual(result.returncode, 4, result)
 

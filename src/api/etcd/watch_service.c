@@ -251,9 +251,13 @@ static void watch_stream_reject(struct watch_stream *stream, int64_t id, bool cr
         etcd_stream_fail(&stream->stream, etcd_error_of(ERR_NOT_READY));
         return;
     }
+    /* etcd never cancels a running watch, so no client depends on the text for that. */
+    bool is_deleted =
+        has_lost_user && permissions_lacks_certified_user(kv_users(stream->stream.api->kv), &stream->stream.caller);
     struct buffer reason = {0};
-    buffer_append_format(&reason, "rpc error: code = %s desc = %s", grpc_status_name(etcd_error_status(rejected)),
-                         etcd_error_text(rejected));
+    buffer_append_format(&reason, "rpc error: code = %s desc = %s",
+                         grpc_status_name(is_deleted ? GRPC_PERMISSION_DENIED : etcd_error_status(rejected)),
+                         is_deleted ? USERS_DELETED_TEXT : etcd_error_text(rejected));
     watch_stream_respond(stream, &(struct watch_reply){
                                      .id = id, .created = created, .canceled = true, .reason = buffer_string(&reason)});
     buffer_free(&reason);

@@ -71,7 +71,8 @@ static void write_response(const Etcdserverpb__WatchResponse *response, struct b
     if (response->compact_revision != 0) {
         sse_write_compacted(response->compact_revision, response->header->revision, out);
     } else if (response->cancel_reason[0] != 0) { /* the user has lost read permission */
-        buffer_append_format(out, ": %s\n\n", response->cancel_reason);
+        bool has_lost_user = strstr(response->cancel_reason, etcd_error_text(ETCD_ERROR_INVALID_TOKEN)) != NULL;
+        buffer_append_format(out, ": %s%s\n\n", response->cancel_reason, has_lost_user ? "; " API_LOST_USER_TEXT : "");
     } else if (response->created) {
         buffer_append_string(out, ": watching\n\n");
     } else {

@@ -135,14 +135,23 @@ static void append_denial(const struct client_credentials *who, const char *oper
 {
     if (who->user != NULL) {
         buffer_append_format(out, "user \"%s\" may not ", who->user);
+    } else if (who->certified_user != NULL) {
+        buffer_append_format(out, "user \"%s\" of the client certificate may not ", who->certified_user);
     } else {
         buffer_append_string(out, who->token != NULL ? "the user of this token may not " : "this client may not ");
     }
     buffer_append_string(out, operation != NULL ? operation : "do this; it requires the root role");
-    if (operation != NULL && who->user != NULL) {
-        *suggestion = suggest("user get", who->user, "shows the user's permissions");
+    const char *user = who->user != NULL ? who->user : who->certified_user;
+    if (operation != NULL && user != NULL) {
+        *suggestion = suggest("user get", user, "shows the user's permissions");
         suggestion->flag = "--detail";
     }
+}
+
+void rejection_append_missing_user(const struct client_credentials *who, struct buffer *out)
+{
+    buffer_append_format(out, "the client certificate names the user \"%s\", who was deleted or never created",
+                         who->certified_user);
 }
 
 /* ---- users and roles ---- */
@@ -179,7 +188,12 @@ bool rejection_explain(enum error error, const struct client_credentials *who, e
                              who->user != NULL ? who->user : "");
         return true;
     case ERR_BAD_AUTH_TOKEN:
-        buffer_append_string(out, "the auth token is invalid or has expired; request a new one");
+        if (who->certified_user != NULL) {
+            buffer_append_format(out, "user \"%s\" was deleted, or has got another password, since the request began",
+                                 who->certified_user);
+        } else {
+            buffer_append_string(out, "the auth token is invalid or has expired; request a new one");
+        }
         return true;
     case ERR_STALE_AUTH_TOKEN:
         buffer_append_string(out, "users or roles have changed since the auth token was issued; request a new one");

@@ -29,6 +29,9 @@ bool rejection_explain(enum error error, const struct client_credentials *who, e
 bool rejection_explain_rest(enum error error, const struct client_credentials *who, const char *method,
                             const char *path, struct buffer *out, struct suggestion *suggestion);
 
+/* Appends the message for a denial whose cause is known to be that who->certified_user doesn't exist. */
+void rejection_append_missing_user(const struct client_credentials *who, struct buffer *out);
+
 /* Appends a key range in words, such as `keys with prefix "config/"`. `end` is a range_end as in requests. Control
    characters are escaped, as in \x0a. */
 void rejection_append_range(struct bytes key, struct bytes end, struct buffer *out);

@@ -9,12 +9,14 @@
 #include "client/blocking/rejection.h"
 #include "client/blocking/response_check.h"
 #include "client/response_error.h"
+#include "kv/users.h"
 #include "os/file.h"
 #include "os/net/net.h"
 #include "os/net/tls.h"
 #include "os/text_file.h"
 
 #define PENDING_SIGNALS_MAX 8u
+#define USER_CHECK_TIMEOUT TIME_NS_PER_S
 
 /* How a request or a stream has ended. Several can end in one loop iteration, so each keeps its own result, and makes it
    the session's last one when its caller learns of the end. */
@@ -143,6 +145,8 @@ struct session *session_new(const struct session_options *options, bool signals,
         session->options.credentials.user = mem_copy_string(options->credentials.user);
         session->options.credentials.password = mem_copy_string(options->credentials.password);
     }
+    bool has_only_certificate = tls != NULL && options->credentials.user == NULL && options->credentials.token == NULL;
+    session->options.credentials.certified_user = has_only_certificate ? os_tls_client_name(tls) : NULL;
     session->tls = tls;
     session->loop = os_loop_new(signals ? session_on_signal : NULL, session);
     session->net = os_net_new(session->loop, &logger_none);
@@ -169,6 +173,7 @@ void session_free(struct session *session)
     arena_free(&session->arena);
     mem_free((char *)session->options.credentials.user);
     mem_free((char *)session->options.credentials.password);
+    mem_free((char *)session->options.credentials.certified_user);
     mem_free(session);
 }
 
@@ -268,10 +273,25 @@ static void *unpack_checked_response(struct session *session, enum client_method
     return NULL;
 }
 
+static void explain_missing_user(struct session *session)
+{
+    struct buffer sentence = {0};
+    rejection_append_missing_user(&session->options.credentials, &sentence);
+    record_error_text(session, buffer_bytes(&sentence));
+    session->last.explained = true;
+    buffer_free(&sentence);
+}
+
 /* Replaces the server's message with a more helpful one, if rejection_explain has one. */
 static void explain_session_rejection(struct session *session, enum client_method method,
                                       const ProtobufCMessage *request)
 {
+    if (session->options.credentials.certified_user != NULL &&
+        strcmp(session->last.server_text, USERS_DELETED_TEXT) == 0) {
+        explain_missing_user(session);
+        return;
+    }
+
     struct buffer sentence = {0};
     struct suggestion suggestion;
     if (rejection_explain(session->last.error, &session->options.credentials, method, request, &sentence,
@@ -465,6 +485,26 @@ static bool wait_for_response(struct session *session, struct client_request *re
     return false;
 }
 
+/* etcd's API denies a certificate without a user in the same words as a user without a permission. But every user may
+   ask for itself, so that request tells the two apart. */
+static void check_denied_user_exists(struct session *session)
+{
+    Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
+    request.name = (char *)session->options.credentials.certified_user;
+    if (session->last.error != ERR_DENIED || request.name == NULL) return;
+
+    const struct session_result denial = session->last;
+    struct buffer packed = {0};
+    protobuf_pack(&request.base, &packed);
+    struct client_request call = request_of(ETCD_USER_GET, MIN(session_timeout(session), USER_CHECK_TIMEOUT));
+    wait_for_response(session, &call, buffer_bytes(&packed));
+    buffer_free(&packed);
+
+    bool is_missing = session->last.error == ERR_DENIED || session->last.error == ERR_USER_NOT_FOUND;
+    session->last = denial;
+    if (is_missing) explain_missing_user(session);
+}
+
 static void *session_call_unary(struct session *session, enum client_method method, const ProtobufCMessage *request,
                                 struct bytes fields, time_ns timeout, size_t response_bytes_max)
 {
@@ -478,6 +518,7 @@ static void *session_call_unary(struct session *session, enum client_method meth
     buffer_free(&packed);
     if (!ok) {
         explain_session_rejection(session, method, request);
+        check_denied_user_exists(session);
         return NULL;
     }
     return unpack_checked_response(session, method, request, buffer_bytes(&session->response), &session->arena);
@@ -536,6 +577,7 @@ static const char *session_send_rest(struct session *session, const char *method
     buffer_free(&sentence);
     /* Except after a timeout, report this message or the node's own instead of the generic error_text(). */
     session->last.explained = session->last.error != ERR_TIMEOUT;
+    check_denied_user_exists(session);
     return NULL;
 }
 

@@ -822,6 +822,18 @@ void os_tls_unwatch(struct os_tls *tls)
     uv_close((uv_handle_t *)&tls->timer, tls_timer_closed);
 }
 
+char *os_tls_client_name(struct os_tls *tls)
+{
+    SSL *ssl = tls_reloader_new_ssl(tls->reloader, true);
+    X509 *x509 = ssl != NULL ? SSL_get_certificate(ssl) : NULL;
+    struct certificate *certificate = x509 != NULL ? certificate_of_x509(x509) : NULL;
+    bool has_name = certificate != NULL && certificate->common_name[0] != '\0';
+    char *name = has_name ? mem_copy_string(certificate->common_name) : NULL;
+    certificate_free(certificate);
+    SSL_free(ssl);
+    return name;
+}
+
 struct os_tls_report os_tls_report(const struct os_tls *tls)
 {
     struct os_tls_report report = tls_reloader_report(tls->reloader);

@@ -61,6 +61,9 @@ void os_tls_unwatch(struct os_tls *tls);
    this function before each connection. */
 void os_tls_reload(struct os_tls *tls);
 
+/* Returns the common name of the certificate that is presented to servers, or NULL. The caller frees it. */
+char *os_tls_client_name(struct os_tls *tls);
+
 /* Call only on the loop that was passed to os_tls_watch. */
 struct os_tls_report os_tls_report(const struct os_tls *tls);
 

@@ -166,6 +166,10 @@ func (target *target) do(c *call) outcome {
 	}
 	if err != nil {
 		s := grpcstatus.Convert(err)
+		// docs/reference/etcd.md, 'Logins of users without a password'
+		if s.Message() == "auth: authentication failed, password was given for no password user" {
+			return outcome{code: codes.InvalidArgument, text: "etcdserver: authentication failed, invalid user ID or password"}
+		}
 		return outcome{code: s.Code(), text: s.Message()}
 	}
 	target.normalize(c, node, message)

@@ -924,7 +924,7 @@ paths:
     get:
       operationId: recentWriters
       summary: Shows which client made each recent change that was sent to this member. Only for root
-      description: A member that runs with an audit log remembers which client made each change, for up to 65,536 recent revisions. It forgets them when it restarts. Each member knows only the changes that clients sent to that member, so query all members for a complete list.
+      description: A member that runs with an audit log remembers which client made each change, for up to 65,536 recent revisions. After a restart, it reads them back from its audit log's file. Each member knows only the changes that clients sent to that member, so query all members for a complete list.
       parameters:
         - {name: from_revision, in: query, description: The first revision to show, schema: {type: integer, format: int64, minimum: 1}}
         - {name: to_revision, in: query, description: The last revision to show, schema: {type: integer, format: int64, minimum: 1}}

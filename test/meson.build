@@ -62,6 +62,7 @@ if unit_tests
             'arguments',
             'as_etcd',
             'audit',
+            'audit_restart',
             'auth',
             'backstop',
             'backup_alarms',

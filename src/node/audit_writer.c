@@ -12,10 +12,12 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/calendar.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/setting_names.h"
 #include "codec/json.h"
+#include "node/audit_reader.h"
 #include "os/file.h"
 #include "os/thread.h"
 
@@ -42,6 +44,12 @@ struct line_prefix {
 };
 #define PREFIX_MILLIS_OFFSET (sizeof "{\"time\":\"2026-01-01T00:00:00." - 1)
 
+#define TIME_TEXT_BYTES sizeof "2026-01-01T00:00:00.000Z"
+#define MARKER_BYTES_MAX 64u
+
+/* The reading of the earlier authors. The core thread sets READ_BACK_READING and READ_BACK_TAKEN. */
+enum read_back { READ_BACK_IDLE, READ_BACK_READING, READ_BACK_READY, READ_BACK_TAKEN };
+
 struct audit_writer {
     struct audit_sink sink;
     char *path; /* the path of the audit file, or of syslog's socket */
@@ -54,9 +62,10 @@ struct audit_writer {
 
     /* Used only by the core thread: */
     struct line_prefix prefix;
-    uint64_t sequence;    /* the sequence number of the last line; dropped lines are numbered too */
-    uint64_t found_bytes; /* the file's size at startup */
-    char *marker_path;    /* NULL until audit_writer_resume has succeeded */
+    uint64_t sequence;           /* the sequence number of the last line; dropped lines are numbered too */
+    uint64_t found_bytes;        /* the file's size at startup */
+    char since[TIME_TEXT_BYTES]; /* the marker's second line; constant once the reading back has begun */
+    char *marker_path;           /* NULL until audit_writer_resume has succeeded */
 
     pthread_mutex_t mutex; /* protects this group of fields */
     pthread_cond_t wake;
@@ -66,6 +75,9 @@ struct audit_writer {
     /* Why lines might be missing from before this process started; NULL once the audit thread has recorded it. */
     const char *earlier_gap;
     bool reopens, stops;
+    enum read_back read_back;
+
+    struct audit_reader *reader; /* the audit thread's, but lent to the core thread during READ_BACK_READY */
 
     /* Used only by the audit thread: */
     int fd; /* -1 if it isn't open */
@@ -82,14 +94,20 @@ struct audit_writer {
     struct buffer batch;
 };
 
+static void audit_format_time(struct timespec time, char out[static TIME_TEXT_BYTES])
+{
+    struct tm parts;
+    size_t size = strftime(out, TIME_TEXT_BYTES, "%Y-%m-%dT%H:%M:%S", gmtime_r(&time.tv_sec, &parts));
+    text_format(out + size, TIME_TEXT_BYTES - size, ".%03ldZ", time.tv_nsec / 1000000);
+}
+
 static void audit_append_prefix(struct line_prefix *prefix, const char *node_id, struct buffer *out)
 {
     struct timespec now;
     CHECK(clock_gettime(CLOCK_REALTIME, &now) == 0);
     if (prefix->text.size == 0 || prefix->second != now.tv_sec) {
-        struct tm parts;
-        char time[48];
-        strftime(time, sizeof time, "%Y-%m-%dT%H:%M:%S.000Z", gmtime_r(&now.tv_sec, &parts));
+        char time[TIME_TEXT_BYTES];
+        audit_format_time(now, time);
         prefix->second = now.tv_sec;
         buffer_clear(&prefix->text);
         json_append_format(&prefix->text, "{'time':%s,'node':%s", time, node_id);
@@ -381,6 +399,18 @@ static void audit_detect_tampering(struct audit_writer *writer, bool may_move, b
     audit_close_target(writer);
 }
 
+/* Does the audit thread's part of the reading back. Returns true if the authors have just become ready. */
+static bool audit_step_read_back(struct audit_writer *writer, enum read_back state)
+{
+    if (state == READ_BACK_TAKEN) {
+        audit_reader_free(writer->reader);
+        writer->reader = NULL;
+    }
+    if (state != READ_BACK_READING) return false;
+    if (writer->reader == NULL) writer->reader = audit_reader_new(writer->path, writer->node_id, writer->since);
+    return !audit_reader_step(writer->reader);
+}
+
 static void *audit_writer_run(void *user)
 {
     struct audit_writer *writer = user;
@@ -388,7 +418,8 @@ static void *audit_writer_run(void *user)
     pthread_mutex_lock(&writer->mutex);
     for (bool stops = false; !stops;) {
         struct timespec until = {.tv_sec = due / TIME_NS_PER_S, .tv_nsec = due % TIME_NS_PER_S};
-        if (!writer->stops && !writer->reopens && writer->queue.size < WAKE_BYTES) {
+        enum read_back read_back = writer->read_back;
+        if (!writer->stops && !writer->reopens && writer->queue.size < WAKE_BYTES && read_back != READ_BACK_READING) {
             pthread_cond_timedwait(&writer->wake, &writer->mutex, &until);
         }
         struct buffer empty = writer->batch;
@@ -411,13 +442,16 @@ static void *audit_writer_run(void *user)
         struct audit_sink_state round;
         audit_write_batch(writer, dropped, is_due, &round);
         if (stops) audit_close_target(writer);
+        bool has_authors = !stops && audit_step_read_back(writer, read_back);
 
         pthread_mutex_lock(&writer->mutex);
+        if (has_authors) writer->read_back = READ_BACK_READY;
         writer->state.lines_written += round.lines_written;
         writer->state.lines_missing += round.lines_missing;
         memcpy(writer->state.problem, round.problem, sizeof round.problem);
     }
     pthread_mutex_unlock(&writer->mutex);
+    audit_reader_free(writer->reader);
     return NULL;
 }
 
@@ -453,6 +487,18 @@ static struct audit_sink_state audit_writer_on_state(struct audit_sink *sink)
     return state;
 }
 
+static void audit_writer_poll_authors(struct audit_sink *sink,
+                                      void (*take)(void *user, const struct audit_authors *authors), void *user)
+{
+    struct audit_writer *writer = CONTAINER_OF(sink, struct audit_writer, sink);
+    pthread_mutex_lock(&writer->mutex);
+    if (writer->read_back == READ_BACK_READY) {
+        take(user, audit_reader_authors(writer->reader));
+        writer->read_back = READ_BACK_TAKEN;
+    }
+    pthread_mutex_unlock(&writer->mutex);
+}
+
 static void audit_signal_thread(struct audit_writer *writer, bool *flag)
 {
     pthread_mutex_lock(&writer->mutex);
@@ -478,7 +524,8 @@ const char *audit_writer_file(const struct config *config)
 static struct audit_writer *audit_writer_new(const struct config *config, const char *target)
 {
     struct audit_writer *writer = mem_alloc_zero(sizeof *writer);
-    writer->sink = (struct audit_sink){.write = audit_writer_on_write, .state = audit_writer_on_state};
+    writer->sink = (struct audit_sink){
+        .write = audit_writer_on_write, .state = audit_writer_on_state, .poll_authors = audit_writer_poll_authors};
     bool names_socket = strncmp(target, SYSLOG ":", sizeof SYSLOG) == 0;
     writer->is_syslog = audit_writer_file(config) == NULL;
     writer->path = mem_copy_string(names_socket ? target + sizeof SYSLOG : writer->is_syslog ? SYSLOG_SOCKET : target);
@@ -555,11 +602,17 @@ static int audit_write_marker(const char *path, const char *content)
 }
 
 /* Reads the marker file of the previous run. Returns the reason why audit lines might be missing, or NULL if the audit
-   log was closed cleanly or never used. */
-static const char *audit_read_marker(const char *path, uint64_t file_bytes)
+   log was closed cleanly or never used. Sets `since` only if the marker has that line. */
+static const char *audit_read_marker(const char *path, uint64_t file_bytes, char since[static TIME_TEXT_BYTES])
 {
-    char content[48];
+    char content[MARKER_BYTES_MAX];
     if (!os_file_read_text(path, content, sizeof content)) return errno == ENOENT ? NULL : "unclean_stop";
+
+    const char *newline = strchr(content, '\n');
+    struct bytes time = newline != NULL ? bytes_of(newline + 1, strcspn(newline + 1, "\n")) : bytes_of(NULL, 0);
+    int64_t second;
+    if (time.size == TIME_TEXT_BYTES - 1 && calendar_parse(time, 0, &second))
+        text_format(since, TIME_TEXT_BYTES, "%.*s", (int)time.size, (const char *)time.data);
 
     unsigned long long closed_bytes;
     if (strncmp(content, "off\n", strlen("off\n")) == 0) return "was_off";
@@ -574,11 +627,19 @@ enum error audit_writer_resume(struct audit_sink *sink, const struct config *con
     int error = 0;
     if (sink != NULL) {
         struct audit_writer *writer = CONTAINER_OF(sink, struct audit_writer, sink);
-        const char *gap = audit_read_marker(path, writer->found_bytes);
+        struct timespec now;
+        CHECK(clock_gettime(CLOCK_REALTIME, &now) == 0);
+        audit_format_time(now, writer->since);
+        const char *gap = audit_read_marker(path, writer->found_bytes, writer->since);
         pthread_mutex_lock(&writer->mutex);
         writer->earlier_gap = gap;
+        if (!writer->is_syslog) writer->read_back = READ_BACK_READING;
+        pthread_cond_signal(&writer->wake);
         pthread_mutex_unlock(&writer->mutex);
-        error = audit_write_marker(path, "open\n");
+
+        char content[MARKER_BYTES_MAX];
+        snprintf(content, sizeof content, "open\n%s\n", writer->since);
+        error = audit_write_marker(path, content);
         if (error == 0) writer->marker_path = mem_copy_string(path);
     } else if (access(path, F_OK) == 0) {
         error = audit_write_marker(path, "off\n");
@@ -593,10 +654,10 @@ enum error audit_writer_resume(struct audit_sink *sink, const struct config *con
 static void audit_mark_closed(const struct audit_writer *writer)
 {
     if (writer->marker_path == NULL || writer->unreported > 0 || writer->unreported_gap != NULL) return;
-    char content[48];
+    char content[MARKER_BYTES_MAX];
     /* Record the size only for a regular file; /dev/stdout, for example, is a different file in each run. */
     bool keeps_size = writer->is_regular && may_rename(writer->path);
-    snprintf(content, sizeof content, "closed %" PRIu64 "\n", (keeps_size ? writer->file_bytes : 0));
+    snprintf(content, sizeof content, "closed %" PRIu64 "\n%s\n", (keeps_size ? writer->file_bytes : 0), writer->since);
     audit_write_marker(writer->marker_path, content);
 }
 

@@ -13,6 +13,9 @@
  *   couldn't write its last lines), "off" (it ran without an audit log), or "closed SIZE". A node that never had an
  *   audit log has no marker.
  *
+ * The marker's second line is the time since which this data directory has had the audit log. The thread reads the
+ * authors of the revisions since then back from the files (audit_reader.h), between its writes.
+ *
  * A file that reaches its size limit is rotated to FILE.1, FILE.1 to FILE.2, and so on. SIGUSR1 reopens the file, for
  * tools such as logrotate. The node's logger (os/log_output.h) isn't suitable for this, because it writes
  * synchronously on the calling thread.

@@ -1,4 +1,5 @@
 node_sources = files(
+    'audit_reader.c',
     'audit_writer.c',
     'config.c',
     'config_load.c',

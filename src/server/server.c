@@ -669,6 +669,7 @@ static void server_on_iteration_end(void *user)
     bool is_due =
         server->api.audit != NULL && audit_iteration_end(server->api.audit, server->api.replog, now_of(server));
     if (is_due && server->api.replog != NULL) api_compare_audit_levels(&server->api);
+    if (is_due && server->api.caught_up && api_has_store(&server->api)) audit_poll_authors(server->api.audit);
     /* Lagging watchers come last, because catching them up might take milliseconds. */
     catch_up_watchers(server);
     if (etcd_watch_notify_eager(&server->api, now_of(server))) connections_flush(server->clients);

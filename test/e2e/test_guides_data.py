@@ -146,9 +146,9 @@ class Machines(e2e.TestCase):
 
         files = [machine.root / "var/log/coracle/audit.log" for machine in machines]
         e2e.wait_until(lambda: any("shop/color" in file.read_text() for file in files), "the line is written")
-        for machine in machines:  # the nodes forget the author
+        for machine in machines:
             machine.paste(page.block("systemctl restart"))
-        self.assertNotIn("root@", computer.paste("coracle history shop/color"))
+        e2e.wait_until(lambda: "root@127.0.0.1" in computer.paste("coracle history shop/color"), "the author is read back")
         self.assertIn("root@127.0.0.1", computer.paste(page.block("--audit-log=")))
         self.assertEqual(json.loads(computer.paste(page.block("grep")))["action"], "put")
 

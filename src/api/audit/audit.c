@@ -31,9 +31,6 @@
  * ---- recent writers: an in-memory ring of who wrote the latest revisions, for GET /v1/audit ----
  */
 
-/* The ring of recent writers drops its oldest revisions when it exceeds either limit. */
-#define RECENT_WRITERS_COUNT_MAX 65536u
-#define RECENT_WRITERS_BYTES_MAX (8u * 1024 * 1024)
 /* The maximum size of one page of GET /v1/audit. */
 #define RECENT_WRITERS_RESPONSE_BYTES (1024u * 1024)
 
@@ -58,13 +55,13 @@ struct recent_writer {
 
 static struct recent_writer *recent_writers_at(const struct recent_writers *writers, uint32_t index)
 {
-    return &writers->ring[(writers->first + index) % RECENT_WRITERS_COUNT_MAX];
+    return &writers->ring[(writers->first + index) % AUDIT_AUTHORS_COUNT_MAX];
 }
 
 static void forget_oldest(struct recent_writers *writers)
 {
     struct writer_text *text = recent_writers_at(writers, 0)->text;
-    writers->first = (writers->first + 1) % RECENT_WRITERS_COUNT_MAX;
+    writers->first = (writers->first + 1) % AUDIT_AUTHORS_COUNT_MAX;
     writers->count--;
     if (--text->refs > 0) return;
     writers->bytes -= text->size;
@@ -75,8 +72,8 @@ static void forget_oldest(struct recent_writers *writers)
    copied. Revisions must be added in increasing order. */
 static void recent_writers_add(struct recent_writers *writers, store_revision revision, struct bytes fields)
 {
-    if (writers->ring == NULL) writers->ring = mem_alloc(RECENT_WRITERS_COUNT_MAX * sizeof writers->ring[0]);
-    while (writers->count == RECENT_WRITERS_COUNT_MAX || writers->bytes > RECENT_WRITERS_BYTES_MAX) {
+    if (writers->ring == NULL) writers->ring = mem_alloc(AUDIT_AUTHORS_COUNT_MAX * sizeof writers->ring[0]);
+    while (writers->count == AUDIT_AUTHORS_COUNT_MAX || writers->bytes > AUDIT_AUTHORS_BYTES_MAX) {
         forget_oldest(writers);
     }
     struct writer_text *text = writers->count > 0 ? recent_writers_at(writers, writers->count - 1)->text : NULL;
@@ -88,6 +85,28 @@ static void recent_writers_add(struct recent_writers *writers, store_revision re
     }
     text->refs++;
     *recent_writers_at(writers, writers->count++) = (struct recent_writer){revision, text};
+}
+
+static void recent_writers_free(struct recent_writers *writers)
+{
+    while (writers->count > 0) forget_oldest(writers);
+    mem_free(writers->ring);
+}
+
+/* Adds those of the authors whose revisions are below `end`, and older than all in the ring. */
+static void recent_writers_prepend(struct recent_writers *writers, const struct audit_authors *authors,
+                                   store_revision end)
+{
+    if (writers->count > 0) end = recent_writers_at(writers, 0)->revision;
+    struct recent_writers all = {0};
+    for (uint32_t i = authors->count; i-- > 0 && authors->items[i].revision < end;)
+        recent_writers_add(&all, authors->items[i].revision, authors->items[i].fields);
+    for (uint32_t i = 0; i < writers->count; i++) {
+        const struct recent_writer *writer = recent_writers_at(writers, i);
+        recent_writers_add(&all, writer->revision, bytes_of(writer->text->data, writer->text->size));
+    }
+    recent_writers_free(writers);
+    *writers = all;
 }
 
 /* Appends "changes": the writers of the revisions `from` to `to`, oldest first. Also appends "next_revision" if they
@@ -162,6 +181,7 @@ struct audit {
     struct free_list spares;
     uint32_t spare_count;
     struct recent_writers writers;
+    uint64_t cluster_id; /* 0 until it is known */
 
     struct hash_table proposals;         /* indexed by request number; timed-out proposals by sequence number */
     TAILQ_HEAD(, audited_proposal) late; /* proposals that timed out but may still be applied, oldest first */
@@ -619,6 +639,7 @@ static void write_applied(struct audit *audit, const struct kv_applied *applied,
     recent_writers_add(&audit->writers, revision, bytes_of(line->data, who_end));
     if (kind != COMMAND_PUT) audit_append_number(line, "count", applied->change_count);
     audit_append_number(line, "revision", (uint64_t)revision);
+    audit_append_id(line, "cluster_id", audit->cluster_id);
     bool is_complete =
         kind == COMMAND_PUT || kind == COMMAND_DELETE || audit_append_changes(line, store, revision - 1, NULL);
     if (is_complete && kind == COMMAND_TXN && audit->logs_reads)
@@ -717,8 +738,7 @@ void audit_free(struct audit *audit)
     hash_table_free(&audit->proposals);
     log_suppressed_count(audit);
     while (audit->spares.first != NULL) call_destroy(free_list_pop(&audit->spares));
-    while (audit->writers.count > 0) forget_oldest(&audit->writers);
-    mem_free(audit->writers.ring);
+    recent_writers_free(&audit->writers);
     arena_free(&audit->arena);
     buffer_free(&audit->line);
     mem_free(audit);
@@ -742,6 +762,7 @@ static void warn_of_missing(struct audit *audit, time_ns now)
 
 bool audit_iteration_end(struct audit *audit, const struct replog *log, time_ns now)
 {
+    if (log != NULL) audit->cluster_id = replog_settings(log)->cluster_id;
     if (now < audit->swept_at + SWEEP_INTERVAL) return false;
     uint64_t earned = (uint64_t)((now - audit->swept_at) / TIME_NS_PER_S) * BUDGET_BYTES_PER_SECOND;
     audit->swept_at = now;
@@ -787,6 +808,19 @@ struct audit_status audit_status(const struct audit *audit)
 {
     return (struct audit_status){
         .sink = audit->sink->state(audit->sink), .rejections_omitted = audit->omitted, .level = level_of(audit)};
+}
+
+/* The store has caught up, so a later revision than its own is one that the cluster has lost, and will use again. */
+static void audit_take_authors(void *user, const struct audit_authors *authors)
+{
+    struct audit *audit = user;
+    if (authors->cluster_id != audit->cluster_id) return;
+    recent_writers_prepend(&audit->writers, authors, store_current_revision(kv_store(audit->kv)) + 1);
+}
+
+void audit_poll_authors(struct audit *audit)
+{
+    if (audit->cluster_id != 0) audit->sink->poll_authors(audit->sink, audit_take_authors, audit);
 }
 
 void audit_append_writers(const struct audit *audit, store_revision from, store_revision to, struct buffer *out)

@@ -50,6 +50,9 @@ struct audit_status {
     enum audit_level level;
 };
 struct audit_status audit_status(const struct audit *audit);
+/* Adds the authors from before this node's restart, if the sink has read them by now. The store must have caught up with
+   the cluster since the restart. */
+void audit_poll_authors(struct audit *audit);
 /* Appends the JSON field "changes": who wrote the revisions `from` to `to`. See recent_writers_append. */
 void audit_append_writers(const struct audit *audit, store_revision from, store_revision to, struct buffer *out);
 

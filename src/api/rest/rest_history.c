@@ -326,6 +326,7 @@ static enum api_wait finish_audit(struct api_call *call, const struct kv_result 
     json_append_format(&body, ",'cluster_id':'%016" PRIx64 "'", etcd_header_now(api).cluster_id);
     if (api->audit != NULL) {
         const uint8_t *range = call->key.data;
+        audit_poll_authors(api->audit);
         audit_append_writers(api->audit, (store_revision)get_u64(range), (store_revision)get_u64(range + 8), &body);
         work_add(body.size);
     } else {

@@ -286,7 +286,8 @@ const struct call history_calls[] = {
          "line per change.\n\n"
          "If the nodes run with an audit log, the output also shows who made each change. With authentication,\n"
          "only users with the root role see the authors. Each node remembers the authors of up to 65536 recent\n"
-         "changes, until it restarts. For older changes, pass the nodes' audit log files as --audit-log.\n",
+         "changes, and reads them back from its audit log's file after a restart. For older changes, pass the\n"
+         "nodes' audit log files as --audit-log.\n",
      .examples = "  coracle history app/color\n"
                  "  coracle history app/ --prefix --since=10m\n"
                  "  coracle history app/ --prefix --archive=snapshot.db\n"

@@ -3,6 +3,7 @@
 # suite: quick
 
 import base64
+import datetime
 import json
 import os
 import pathlib
@@ -397,6 +398,8 @@ class KeysTest(CommandLine):
         saved = json.loads(self.run_ok("backup", work_dir / "a.snap", "--json"))
         self.assertEqual(saved["keys"], keys)
         self.assertEqual(json.loads(self.run_ok("backup", work_dir / "a.snap", "--check", "--json")), saved)
+        printed = re.search(r"its last write was at (\S+)", self.run_ok("backup", work_dir / "a.snap", "--check"))[1]
+        self.assertEqual(datetime.datetime.fromisoformat(printed), datetime.datetime.fromisoformat(saved["last_write"]))
         for _ in range(3):
             last = json.loads(self.run_ok("put", "kept", "after the snapshot", "--json"))["revision"]
 

@@ -582,7 +582,7 @@ class UndoTest(HistoryCase):
         back = self.out("undo", "app/a", "--exact", f"--rev={then}", "--yes").splitlines()[-1]
         self.assertEqual(self.contents("app/"), {"app/a": "old", "app/a2": "new"})
         self.assertRegex(back, "--exact app/a$")
-        self.assertIn("Check its spelling", self.run_command("undo", "app/", "--exact", f"--rev={then}", code=3).stderr)
+        self.assertIn("Either it is misspelled, or", self.run_command("undo", "app/", "--exact", f"--rev={then}", code=3).stderr)
 
     def test_many_keys_come_back_under_load_while_the_leader_is_killed(self):
         self.begin(3)

@@ -185,7 +185,7 @@ class MistakeTest(InputCase):
     def test_an_undo_of_a_misspelled_prefix_fails(self):
         then = self.put(b"web/a", b"1")
         self.coracle("del", "web/", "--prefix")
-        self.assertIn("Check its spelling", self.coracle("undo", "/web/", f"--rev={then}", "--yes", code=3))
+        self.assertIn("Either it is misspelled, or", self.coracle("undo", "/web/", f"--rev={then}", "--yes", code=3))
         for _ in range(2):
             self.coracle("undo", "web/", f"--rev={then}", "--yes")
         self.assertEqual(self.stored(), {b"web/a": b"1"})

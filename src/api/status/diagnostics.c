@@ -71,7 +71,9 @@ static void check_reachability(const struct cluster_state *cluster, const struct
             cluster->has_leader ? " If its volume is lost, delete its PersistentVolumeClaim and then the pod." : "");
     } else {
         WHY(diagnostic, "An unreachable node is down, or cut off. Start it, or fix its network, and it catches up.%s%s",
-            cluster->has_leader ? " If its disk is lost, see 'A node is wiped' in docs/guides/troubleshooting.md." : "",
+            cluster->has_leader ? " If its disk is lost, see 'A node is wiped' in docs/guides/troubleshooting.md. If "
+                                  "its machine is gone, use `coracle member replace`."
+                                : "",
             is_systemd(cluster) ? " Run this command on its host:" : "");
     }
     diagnostic_suggest_starting(cluster, diagnostic);

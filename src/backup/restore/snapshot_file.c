@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "kv/kv_snapshot.h"
 #include "kv/prefix_quota.h"
+#include "kv/revision_times.h"
 #include "os/disk.h"
 #include "replog/files/disk_tools.h"
 
@@ -38,6 +39,7 @@ struct snapshot_file_reader {
     bool is_backup;               /* the file's size shows that it ends with a backup's trailer */
     const uint32_t *verified_crc; /* see snapshot_file_check; if it is set, `crc` is computed instead of `sha` */
     uint32_t crc;
+    struct revision_times times;
     char *text;
 };
 
@@ -58,6 +60,8 @@ static enum error consume_file_chunks(struct snapshot_file_reader *reading)
         if (chunk.type == KV_CHUNK_KEYS && !snapshot_count_keys(&reading->summary->key_count, chunk.payload)) {
             return fail_as_corrupt_at(reading, chunk.offset, "the keys can't be read");
         }
+        if (chunk.type == KV_CHUNK_TIMES && revision_times_decode(&reading->times, chunk.payload) == ERR_OK)
+            reading->summary->last_write_s = revision_times_last_second(&reading->times);
         if (reading->consume != NULL && !reading->consume(reading->user, header, &chunk)) return ERR_IO;
         reading->ended = chunk.type == SNAPSHOT_CHUNK_END;
         if (reading->ended) return ERR_OK;
@@ -181,6 +185,7 @@ static enum error read_any_format(struct snapshot_file_reader *reading)
         error = read_file_blocks(reading, &disk.port, file);
         observer_progress_end(reading->observer);
         snapshot_reader_free(reading->reader);
+        buffer_free(&reading->times.markers);
         disk_close(&disk.port, file);
     } else {
         disk_text_copy(text, disk.port.error_text);

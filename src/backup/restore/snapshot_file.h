@@ -16,7 +16,10 @@ struct snapshot_summary {
     uint64_t snapshot_bytes; /* the size without a backup's padding and SHA-256 */
     uint64_t chunk_count;
     uint64_t key_count; /* the number of keys that exist at the snapshot's revision */
-    bool is_etcd;       /* an etcd database, converted to chunks while it is read (etcd_files/etcd_db.h) */
+    /* The Unix time of the last write before the snapshot, by the leader's clock; 0 if the file doesn't say. No file
+       records when it was saved. */
+    int64_t last_write_s;
+    bool is_etcd; /* an etcd database, converted to chunks while it is read (etcd_files/etcd_db.h) */
     /* The backup was taken without the root role, or has lost its users to corruption (kv/kv_snapshot.h). */
     bool lacks_users;
     bool lacks_log;          /* an etcd database without its WAL, which may have had newer writes */

@@ -139,6 +139,9 @@ static void print_backup_json(const struct backup *backup, const struct snapshot
                        ", 'bytes': %" PRIu64 ", 'cluster_id': %s, 'snapshot_id': %s",
                        header->index, header->term, header->position, summary->key_count, summary->size_bytes,
                        cluster_id, snapshot_id);
+    char time[CALENDAR_TEXT_BYTES];
+    if (summary->last_write_s != 0)
+        json_append_format(&out, ", 'last_write': %s", calendar_format(summary->last_write_s, time));
     if (summary->lacks_users) json_append_format(&out, ", 'lacks_users': true");
     if (backup->allows_corrupt) {
         json_append_format(&out,
@@ -179,6 +182,9 @@ static void print_summary(const struct backup *backup)
            summary->chunk_count, cli_plural(summary->chunk_count));
     printf("  keys %" PRIu64 "   revision %" PRId64 "   index %" PRIu64 "   term %" PRIu64 "\n", summary->key_count,
            summary->header.position, summary->header.index, summary->header.term);
+    char time[CALENDAR_TEXT_BYTES];
+    if (summary->last_write_s != 0)
+        printf("  its last write was at %s\n", timestamp_format(summary->last_write_s, time));
     if (summary->lacks_users)
         puts("  without users and roles, so a restore needs --root-password-file or --without-users");
     if (backup->report.is_live_copy)

@@ -202,7 +202,9 @@ static int undo_check_exact_key(const struct undo_command *undo)
     for (size_t i = 0; i < plan->count; i++) is_listed = is_listed || bytes_equal(plan->steps[i].key, plan->prefix);
     if (is_listed || plan->unchanged_count > 0) return CLI_OK;
     return undo_reject(undo, ERR_NOT_FOUND,
-                       "that key didn't exist at revision %" PRId64 ", and doesn't exist now. Check its spelling%s",
+                       "that key didn't exist at revision %" PRId64
+                       ", and doesn't exist now. Either it is misspelled, or it was created and deleted since, as "
+                       "`coracle history` would show%s",
                        plan->then,
                        plan->api_prefix.size > 0 ? ". Some kinds have unexpected keys, such as minions/ for Nodes; an "
                                                    "undo with --only-deleted --dry-run lists what is lost"
@@ -215,9 +217,11 @@ static int undo_check_prefix(const struct undo_command *undo)
     const struct undo_plan *plan = &undo->plan;
     /* For Kubernetes, a plan also leaves out the objects that an undo never writes. */
     if (flags.all || plan->api_prefix.size > 0 || plan->count > 0 || plan->unchanged_count > 0) return CLI_OK;
-    return undo_reject(
-        undo, ERR_NOT_FOUND,
-        "no key with that prefix existed at revision %" PRId64 ", and none exists now. Check its spelling", plan->then);
+    return undo_reject(undo, ERR_NOT_FOUND,
+                       "no key with that prefix existed at revision %" PRId64
+                       ", and none exists now. Either it is misspelled, or its keys were created and deleted since, as "
+                       "`coracle history` with --prefix would show",
+                       plan->then);
 }
 
 /* Loads the archive with the values that the plan needs, as far as that is known. Returns false after printing an
@@ -347,10 +351,6 @@ static const struct option_row undo_flag_rows[] = {
                "Revert to this revision. Unlike --to, this also works with an etcd.", .high = INT64_MAX),
     OPT_SWITCH("all", &flags.all, "Revert all keys. Takes no PREFIX."),
     OPT_SWITCH("exact", &flags.exact, "Revert only the key PREFIX, and no key that merely begins with it."),
-    OPT_TEXT("namespace", &flags.namespace_name, "NAME",
-             "Recreate the deleted objects of this Kubernetes namespace, as --only-deleted does. The namespace "
-             "itself may be gone, terminating or alive. With this flag, PREFIX is the API server's "
-             "--etcd-prefix, by default " KUBERNETES_DEFAULT_PREFIX "."),
     OPT_SWITCH("only-deleted", &flags.only_deleted,
                "Recreate deleted keys, and cancel deletions that Kubernetes has begun. Change nothing else."),
     OPT_SWITCH("include-leased", &flags.include_leased,
@@ -359,15 +359,19 @@ static const struct option_row undo_flag_rows[] = {
     OPT_SWITCH("drop-leases", &flags.drop_leases,
                "Recreate keys whose lease is gone, and give them no lease. By default they are skipped. To recreate "
                "the keys of locks, also add --include-leased."),
+    OPT_SWITCH("dry-run", &flags.dry_run, "Only print what would change, and check the quotas."),
+    OPT_SWITCH("yes", &flags.yes, "Don't prompt for confirmation."),
     HISTORY_ARCHIVE_ROWS(&flags.archive),
+    OPT_TEXT("namespace", &flags.namespace_name, "NAME",
+             "For Kubernetes: recreate the deleted objects of this namespace, as --only-deleted does. The namespace "
+             "itself may be gone, terminating or alive. With this flag, PREFIX is the API server's "
+             "--etcd-prefix, by default " KUBERNETES_DEFAULT_PREFIX "."),
     OPT_SWITCH("force", &flags.force,
                "For Kubernetes: write the objects even if Kubernetes would delete them again, for example because "
                "you have deleted their owner on purpose. The volumes still get the reclaim policy Retain."),
     OPT_SWITCH("volumes-protected", &flags.volumes_protected,
                "For Kubernetes: confirm that you have set the reclaim policy of all PersistentVolumes to Retain. "
                "That is needed only if the undo can't read these objects, as when the API server encrypts them."),
-    OPT_SWITCH("dry-run", &flags.dry_run, "Only print what would change, and check the quotas."),
-    OPT_SWITCH("yes", &flags.yes, "Don't prompt for confirmation."),
 };
 
 const struct call undo_calls[] = {
@@ -380,23 +384,13 @@ const struct call undo_calls[] = {
          "transaction writes about a hundred keys. A key that is modified concurrently is skipped and\n"
          "reported; the exit code is then 1. Permissions, alarms and quotas are checked before the first\n"
          "change.\n\n"
-         "For Kubernetes, follow " UNDO_KUBERNETES_GUIDE ". Before the command asks for confirmation, it\n"
-         "sets the reclaim policy of all PersistentVolumes to Retain, so that Kubernetes can't erase their\n"
-         "disks. It then takes 20 s to check that you have paused the controllers. With --dry-run, it does\n"
-         "neither.\n\n"
-         "By default, the command doesn't bring back pods, missing Nodes or missing volumes. To bring back one\n"
-         "such object, pass its key with --exact. An undo with --exact doesn't check that the controllers are\n"
-         "paused. It does set the reclaim policies, unless its key is a Secret or ConfigMap.\n\n"
-         "Kubernetes would delete some recreated objects again, such as a volume claim whose owner is gone.\n"
-         "The command rejects an undo that contains such objects, and says which revision or keys to choose\n"
-         "instead. Exit code 0 means, for Kubernetes, that the objects are back, and will stay. If a volume\n"
-         "has vanished, the code is 1.\n",
+         "For Kubernetes' keys, first read " UNDO_KUBERNETES_GUIDE ". Before it asks for confirmation,\n"
+         "the command then sets the reclaim policy of all PersistentVolumes to Retain, except with --dry-run.\n",
      .examples = "  coracle history app/ --prefix\n"
                  "  coracle undo app/ --to=14:02\n"
                  "  coracle undo app/ --to=-10m --only-deleted --yes\n"
-                 "  coracle undo --namespace=shop --to=14:02 --archive=/var/lib/coracle-archive\n"
-                 "  coracle undo /registry/ --only-deleted --rev=90209 --archive=snapshot.db\n"
-                 "  coracle undo /registry/secrets/shop/db --exact --to=14:02\n",
+                 "  coracle undo app/color --exact --rev=90209 --archive=monday.snap\n"
+                 "  coracle undo --namespace=shop --to=14:02 --archive=/var/lib/coracle-archive\n",
      .flags = CALL_FLAGS(undo_flag_rows),
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,
      .run = run_undo},

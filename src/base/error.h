@@ -105,7 +105,7 @@
     X(ERR_ROLE_NOT_GRANTED,       "role_not_granted",        "the user doesn't have this role",                                     409,  9, false, SCOPE_REQUEST) \
     X(ERR_PERMISSION_NOT_GRANTED, "permission_not_granted",  "the role has no permission for exactly this range",                   409,  9, false, SCOPE_REQUEST) \
     /* certificates */ \
-    X(ERR_UNTRUSTED,              "untrusted",               "the peer's certificate doesn't match its address",                    403,  7, false, SCOPE_CONNECTION) \
+    X(ERR_UNTRUSTED,              "untrusted",               "a TLS certificate was rejected",                                      403,  7, false, SCOPE_CONNECTION) \
     X(ERR_PEER_UNAUTHENTICATED,   "peer_unauthenticated",    "the node failed to authenticate as a cluster member",                 403,  7, false, SCOPE_CONNECTION) \
     /* budgets */ \
     X(ERR_TOO_MANY_LEASES,        "too_many_leases",         "this client has reached its limit of leases; revoke some",            507,  8, false, SCOPE_REQUEST) \

@@ -93,6 +93,7 @@ static int run_call(const struct call *call, int argument_count, char **argument
     copy_flag_values(call->own_flags, kept[1], false);
     if (call_read_arguments(&run, call, flags, argument_count, arguments)) {
         remote_choose_endpoints(&run.remote);
+        if (call->names_cluster) remote_announce_cluster(&run.remote);
         run.exit_code = call_execute(&run);
     }
     copy_flag_values(call->flags, kept[0], true);

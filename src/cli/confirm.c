@@ -5,7 +5,7 @@
 
 #include "cli/cli.h"
 
-int cli_confirm(FILE *input, const char *state)
+int cli_confirm(const struct remote_options *cluster, FILE *input, const char *state)
 {
     cli_flush();
     if (input == NULL || !isatty(fileno(input))) {
@@ -13,8 +13,12 @@ int cli_confirm(FILE *input, const char *state)
                         state);
     }
 
+    struct buffer name = {0};
+    remote_append_cluster(cluster, &name);
+    fprintf(stderr, "Change the cluster at %s? [y/N] ", buffer_string(&name));
+    buffer_free(&name);
+
     char response[16] = "";
-    fputs("Proceed? [y/N] ", stderr);
     if (fgets(response, sizeof response, input) != NULL &&
         (strcasecmp(response, "y\n") == 0 || strcasecmp(response, "yes\n") == 0))
         return CLI_OK;

@@ -8,6 +8,7 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "base/types.h"
 #include "cli/cli.h"
 #include "kv/users.h"
@@ -180,6 +181,7 @@ struct credentials_options credentials_options_default(void)
 #define VARIABLE(name) ((char[]){name})
 #define VARIABLES_OF(end) VARIABLE("CORACLE_" end), VARIABLE("ETCDCTL_" end)
 char *const credentials_variables[] = {
+    VARIABLE("CORACLE_CONTEXT"),
     VARIABLES_OF("USER"),
     VARIABLES_OF("PASSWORD"),
     VARIABLES_OF("PASSWORD_FILE"),
@@ -260,13 +262,36 @@ bool credentials_choose(const struct credentials_options *options, struct creden
     return reject_conflicting_credentials(secret, "password", "PASSWORD", "password-file", "PASSWORD_FILE", problem);
 }
 
+/* What a command has read for one user. Two clusters may have users of the same name, with different password files. */
+struct kept_login {
+    char *user, *password_file; /* the latter is "" if there is none */
+    struct buffer password;     /* NUL-terminated; empty until it has been read */
+};
+
+/* Returns the entry for this choice. A new one replaces the older of two. */
+static struct kept_login *find_kept_login(const struct credentials_choice *choice)
+{
+    static struct kept_login logins[2];
+    static size_t next;
+    const char *file = choice->password_file != NULL ? choice->password_file : "";
+    for (struct kept_login *login = logins; login < logins + ARRAY_COUNT(logins); login++) {
+        if (login->user != NULL && bytes_equal(bytes_of_string(login->user), choice->user) &&
+            strcmp(login->password_file, file) == 0)
+            return login;
+    }
+
+    struct kept_login *login = &logins[next++ % ARRAY_COUNT(logins)];
+    mem_free(login->user);
+    mem_free(login->password_file);
+    login->user = mem_format("%.*s", (int)choice->user.size, (const char *)choice->user.data);
+    login->password_file = mem_copy_string(file);
+    buffer_clear(&login->password);
+    return login;
+}
+
 bool credentials_find(const struct credentials_options *options, struct client_credentials *out)
 {
-    static struct {
-        bool warned;
-        struct buffer user;     /* NUL-terminated */
-        struct buffer password; /* NUL-terminated; empty until it has been read */
-    } kept;
+    static bool has_warned;
     struct credentials_choice choice;
     struct buffer problem = {0};
     *out = (struct client_credentials){0};
@@ -274,34 +299,28 @@ bool credentials_find(const struct credentials_options *options, struct client_c
     if (!good) cli_fail(CLI_USAGE, "%.*s", (int)problem.size, (const char *)problem.data);
     buffer_free(&problem);
     if (!good) return false;
-    if (choice.exposed != NULL && !kept.warned) {
+    if (choice.exposed != NULL && !has_warned) {
         password_warn(choice.exposed,
                       choice.token != NULL ? "CORACLE_AUTH_JWT_TOKEN" : "--password-file or CORACLE_PASSWORD");
-        kept.warned = true;
+        has_warned = true;
     }
     out->token = choice.token;
     if (choice.user.data == NULL) return true;
 
-    bool same =
-        kept.user.size == choice.user.size + 1 && memcmp(kept.user.data, choice.user.data, choice.user.size) == 0;
-    if (!same) {
-        buffer_set(&kept.user, choice.user);
-        buffer_append_byte(&kept.user, '\0');
-        buffer_clear(&kept.password);
-    }
-    out->user = (const char *)kept.user.data;
-    bool lacks_password = choice.password == NULL && kept.password.size == 0;
+    struct kept_login *kept = find_kept_login(&choice);
+    out->user = kept->user;
+    bool lacks_password = choice.password == NULL && kept->password.size == 0;
     if (lacks_password && options->etcdctl_prompt != NULL) {
-        password_read_as_etcdctl(options->etcdctl_prompt, &kept.password);
+        password_read_as_etcdctl(options->etcdctl_prompt, &kept->password);
     } else if (lacks_password) {
         const char *instead = "--password-file or CORACLE_PASSWORD";
-        good = choice.password_file != NULL ? password_read(choice.password_file, &kept.password)
-                                            : password_prompt(out->user, false, instead, &kept.password);
-        if (!good) buffer_clear(&kept.password);
+        good = choice.password_file != NULL ? password_read(choice.password_file, &kept->password)
+                                            : password_prompt(out->user, false, instead, &kept->password);
+        if (!good) buffer_clear(&kept->password);
     }
     if (choice.password_file != NULL && strcmp(choice.password_file, "-") != 0)
         out->password_file = choice.password_file;
-    out->password = choice.password != NULL ? choice.password : (const char *)kept.password.data;
+    out->password = choice.password != NULL ? choice.password : (const char *)kept->password.data;
 
     /* etcdctl doesn't log in with an empty password. That works while authentication is disabled. */
     if (options->etcdctl_prompt != NULL && out->password[0] == '\0') *out = (struct client_credentials){0};

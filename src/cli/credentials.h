@@ -57,7 +57,7 @@ bool credentials_choose(const struct credentials_options *options, struct creden
 
 /*
  * Calls credentials_choose, and reads or prompts for the password. The password is cached, since a command may connect
- * several times. `out` is valid until this function is called with a different user name. On failure, prints the error
+ * several times. `out` is valid until this function has been called for two other users. On failure, prints the error
  * and returns false; the command then exits with CLI_USAGE.
  */
 bool credentials_find(const struct credentials_options *options, struct client_credentials *out);

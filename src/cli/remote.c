@@ -8,7 +8,9 @@
 
 #include "base/mem.h"
 #include "base/shell_word.h"
+#include "cli/client_context.h"
 #include "cli/commands.h"
+#include "cli/remote_context.h"
 #include "cli/run/local_cluster.h"
 #include "cli/terminal.h"
 #include "os/net/tls.h"
@@ -54,8 +56,15 @@ const char *remote_stateful_set(void)
     return value != NULL && value[0] != '\0' ? value : NULL;
 }
 
+static const char *getenv_context(void)
+{
+    const char *value = getenv("CORACLE_CONTEXT");
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
 const char *remote_endpoints_variable(void)
 {
+    if (getenv_context() != NULL) return "CORACLE_CONTEXT";
     const char *value = getenv_connection_setting("ENDPOINTS");
     if (value == NULL) return NULL;
     return value == getenv("CORACLE_ENDPOINTS") ? "CORACLE_ENDPOINTS" : "ETCDCTL_ENDPOINTS";
@@ -80,8 +89,29 @@ static enum remote_origin use_local_cluster(struct remote_options *options)
     return REMOTE_FROM_LOCAL_CLUSTER;
 }
 
+/* Leaves only what the user has typed as flags. The endpoints may become NULL. */
+static void forget_variables(struct remote_options *options)
+{
+    const struct remote_options preset = remote_options_default();
+    struct remote_tls *tls = &options->tls;
+    if (options->endpoints == preset.endpoints) options->endpoints = NULL;
+    if (tls->ca_file == preset.tls.ca_file) tls->ca_file = NULL;
+    if (tls->certificate == preset.tls.certificate) tls->certificate = NULL;
+    if (tls->key == preset.tls.key) tls->key = NULL;
+    if (preset.tls.skips_verification) tls->skips_verification = false;
+    options->credentials =
+        (struct credentials_options){.from[CREDENTIALS_FLAGS] = options->credentials.from[CREDENTIALS_FLAGS]};
+}
+
 void remote_choose_endpoints(struct remote_options *options)
 {
+    const char *context = options->context_flag != NULL ? options->context_flag : getenv_context();
+    if (context != NULL) {
+        forget_variables(options);
+        remote_context_apply(options, context, REMOTE_FIRST_CLUSTER);
+        return;
+    }
+
     /* The pointers are compared, because a flag counts even if it repeats the default. */
     if (options->endpoints == default_endpoints) {
         options->origin = local_cluster_is_selected() ? use_local_cluster(options) : REMOTE_FROM_DEFAULT;
@@ -94,19 +124,23 @@ void remote_choose_endpoints(struct remote_options *options)
 struct remote_options remote_for_second_cluster(const struct remote_options *options, const char *endpoints)
 {
     struct remote_options second = *options;
+    remote_context_withdraw(&second);
     second.endpoints = endpoints;
     second.origin = REMOTE_FROM_ARGUMENT;
     second.stateful_set = NULL;
+    if (client_context_has_suffix(endpoints)) {
+        second.endpoints = NULL;
+        second.context_flag = endpoints;
+        second.tls = (struct remote_tls){0};
+        second.credentials = (struct credentials_options){0};
+        remote_context_apply(&second, endpoints, REMOTE_SECOND_CLUSTER);
+        return second;
+    }
+
     if (second.tls.ca_file == local.cluster.ca_file) second.tls.ca_file = NULL;
     if (second.tls.certificate == local.cluster.certificate) second.tls.certificate = NULL;
     if (second.tls.key == local.cluster.key) second.tls.key = NULL;
     return second;
-}
-
-struct remote_options remote_without_local_cluster(const struct remote_options *options)
-{
-    bool is_local = options->origin == REMOTE_FROM_LOCAL_CLUSTER || options->origin == REMOTE_FROM_UNUSABLE_CLUSTER;
-    return is_local ? remote_for_second_cluster(options, default_endpoints) : *options;
 }
 
 bool remote_is_secured(const struct remote_options *options)
@@ -147,6 +181,10 @@ enum remote_format remote_format(const struct remote_options *options)
 
 uint32_t remote_endpoints(const struct remote_options *options, struct client_endpoint *out)
 {
+    if (options->origin == REMOTE_FROM_UNUSABLE_CONTEXT) {
+        remote_context_print_problems();
+        return 0;
+    }
     if (options->origin == REMOTE_FROM_UNUSABLE_CLUSTER) {
         cli_print_error(buffer_bytes(&local.problems));
         cli_error("without --endpoints, commands use the local cluster in %s", local_cluster_default_directory());
@@ -169,6 +207,7 @@ static struct os_tls_settings tls_settings(const struct remote_tls *given, const
         /* One file may hold both the certificate and the key. */
         .key_file = given->key != NULL ? given->key : given->certificate,
         .ca_file = given->ca_file,
+        .reader = remote_context_read_pem,
         .skips_verification = given->skips_verification,
         .allows_weak_keys = given->allows_weak_keys,
         .protocols = protocol,
@@ -217,6 +256,7 @@ static void withhold_descriptor(const char *path)
 void remote_withhold_credentials(const struct remote_options *options)
 {
     for (int i = 0; i < CREDENTIALS_SOURCE_COUNT; i++) withhold_descriptor(options->credentials.from[i].password_file);
+    if (options->context != NULL) withhold_descriptor(options->context->path);
     withhold_descriptor(options->tls.certificate);
     withhold_descriptor(options->tls.key);
     prctl(PR_SET_DUMPABLE, 0); /* or a child could read this process's variables and memory; exec resets it */
@@ -239,7 +279,10 @@ static const char *path_from_flag(const char *path, const char *variable, const 
 
 void remote_append_flags(const struct remote_options *options, struct buffer *out)
 {
-    const struct remote_tls *tls = &options->tls;
+    struct remote_options typed = *options;
+    remote_context_withdraw(&typed);
+    const struct remote_tls *tls = &typed.tls;
+    append_flag("context", options->context_flag, out);
     if (options->origin == REMOTE_FROM_ARGUMENT) append_flag("endpoints", options->endpoints, out);
     append_flag("cacert", path_from_flag(tls->ca_file, "CACERT", local.cluster.ca_file), out);
     append_flag("cert", path_from_flag(tls->certificate, "CERT", local.cluster.certificate), out);
@@ -305,6 +348,61 @@ static void append_suggestion(const struct remote_options *options, const struct
     if (suggestion->effect != NULL) buffer_append_format(out, " %s", suggestion->effect);
 }
 
+/* ---- saying where a command goes, and as whom ---- */
+
+void remote_append_cluster(const struct remote_options *options, struct buffer *out)
+{
+    buffer_append_string(out, options->endpoints);
+    if (options->context != NULL) {
+        buffer_append_format(out, " (context %s)", options->context->path);
+    } else if (options->origin == REMOTE_FROM_VARIABLE) {
+        buffer_append_format(out, " (from %s)", remote_endpoints_variable());
+    } else if (options->origin == REMOTE_FROM_LOCAL_CLUSTER) {
+        buffer_append_string(out, " (the local cluster)");
+    }
+}
+
+static void print_cluster_line(const struct remote_options *options, FILE *stream)
+{
+    struct buffer cluster = {0};
+    remote_append_cluster(options, &cluster);
+    fprintf(stream, "Cluster: %s\n", buffer_string(&cluster));
+    buffer_free(&cluster);
+}
+
+void remote_print_cluster(const struct remote_options *options)
+{
+    print_cluster_line(options, stdout);
+}
+
+void remote_announce_cluster(const struct remote_options *options)
+{
+    bool is_known = options->origin != REMOTE_FROM_UNUSABLE_CONTEXT && options->origin != REMOTE_FROM_UNUSABLE_CLUSTER;
+    if (is_known && isatty(STDERR_FILENO)) print_cluster_line(options, stderr);
+}
+
+const char *remote_append_identity(const struct remote_options *options, struct buffer *out)
+{
+    struct credentials_choice who;
+    struct buffer problem = {0};
+    credentials_choose(&options->credentials, &who, &problem);
+    buffer_free(&problem);
+    if (who.token != NULL) return "auth token";
+    if (who.user.size > 0) {
+        buffer_append(out, who.user.data, who.user.size);
+        return "password";
+    }
+    if (options->tls.certificate == NULL || !remote_is_secured(options)) return NULL;
+
+    struct certificate_file file;
+    char text[ERROR_TEXT_BYTES];
+    if (remote_context_read_pem(options->tls.certificate, CERTIFICATE_PART_CHAIN, &file, text) == ERR_OK) {
+        if (file.certificate_count > 0) buffer_append_string(out, file.certificates[0]->common_name);
+        certificate_file_free(&file);
+    }
+    return "certificate";
+}
+
 /* ---- sessions ---- */
 
 bool remote_resolve(const struct remote_options *options, struct session_options *out)
@@ -342,6 +440,10 @@ static void print_endpoints_origin(const struct remote_options *options)
 {
     if (options->origin == REMOTE_FROM_VARIABLE) {
         cli_error("the endpoints come from %s", remote_endpoints_variable());
+    } else if (options->origin == REMOTE_FROM_CONTEXT) {
+        cli_error("the endpoints come from the context %s", options->context->path);
+    } else if (options->context != NULL && options->context_flag == NULL) {
+        cli_error("the other settings come from CORACLE_CONTEXT, which is %s", options->context->path);
     } else if (options->origin == REMOTE_FROM_LOCAL_CLUSTER) {
         cli_error("the endpoints come from the local cluster in %s; start it with `coracle cluster up`, or name other "
                   "nodes with --endpoints",
@@ -356,20 +458,24 @@ int remote_print_failure(const struct remote_options *options, enum error error,
                          const struct suggestion *suggestion)
 {
     /* Omit the endpoint for a network error, whose message already names each endpoint that was tried. */
-    const char *where = error != ERR_NETWORK && endpoint[0] != '\0' ? endpoint : NULL;
+    bool is_unreachable = error == ERR_NETWORK || error == ERR_UNTRUSTED;
+    const char *where = !is_unreachable && endpoint[0] != '\0' ? endpoint : NULL;
     bool json = remote_format(options) != REMOTE_TEXT;
     struct buffer message = {0};
     buffer_append_string(&message, text != NULL ? text : error_text(error));
     if (suggestion != NULL && suggestion->command != NULL) append_suggestion(options, suggestion, &message);
     int exit_code = cli_print_failure(json, error, where, buffer_string(&message));
     buffer_free(&message);
-    if (error == ERR_NETWORK && !json) print_endpoints_origin(options);
+    if (is_unreachable && !json) print_endpoints_origin(options);
     return exit_code;
 }
 
 int remote_fail_with(const struct session *session, enum error error, const char *text)
 {
-    return remote_print_failure(session_options_of(session)->context, error, session_endpoint(session), text,
+    /* A script must not take this for an outage, which it would retry forever. */
+    bool is_untrusted = error == ERR_NETWORK && session_is_untrusted(session);
+    return remote_print_failure(session_options_of(session)->context, is_untrusted ? ERR_UNTRUSTED : error,
+                                session_endpoint(session), text,
                                 error == session_error(session) ? session_suggestion(session) : NULL);
 }
 
@@ -392,9 +498,14 @@ int connection_command(int argument_count, char **arguments)
         .usage = "coracle COMMAND [flags]",
         .description = "All commands that connect to nodes accept these flags.\n",
         .environment =
-            "A flag that isn't given is read from the environment: --endpoints from CORACLE_ENDPOINTS or else\n"
-            "ETCDCTL_ENDPOINTS, and likewise USER, PASSWORD, PASSWORD_FILE, AUTH_JWT_TOKEN, CACERT, CERT, KEY\n"
-            "and INSECURE_SKIP_TLS_VERIFY.\n\n"
+            "A context is one file with all that a client needs; `coracle cert` writes one for each client.\n"
+            "--context or CORACLE_CONTEXT selects it by a path, which has a slash or ends in .context. Any other\n"
+            "NAME means NAME.context in $XDG_CONFIG_HOME/coracle, or else in ~/.config/coracle. --context ignores\n"
+            "the variables below, and CORACLE_CONTEXT must not be set beside them. Beside a context, --endpoints\n"
+            "must be among its own, or be verified by its CA. See docs/guides/certificates.md.\n\n"
+            "Without a context, a flag that isn't given is read from the environment: --endpoints from\n"
+            "CORACLE_ENDPOINTS or else ETCDCTL_ENDPOINTS, and likewise USER, PASSWORD, PASSWORD_FILE,\n"
+            "AUTH_JWT_TOKEN, CACERT, CERT, KEY and INSECURE_SKIP_TLS_VERIFY.\n\n"
             "If neither a flag nor a variable sets the endpoints, commands use the local cluster\n"
             "(`coracle cluster`) and its certificates. They look for it in CORACLE_CLUSTER_DIR, or else in\n"
             "`./local-cluster`. A cluster in `./local-cluster` must belong to you, be writable only by you, and\n"
@@ -402,7 +513,8 @@ int connection_command(int argument_count, char **arguments)
             "If CORACLE_STATEFULSET is set to \"NAMESPACE/NAME\", and the endpoints come from the environment,\n"
             "commands send credentials and requests only to pods of that StatefulSet.\n\n"
             "A connection uses TLS if its endpoint begins with https://, or if a TLS flag is set.\n",
-        .examples = "  coracle status --endpoints=10.0.0.1:7777,10.0.0.2:7777\n"
+        .examples = "  coracle status --context=certs/root.context\n"
+                    "  coracle status --endpoints=10.0.0.1:7777,10.0.0.2:7777\n"
                     "  coracle get message --endpoints=https://db.example.org --cacert=ca.crt --user=alice\n",
         OPTION_ROWS(rows),
     };

@@ -1,8 +1,10 @@
 /*
  * remote.h - the connection flags of client commands (endpoints, user, TLS), and the sessions created from them.
  *
- * The endpoints come from the first of: --endpoints, CORACLE_ENDPOINTS, ETCDCTL_ENDPOINTS, the local cluster in
- * CORACLE_CLUSTER_DIR or ./local-cluster (run/local_cluster.h), and 127.0.0.1:7777. etcdctl has its own rules.
+ * If --context or CORACLE_CONTEXT selects a context, remote_context.h has the rules.
+ *
+ * Otherwise the endpoints come from the first of: --endpoints, CORACLE_ENDPOINTS, ETCDCTL_ENDPOINTS, the local cluster
+ * in CORACLE_CLUSTER_DIR or ./local-cluster (run/local_cluster.h), and 127.0.0.1:7777. etcdctl has its own rules.
  */
 #ifndef CORACLE_CLI_REMOTE_H
 #define CORACLE_CLI_REMOTE_H
@@ -12,6 +14,7 @@
 #include "cli/credentials.h"
 #include "client/blocking/session.h"
 
+struct client_context;
 struct os_tls;
 
 /* Paths are NULL if they weren't given. */
@@ -26,6 +29,8 @@ struct remote_tls {
 enum remote_origin {
     REMOTE_FROM_ARGUMENT,
     REMOTE_FROM_VARIABLE,
+    REMOTE_FROM_CONTEXT,
+    REMOTE_FROM_UNUSABLE_CONTEXT, /* there are no endpoints; remote_endpoints prints why */
     REMOTE_FROM_LOCAL_CLUSTER,
     REMOTE_FROM_UNUSABLE_CLUSTER, /* there are no endpoints; remote_endpoints prints why */
     REMOTE_FROM_DEFAULT,
@@ -37,7 +42,9 @@ struct remote_options {
     bool secured; /* use TLS even if neither `endpoints` nor `tls` requires it */
     const char *endpoints;
     enum remote_origin origin;
-    const char *stateful_set; /* if not NULL, only its pods are used (client_expect_stateful_set) */
+    const char *context_flag;             /* the value of --context, or NULL */
+    const struct client_context *context; /* the context in use, or NULL; it lasts as long as the command */
+    const char *stateful_set;             /* if not NULL, only its pods are used (client_expect_stateful_set) */
     struct credentials_options credentials;
     uint64_t timeout_ms;
     bool json;
@@ -48,9 +55,12 @@ struct remote_options {
 
 /* The connection flags: endpoints, credentials and TLS. */
 #define REMOTE_ENDPOINTS_ROW(options)                                                                                  \
-    OPT_TEXT("endpoints", &(options)->endpoints, "HOST:PORT,…",                                                        \
-             "Nodes to connect to. If one is down, the next one is tried. The default port is 7777.",                  \
+    OPT_TEXT("context", &(options)->context_flag, "NAME",                                                              \
+             "A file with the endpoints, the CA and the credentials: its path, or its name in ~/.config/coracle.",     \
              .is_common = true),                                                                                       \
+        OPT_TEXT("endpoints", &(options)->endpoints, "HOST:PORT,…",                                                    \
+                 "Nodes to connect to. If one is down, the next one is tried. The default port is 7777.",              \
+                 .is_common = true),                                                                                   \
         CREDENTIALS_ROWS(&(options)->credentials), REMOTE_TLS_ROWS(&(options)->tls)
 #define REMOTE_TLS_ROWS(tls)                                                                                           \
     OPT_TEXT("cacert", &(tls)->ca_file, "PATH",                                                                        \
@@ -74,7 +84,7 @@ struct remote_options {
 
 #define REMOTE_ENVIRONMENT_TEXT CLI_EXIT_TEXT "\n" REMOTE_FLAGS_TEXT
 #define REMOTE_FLAGS_TEXT                                                                                              \
-    "See `coracle connection` for the connection flags, such as --endpoints, --user and --cacert.\n"
+    "See `coracle connection` for the connection flags, such as --context, --endpoints and --user.\n"
 
 /* The default of --timeout. */
 #define REMOTE_TIMEOUT_MS 5000u
@@ -83,22 +93,36 @@ struct remote_options {
    the credentials and TLS files from the environment. */
 struct remote_options remote_options_default(void);
 
-/* Call this once the flags are parsed. Sets `origin`. If no flag or variable has set the endpoints, selects the local
+/* Call this once the flags are parsed. Sets `origin`, and applies the context. If nothing has set the endpoints, selects the local
    cluster, if there is one, with those of its TLS files that the user hasn't replaced. These strings are valid until
    the next call. An unusable cluster is reported only on connecting, because some commands can work without nodes. */
 void remote_choose_endpoints(struct remote_options *options);
 
-/* Returns the options for a second cluster at `endpoints` (borrowed). It gets the user's flags, but none of the local
-   cluster's TLS files. */
+/* Returns the options for a second cluster. If `endpoints` (borrowed) is the path of a context, with its suffix, that
+   context has all settings. Otherwise the cluster gets the user's flags, but nothing from the first cluster's context,
+   and none of the local cluster's TLS files. */
 struct remote_options remote_for_second_cluster(const struct remote_options *options, const char *endpoints);
 
-/* Returns the options as they would be if there were no local cluster. */
-struct remote_options remote_without_local_cluster(const struct remote_options *options);
+/* For the help of a command that calls remote_for_second_cluster. */
+#define REMOTE_SECOND_CLUSTER_TEXT                                                                                     \
+    "The user and TLS flags apply to both clusters; prefix an address with http:// if that cluster has no\n"           \
+    "TLS. A context applies to one cluster only. ENDPOINTS may be the path of another, ending in .context.\n"
+
+/* Appends which cluster the options lead to: the endpoints, and the context or the variable that has selected them. */
+void remote_append_cluster(const struct remote_options *options, struct buffer *out);
+/* Prints that as a line of a plan, on stdout. */
+void remote_print_cluster(const struct remote_options *options);
+/* Prints it on stderr, if that is a terminal. This is for a change that has neither a plan nor a prompt. */
+void remote_announce_cluster(const struct remote_options *options);
+
+/* Appends the name of the user as whom the client presents itself, if it knows one. Returns what proves it: "password",
+   "auth token" or "certificate", or NULL for an anonymous client. */
+const char *remote_append_identity(const struct remote_options *options, struct buffer *out);
 
 /* Returns "NAMESPACE/STATEFULSET" from CORACLE_STATEFULSET, or NULL. It describes the endpoints of the environment. */
 const char *remote_stateful_set(void);
 
-/* Returns the name of the environment variable that sets the endpoints, or NULL. */
+/* Returns the name of the environment variable that sets the endpoints or the context, or NULL. */
 const char *remote_endpoints_variable(void);
 
 enum remote_format { REMOTE_TEXT, REMOTE_JSON, REMOTE_ETCD_JSON };
@@ -139,7 +163,7 @@ void remote_append_flags(const struct remote_options *options, struct buffer *ou
 void remote_append_command(const struct remote_options *options, const char *command, const char *argument,
                            const char *flags, struct buffer *out);
 /* Appends the flags with which `coracle etcdctl` reaches this one endpoint. It doesn't read Coracle's variables, so these
-   include what came from them. */
+   include what came from them. Its TLS flags take the path of a context, too. */
 void remote_append_etcdctl_flags(const struct remote_options *options, const char *endpoint, struct buffer *out);
 
 /* Parses the endpoints into `out`, which must hold CLIENT_ENDPOINTS_MAX, and returns their count. On failure, prints

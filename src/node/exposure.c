@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/setting_names.h"
+#include "base/shell_word.h"
 #include "node/data_dir.h"
 
 #define WAIVER                                                                                                         \
@@ -53,8 +54,16 @@ static void add_exposure_problem(const struct config *config, const void *destin
     mem_free(what);
 }
 
+/* Returns true if this node creates its store alone, or is told to. It then has nobody to recognize, and later members
+   need a join token. */
+static bool begins_alone(const struct config *config, const struct configuration *cluster)
+{
+    char text[ERROR_TEXT_BYTES];
+    return data_dir_decide(config, cluster, REQUEST_START, text) == REJECT_NO_STORE;
+}
+
 /* Returns what the operator must add so that this node gets into its cluster, or NULL if it needs nothing. */
-static const char *missing_peer_credential(const struct config *config)
+static const char *missing_peer_credential(const struct config *config, const struct configuration *cluster)
 {
     if (config->cluster_secret_file != NULL) return NULL;
 
@@ -62,7 +71,7 @@ static const char *missing_peer_credential(const struct config *config)
     if (files == FILES_RESTORED)
         return "the restored members don't know each other yet, so give all of them the same secret, or peer "
                "certificates. " WAIVER;
-    if (!start_files_are_empty(files) || config->join_token != NULL) return NULL;
+    if (!start_files_are_empty(files) || config->join_token != NULL || begins_alone(config, cluster)) return NULL;
     return "for a new cluster, give all nodes the same secret, or peer certificates. To enter a cluster that has "
            "neither, give a join token: from `coracle member replace NAME` if this node was a member, and otherwise "
            "from `coracle member add`. " WAIVER;
@@ -73,15 +82,18 @@ void exposure_check(const struct config *config, const struct configuration *clu
 {
     bool is_witness = configuration_find_name(cluster, config->node_id)->witness;
     if (is_closed(config) && !is_witness && reaches_network_without_tls(&listen->clients)) {
-        add_exposure_problem(
-            config, &config->client_tls.cert_file, &listen->clients.items[0],
-            "turn on TLS with cert_file and key_file, and require credentials: client certificates "
-            "with trusted_ca_file, or authentication with root_password_file. `coracle cert init` creates "
-            "certificates. " WAIVER,
-            problems);
+        struct shell_word id = shell_word_of(config->node_id);
+        char *remedy =
+            mem_format("turn on TLS with cert_file and key_file, and require credentials: client certificates "
+                       "with trusted_ca_file, or authentication with root_password_file. For example, run `coracle "
+                       "cert init %s=HOST` with this node's address, and add `--cert-file=certs/%s.crt "
+                       "--key-file=certs/%s.key --trusted-ca-file=certs/ca.crt --client-cert-auth`. " WAIVER,
+                       id.text, id.text, id.text);
+        add_exposure_problem(config, &config->client_tls.cert_file, &listen->clients.items[0], remedy, problems);
+        mem_free(remedy);
     }
 
-    const char *remedy = distrusts_addresses(config, &listen->peers) ? missing_peer_credential(config) : NULL;
+    const char *remedy = distrusts_addresses(config, &listen->peers) ? missing_peer_credential(config, cluster) : NULL;
     if (remedy != NULL)
         add_exposure_problem(config, &config->cluster_secret_file, &listen->peers.items[0], remedy, problems);
 }

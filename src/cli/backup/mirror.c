@@ -98,9 +98,7 @@ const struct call mirror_calls[] = {
          "clusters change.\n\n"
          "If the source was wiped, restored or replaced, the mirror leaves the destination unchanged, and\n"
          "exits with code 1. The mirror also exits if it would have to change a key that another client has\n"
-         "written to the destination.\n\n"
-         "The user and TLS flags apply to both clusters; prefix an address with http:// if that cluster has\n"
-         "no TLS.\n",
+         "written to the destination.\n\n" REMOTE_SECOND_CLUSTER_TEXT,
      .examples = "  coracle mirror 127.0.0.1:7777 --endpoints=10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n",
      .flags = CALL_FLAGS(mirror_flags),
      .run = run_mirror},

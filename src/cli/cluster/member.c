@@ -463,6 +463,7 @@ const struct call member_calls[] = {
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_list},
     {.usage = "member add HOST:PORT",
+     .names_cluster = true,
      .summary = "add a member before its node is started",
      .description =
          "Adds a member before its node is started. HOST:PORT is its peer address (rpc_port). Then start the\n"
@@ -477,6 +478,7 @@ const struct call member_calls[] = {
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_add},
     {.usage = "member remove MEMBER",
+     .names_cluster = true,
      .summary = "remove a member permanently",
      .description =
          "Permanently removes a member, given by name or ID. If the member's node is running, it gives up\n"
@@ -490,6 +492,7 @@ const struct call member_calls[] = {
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_remove},
     {.usage = "member update MEMBER HOST:PORT",
+     .names_cluster = true,
      .summary = "change a member's peer address",
      .description =
          "Changes a member's peer address. Run this command when a member moves, because the other members\n"
@@ -499,11 +502,13 @@ const struct call member_calls[] = {
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_update},
     {.usage = "member promote MEMBER",
+     .names_cluster = true,
      .summary = "promote a learner to a voter",
      .description = "Promotes a learner to a voter. The learner must have caught up with the leader.\n",
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_promote},
     {.usage = "member replace MEMBER",
+     .names_cluster = true,
      .summary = "replace a member with a new node",
      .description =
          "Replaces a member, running or not, with a new node. The new node catches up, and then takes over the\n"
@@ -515,6 +520,7 @@ const struct call member_calls[] = {
      .rest_timeout_ms = TIMEOUT_MS,
      .run = run_member_replace},
     {.usage = "upgrade finish",
+     .names_cluster = true,
      .summary = "finalize an upgrade, which enables the new release's features",
      .description =
          "Finalizes an upgrade now. All nodes must be running the new release: see `coracle status`. Without\n"

@@ -38,6 +38,8 @@ static void query_nodes_on_close(void *user, const struct client_outcome *outcom
     struct node_call *call = user;
     struct node_response *response = call->response;
     response->error = outcome->error;
+    response->is_untrusted =
+        outcome->error == ERR_NETWORK && session_error_is_permanent(outcome->error, outcome->status);
     if (response->text == NULL) {
         struct buffer advice = {0};
         struct suggestion ignored;

@@ -66,7 +66,8 @@ bool node_view_may_query(const struct remote_options *options, const struct memb
 
 struct node_response {
     enum error error;
-    char *text; /* owned; the response body, or the error message */
+    bool is_untrusted; /* ERR_NETWORK, because one side has rejected the other's certificate */
+    char *text;        /* owned; the response body, or the error message */
     char endpoint[CLIENT_ENDPOINT_TEXT_BYTES];
 };
 

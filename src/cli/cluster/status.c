@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/client_context.h"
 #include "cli/cluster/survey.h"
 #include "cli/remote.h"
 #include "cli/terminal.h"
@@ -123,6 +124,21 @@ static void print_node_status(const struct surveyed_endpoint *endpoint)
     if (view->is_exposed) printf("warning   this node accepts remote connections without TLS\n");
 }
 
+static void print_client_status(const struct remote_options *options)
+{
+    struct buffer user = {0};
+    const char *proof = remote_append_identity(options, &user);
+    if (options->context != NULL) printf("context   %s\n", options->context->path);
+    if (proof == NULL) {
+        printf("user      none; you send no credentials\n");
+    } else if (user.size == 0) {
+        printf("user      that of your %s\n", proof);
+    } else {
+        printf("user      %s, by %s\n", buffer_string(&user), proof);
+    }
+    buffer_free(&user);
+}
+
 static void print_members(const struct survey *survey)
 {
     const struct node_view *view = &survey->best->view;
@@ -147,6 +163,7 @@ static void print_status_text(const struct survey *survey)
     }
     if (survey->best->view_text != NULL) {
         print_node_status(survey->best);
+        print_client_status(survey->options);
         print_members(survey);
     }
     for (uint32_t i = 0; i < survey->diagnostic_count; i++) {
@@ -160,8 +177,11 @@ static void print_status_text(const struct survey *survey)
 /* Prints the survey's diagnostics, and then the fields of the best endpoint's response, as one object. */
 static void print_status_json(const struct survey *survey)
 {
-    struct buffer out = {0}, view = {0};
-    json_append_format(&out, "{'findings': [");
+    struct buffer out = {0}, view = {0}, user = {0};
+    const char *proof = remote_append_identity(survey->options, &user);
+    json_append_format(&out, "{'client': {'user': %s, 'credential': %s}, 'findings': [",
+                       user.size > 0 ? buffer_string(&user) : NULL, proof);
+    buffer_free(&user);
     for (uint32_t i = 0; i < survey->diagnostic_count; i++) survey_append_json(&survey->diagnostics[i], &out);
     if (survey->best->view_text != NULL) {
         node_view_json(survey->best->view_text, survey->best->address, &view);
@@ -194,7 +214,8 @@ const struct call status_calls[] = {
      .description =
          "Prints the members, their versions and the leader, which members the leader can reach, and how many\n"
          "entries each member is behind. \"-\" means that a node wasn't queried, or didn't respond. The\n"
-         "PRIORITY column appears if any member was started with --priority.\n\n"
+         "PRIORITY column appears if any member was started with --priority. The line \"user\" says as whom you\n"
+         "act while authentication is on.\n\n"
          "The command queries all endpoints at once. It warns first if they belong to different clusters, or\n"
          "to different forks of one cluster (see `coracle recover`). It also warns about each slow member, and\n"
          "each endpoint that can't serve requests or doesn't respond. --json prints one node's response, and\n"

@@ -50,6 +50,7 @@ static void survey_read_endpoint(const struct node_response *view, const struct 
     if (out->report != NULL && out->view_text != NULL) return;
 
     const struct node_response *failed = out->report == NULL ? report : view;
+    out->is_untrusted = failed->is_untrusted;
     out->error = failed->error != ERR_OK ? failed->error : ERR_INTERNAL;
     out->error_text = failed->error != ERR_OK ? arena_copy(arena, failed->text, strlen(failed->text))
                                               : "invalid response; check the endpoint, and any proxy in between";
@@ -307,9 +308,13 @@ int survey_fail(const struct survey *survey)
     /* The text of a network error names its endpoint. */
     struct buffer text = {0};
     buffer_append_string(&text, SESSION_UNREACHABLE_TEXT);
-    for (uint32_t i = 0; i < survey->endpoint_count; i++)
+    uint32_t untrusted_count = 0;
+    for (uint32_t i = 0; i < survey->endpoint_count; i++) {
         buffer_append_format(&text, "%s%s", i == 0 ? ": " : " | ", survey->endpoints[i].error_text);
-    int exit_code = remote_print_failure(survey->options, ERR_NETWORK, "", buffer_string(&text), NULL);
+        untrusted_count += survey->endpoints[i].is_untrusted;
+    }
+    enum error error = 2 * untrusted_count > survey->endpoint_count ? ERR_UNTRUSTED : ERR_NETWORK;
+    int exit_code = remote_print_failure(survey->options, error, "", buffer_string(&text), NULL);
     buffer_free(&text);
     return exit_code;
 }

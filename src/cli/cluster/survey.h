@@ -23,6 +23,7 @@ struct surveyed_endpoint {
     const json_t *report;  /* the response of GET /v1/findings, or NULL. A witness that has a leader sends none */
     enum error error;      /* why the report is missing, or else the view; ERR_OK if neither is */
     const char *error_text;
+    bool is_untrusted; /* as in struct node_response */
     bool serves;
 };
 

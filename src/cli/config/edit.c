@@ -189,6 +189,7 @@ static int run_edit(struct call_run *run)
 
 const struct call edit_calls[] = {
     {.usage = "edit KEY",
+     .names_cluster = true,
      .summary = "change a value in your editor",
      .description =
          "Opens the value in $VISUAL, $EDITOR or vi. When the editor exits, prints the diff, and saves the\n"

@@ -319,12 +319,13 @@ static int import_check_limits(const struct import_command *import)
 
 static int import_confirm(const struct import_command *import)
 {
+    const struct remote_options *remote = &import->run->remote;
     if (flags.yes) return CLI_OK;
-    if (import->run->remote.json) return cli_confirm(NULL, UNCHANGED);
-    if (!import->reads_stdin) return cli_confirm(stdin, UNCHANGED);
+    if (remote->json) return cli_confirm(remote, NULL, UNCHANGED);
+    if (!import->reads_stdin) return cli_confirm(remote, stdin, UNCHANGED);
 
     FILE *terminal = isatty(STDERR_FILENO) ? fopen("/dev/tty", "re") : NULL;
-    int exit_code = cli_confirm(terminal, UNCHANGED);
+    int exit_code = cli_confirm(remote, terminal, UNCHANGED);
     if (terminal != NULL) fclose(terminal);
     return exit_code;
 }
@@ -338,7 +339,10 @@ static int import_plan_and_write(struct import_command *import)
     if (exit_code == CLI_OK) exit_code = import_check_ignored_files(import);
     if (exit_code != CLI_OK) return exit_code;
 
-    if (!run->remote.json) import_print_plan(plan, import->shows_values);
+    if (!run->remote.json) {
+        import_print_plan(plan, import->shows_values);
+        remote_print_cluster(&run->remote);
+    }
     bool differs = plan->changes.count > 0;
     if (differs && (exit_code = import_check_unchanged(import)) != CLI_OK) return exit_code;
     if (differs && (exit_code = import_check_limits(import)) != CLI_OK) return exit_code;

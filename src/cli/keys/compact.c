@@ -22,6 +22,7 @@ static const struct option_row compact_flags[] = {
 
 const struct call compact_calls[] = {
     {.usage = "compact REVISION",
+     .names_cluster = true,
      .ctl_usage = "compaction REVISION",
      .summary = "delete the history before a revision",
      .description = "Deletes the history before REVISION. Reads and watches of older revisions then fail.\n"

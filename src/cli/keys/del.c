@@ -109,6 +109,7 @@ static const struct option_row ctl_del_flags[] = {
 
 const struct call del_calls[] = {
     {.usage = "del [KEY]",
+     .names_cluster = true,
      .ctl_usage = "del KEY [END]",
      .most = 2,
      .summary = "delete keys",

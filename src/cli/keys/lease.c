@@ -205,6 +205,7 @@ const struct call lease_calls[] = {
      .fill = fill_lease_grant,
      .print = print_lease_grant},
     {.usage = "lease revoke ID",
+     .names_cluster = true,
      .summary = "revoke a lease, and delete its keys",
      .description = "Revokes a lease, and deletes its keys.\n",
      .examples = "  coracle lease revoke 694d7c3a1f2b4e05\n",

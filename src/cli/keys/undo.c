@@ -74,7 +74,8 @@ static void undo_print_json(struct undo_command *undo)
 
 static int undo_confirm(const struct undo_command *undo)
 {
-    return flags.yes ? CLI_OK : cli_confirm(undo->run->remote.json ? NULL : stdin, undo_unchanged_text(undo));
+    const struct remote_options *remote = &undo->run->remote;
+    return flags.yes ? CLI_OK : cli_confirm(remote, remote->json ? NULL : stdin, undo_unchanged_text(undo));
 }
 
 /* Prints the error that has stopped a run of the plan. Returns the exit code. */
@@ -153,6 +154,7 @@ static int undo_present_and_execute(struct undo_command *undo)
                                  "find an earlier one\nwith `coracle history`, and pass it as --rev.\n");
         }
         cli_print_and_free(&out);
+        remote_print_cluster(&run->remote);
     }
     if (undo_plan_change_count(plan) == 0) plan->done = plan->count;
 

@@ -12,7 +12,9 @@
 #include "base/shell_word.h"
 #include "base/types.h"
 #include "cli/cli.h"
+#include "cli/client_context.h"
 #include "cli/commands.h"
+#include "cli/run/cert_contexts.h"
 #include "cli/run/cert_files.h"
 #include "codec/json.h"
 #include "node/join.h"
@@ -243,7 +245,9 @@ static void show_file(struct cert_show *show, const char *path)
 {
     struct certificate_file file;
     char text[ERROR_TEXT_BYTES];
-    enum error error = certificate_file_read(path, &file, text);
+    enum error error = client_context_has_suffix(path)
+                           ? client_context_read_pem(path, CERTIFICATE_PART_CHAIN, &file, text)
+                           : certificate_file_read(path, &file, text);
     show->path = path;
     buffer_clear(&show->warnings);
     if (error != ERR_OK) {
@@ -285,7 +289,7 @@ static int cert_show_command(int argument_count, char **arguments)
         .usage = "coracle cert show FILE… [flags]",
         .description =
             "Prints the contents of any PEM files: a certificate's uses, hosts and expiry date, and whether it\n"
-            "matches the key file next to it.\n"
+            "matches the key file next to it. For a context, prints the client's certificate.\n"
             "Exit code 0: all files are valid; 1: a certificate has expired or expires soon, or a file has\n"
             "another problem.\n",
         .examples = "  coracle cert show certs/*\n"
@@ -311,6 +315,8 @@ static int cert_show_command(int argument_count, char **arguments)
 struct cert_options {
     struct cert_files files;
     struct buffer results; /* for --json: the array's items so far */
+    char *endpoints;       /* for contexts; if NULL, `why_no_context` has the reason */
+    char why_no_context[ERROR_TEXT_BYTES];
 };
 
 static struct cert_options cert_options_default(void)
@@ -324,23 +330,27 @@ static struct cert_options cert_options_default(void)
                      "Validity of new certificates, in days; limited by the CA's expiry.", .unit = DURATION_DAYS,      \
                      .low = 1, .high = CERTIFICATE_DAYS_MAX),                                                          \
         OPT_SWITCH("renew", &(options)->files.renew,                                                                   \
-                   "Renew existing certificates. Their keys and hosts are kept, so only the .crt files have to be "    \
-                   "copied."),                                                                                         \
+                   "Renew existing certificates. Their keys and hosts are kept, so only the .crt files and the "       \
+                   "contexts have to be copied."),                                                                     \
         OPT_SWITCH("json", &(options)->files.json, "Print the output as JSON.")
 
 /* ---- results ---- */
 
 /* Prints the outcome for a certificate, or buffers it for --json. Frees `result`. */
-static void cert_add_result(void *user, struct cert_result *result)
+static void cert_add_result(struct cert_options *options, struct cert_result *result)
 {
-    struct cert_options *options = user;
     static const char *const outcomes[] = {[CERT_KEPT] = "kept", [CERT_MADE] = "made", [CERT_RENEWED] = "renewed"};
     const char *outcome = outcomes[result->outcome];
     if (options->files.json) {
         struct buffer *out = &options->results;
         json_append_format(out, ", {");
         cert_print_json(result->certificate, options->files.now_s, out);
-        json_append_format(out, ", 'file': %s, 'outcome': %s}", result->path, outcome);
+        json_append_format(out, ", 'file': %s, 'outcome': %s", result->path, outcome);
+        if (result->certificate->uses == CERTIFICATE_CLIENT) {
+            json_append_format(out, ", 'context': %s", result->context);
+            if (result->context == NULL) json_append_format(out, ", 'why_no_context': %s", options->why_no_context);
+        }
+        json_append_format(out, "}");
     } else {
         char date[CERTIFICATE_DATE_BYTES];
         struct buffer hosts = {0};
@@ -354,6 +364,45 @@ static void cert_add_result(void *user, struct cert_result *result)
     cert_result_free(result);
 }
 
+/* Sets *path, which the caller frees, to the client's new context. If there can be none, sets it to NULL, and says why. */
+static int cert_write_context(struct cert_options *options, const char *name, char **path)
+{
+    enum error error = ERR_NOT_FOUND;
+    *path = NULL;
+    if (options->endpoints != NULL)
+        error = cert_contexts_write(&options->files, name, options->endpoints, path, options->why_no_context);
+    if (error == ERR_OK) return CLI_OK;
+
+    mem_free(*path);
+    *path = NULL;
+    return error == ERR_NOT_FOUND ? CLI_OK : cli_fail_with(options->files.json, error, "%s", options->why_no_context);
+}
+
+static void print_context_outcome(const struct cert_options *options, const char *name, const char *path)
+{
+    if (options->files.json) return;
+    if (path != NULL) {
+        printf("%-7s  %s: context for %s\n", "wrote", path, options->endpoints);
+    } else {
+        printf("No context was written for %s: %s\n", name, options->why_no_context);
+    }
+}
+
+/* Issues, renews or keeps a client's certificate, and writes its context. Sets *context as cert_write_context does. */
+static int cert_add_client(struct cert_options *options, const char *name, char **context)
+{
+    struct cert_result result;
+    *context = NULL;
+    int exit_code = cert_files_add_client(&options->files, name, &result);
+    if (exit_code != CLI_OK) return exit_code;
+
+    exit_code = cert_write_context(options, name, context);
+    result.context = *context;
+    cert_add_result(options, &result);
+    if (exit_code == CLI_OK) print_context_outcome(options, name, *context);
+    return exit_code;
+}
+
 /* With --json, prints the buffered results, but only if the command succeeded. After a failure the error was already
    printed as JSON, and stdout must contain only one JSON value. */
 static int cert_finish_output(struct cert_options *options, int exit_code)
@@ -362,6 +411,7 @@ static int cert_finish_output(struct cert_options *options, int exit_code)
         printf("[%.*s]\n", (int)options->results.size, (const char *)options->results.data);
     }
     buffer_free(&options->results);
+    mem_free(options->endpoints);
     certificate_pair_free(&options->files.ca);
     return exit_code;
 }
@@ -379,8 +429,15 @@ static void print_node_use(const char *path, const char *subject)
            name, directory, name, directory, name, directory, directory, name, directory, name, directory);
 }
 
-static void print_client_use(const char *path, const char *subject)
+/* `context` is the path of the client's context, or NULL. */
+static void print_client_use(const char *path, const char *subject, const char *context)
 {
+    if (context != NULL) {
+        printf("\nThe context is all that %s needs. It has the private key, so keep it secret:\n"
+               "  coracle status --context=%s\n",
+               subject, shell_word_of(context).text);
+        return;
+    }
     struct shell_word quoted_directory = shell_word_of(path), quoted_name = shell_word_of(subject);
     const char *directory = quoted_directory.text, *name = quoted_name.text;
     printf("\nUse it with commands as follows:\n"
@@ -408,6 +465,31 @@ static int cert_add_nodes(struct cert_options *options, char *const *nodes, size
     return exit_code;
 }
 
+static int cert_renew_node(void *user, const struct certificate *certificate)
+{
+    struct cert_options *options = user;
+    struct cert_result result;
+    int exit_code = cert_files_add_node(&options->files, certificate->common_name, "", &result);
+    if (exit_code == CLI_OK) cert_add_result(options, &result);
+    return exit_code;
+}
+
+/* Gives a client other than root the current endpoints and CAs. */
+static int cert_update_context(void *user, const struct certificate *certificate)
+{
+    struct cert_options *options = user;
+    const char *name = certificate->common_name;
+    if (strcmp(name, CERT_FILES_ADMINISTRATOR) == 0 ||
+        !certificate_is_signed_by(certificate, options->files.ca.certificate))
+        return CLI_OK;
+
+    char *path;
+    int exit_code = cert_write_context(options, name, &path);
+    if (exit_code == CLI_OK) print_context_outcome(options, name, path);
+    mem_free(path);
+    return exit_code;
+}
+
 /* Returns "NAME=HOST,HOST", with the hosts of the member's addresses; owned by the caller. */
 static char *describe_member(const struct configured_member *member)
 {
@@ -422,17 +504,17 @@ static char *describe_member(const struct configured_member *member)
 }
 
 /* Prints how to use the new certificates. `node` is "NAME" or "NAME=HOST", or "" if no node was named. */
-static void print_first_use(const char *directory, const char *node)
+static void print_first_use(const char *directory, const char *node, const char *context)
 {
     char name[CERTIFICATE_NAME_CHARACTERS_MAX + 1];
     snprintf(name, sizeof name, "%.*s", (int)strcspn(node, "="), node);
     if (name[0] != '\0') {
         print_node_use(directory, name);
-    } else {
+    } else if (context == NULL) {
         printf("\nNo node was named. For each: coracle cert node NAME --host=HOST --cert-dir=%s\n",
                shell_word_of(directory).text);
     }
-    print_client_use(directory, CERT_FILES_ADMINISTRATOR);
+    print_client_use(directory, CERT_FILES_ADMINISTRATOR, context);
 }
 
 static int cert_init_command(int argument_count, char **arguments)
@@ -453,6 +535,8 @@ static int cert_init_command(int argument_count, char **arguments)
             "certificate covers its name, the given DNS names and IP addresses, and localhost. Existing files\n"
             "are kept, so you can repeat the command, for example with more nodes. `--renew` without a node\n"
             "renews all nodes' certificates.\n\n"
+            "With --cluster-config-path, each client also gets a context, NAME.context (see `coracle connection`).\n"
+            "Each run rewrites all contexts, so repeat the command when the list of members has changed.\n\n"
             "Anyone who has ca.key can issue certificates that the cluster accepts. No node needs this file: keep\n"
             "it where only you can read it.\n",
         .examples = "  coracle cert init node-1=10.0.0.1 node-2=10.0.0.2 node-3=10.0.0.3,db3.example.org\n"
@@ -479,13 +563,18 @@ static int cert_init_command(int argument_count, char **arguments)
     if (exit_code == CLI_OK) cert_add_result(&options, &result);
     if (exit_code == CLI_OK) exit_code = cert_add_nodes(&options, nodes, node_count, false);
     if (exit_code == CLI_OK && options.files.renew && node_count == 0) {
-        exit_code = cert_files_renew_nodes(&options.files, cert_add_result, &options);
+        exit_code = cert_files_for_each(&options.files, CERT_FILES_NODE_USES, cert_renew_node, &options);
     }
-    if (exit_code == CLI_OK) exit_code = cert_files_add_client(&options.files, CERT_FILES_ADMINISTRATOR, &result);
-    if (exit_code == CLI_OK) cert_add_result(&options, &result);
+
+    char *context = NULL;
+    options.endpoints = cert_contexts_endpoints(&options.files, &members, options.why_no_context);
+    if (exit_code == CLI_OK) exit_code = cert_add_client(&options, CERT_FILES_ADMINISTRATOR, &context);
+    if (exit_code == CLI_OK && options.endpoints != NULL)
+        exit_code = cert_files_for_each(&options.files, CERTIFICATE_CLIENT, cert_update_context, &options);
     if (exit_code == CLI_OK && !options.files.json && !options.files.renew) {
-        print_first_use(options.files.directory, node_count > 0 ? nodes[0] : "");
+        print_first_use(options.files.directory, node_count > 0 ? nodes[0] : "", context);
     }
+    mem_free(context);
     for (size_t i = 0; i < node_count; i++) mem_free(nodes[i]);
     return cert_finish_output(&options, exit_code);
 }
@@ -533,21 +622,24 @@ static int cert_client_command(int argument_count, char **arguments)
         .usage = "coracle cert client NAME [flags]",
         .description =
             "Issues a certificate and a key for a client, signed by the CA from `coracle cert init`.\n"
-            "If authentication is enabled, the client acts as the user NAME: see `coracle user add --help`.\n",
+            "If authentication is enabled, the client acts as the user NAME: see `coracle user add --help`.\n\n"
+            "The command also writes the client's context, NAME.context, with the endpoints of root.context.\n",
         .examples = "  coracle cert client alice\n"
                     "  coracle cert client backup --days=30\n",
         OPTION_ROWS(rows),
         .positional_min = 1,
         .positional_max = 1,
     };
-    struct cert_result result;
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &name, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
+
+    char *context = NULL;
+    options.endpoints = cert_contexts_endpoints(&options.files, NULL, options.why_no_context);
     int exit_code = cert_files_open(&options.files);
-    if (exit_code == CLI_OK) exit_code = cert_files_add_client(&options.files, name, &result);
-    if (exit_code == CLI_OK) cert_add_result(&options, &result);
+    if (exit_code == CLI_OK) exit_code = cert_add_client(&options, name, &context);
     if (exit_code == CLI_OK && !options.files.json && !options.files.renew)
-        print_client_use(options.files.directory, name);
+        print_client_use(options.files.directory, name, context);
+    mem_free(context);
     return cert_finish_output(&options, exit_code);
 }
 

@@ -7,12 +7,12 @@
 #include "base/shell_word.h"
 #include "cli/cli.h"
 #include "os/disk.h"
+#include "os/loop.h"
 
 #define HOSTS_MAX 64
 #define DAY_S 86400
 
-/* Returns "DIR/NAME.crt", owned by the caller. */
-static char *cert_files_path(const char *directory, const char *name, const char *extension)
+char *cert_files_path(const char *directory, const char *name, const char *extension)
 {
     return mem_format("%s/%s%s", directory, name, extension);
 }
@@ -68,7 +68,10 @@ static enum error check_existing_certificate(const struct cert_files *files, con
     }
     for (size_t i = 0; i < request->host_count; i++) {
         if (certificate_covers_host(old, request->hosts[i])) continue;
-        return error_format(text, ERR_EXISTS, "doesn't cover %.300s; use --renew to add it", request->hosts[i]);
+        return error_format(text, ERR_EXISTS,
+                            "doesn't cover %.253s. If the same machine has a new address, use --renew to add it. A new "
+                            "machine needs a key of its own: first delete %s.crt and %s.key",
+                            request->hosts[i], old->common_name, old->common_name);
     }
     return ERR_OK;
 }
@@ -225,7 +228,7 @@ int cert_files_add_node(struct cert_files *files, const char *name, const char *
         struct certificate_request request = {.common_name = name,
                                               .hosts = list.items,
                                               .host_count = list.count,
-                                              .uses = CERTIFICATE_SERVER | CERTIFICATE_CLIENT,
+                                              .uses = CERT_FILES_NODE_USES,
                                               .now_s = files->now_s,
                                               .days = files->days};
         exit_code = ensure_certificate(files, &request, out);
@@ -259,22 +262,23 @@ static void list_certificate(void *user, const char *file_name)
     name[size - strlen(".crt")] = '\0';
 }
 
-/* Returns true if DIR/NAME.crt has the form of a node certificate from cert_files_add_node. */
-static bool is_node_certificate(const struct cert_files *files, const char *name)
+static int visit_certificate(const struct cert_files *files, const char *name, unsigned uses, cert_files_visitor *visit,
+                             void *user)
 {
     char text[ERROR_TEXT_BYTES];
     struct certificate_file file;
     char *path = cert_files_path(files->directory, name, ".crt");
     bool good = certificate_file_read(path, &file, text) == ERR_OK;
     mem_free(path);
-    if (!good) return false;
-    good = file.certificate_count == 1 && file.certificates[0]->uses == (CERTIFICATE_SERVER | CERTIFICATE_CLIENT) &&
+    if (!good) return CLI_OK;
+    good = file.certificate_count == 1 && file.certificates[0]->uses == uses &&
            strcmp(file.certificates[0]->common_name, name) == 0;
+    int exit_code = good ? visit(user, file.certificates[0]) : CLI_OK;
     certificate_file_free(&file);
-    return good;
+    return exit_code;
 }
 
-int cert_files_renew_nodes(struct cert_files *files, void (*add)(void *user, struct cert_result *result), void *user)
+int cert_files_for_each(const struct cert_files *files, unsigned uses, cert_files_visitor *visit, void *user)
 {
     struct os_disk disk;
     struct name_list list = {0};
@@ -283,11 +287,7 @@ int cert_files_renew_nodes(struct cert_files *files, void (*add)(void *user, str
     int exit_code = error == ERR_OK ? CLI_OK : cli_fail_with(files->json, error, "%s", disk.port.error_text);
     os_disk_destroy(&disk);
     for (size_t i = 0; i < list.count; i++) {
-        struct cert_result result;
-        if (exit_code == CLI_OK && is_node_certificate(files, list.items[i])) {
-            exit_code = cert_files_add_node(files, list.items[i], "", &result);
-            if (exit_code == CLI_OK) add(user, &result);
-        }
+        if (exit_code == CLI_OK) exit_code = visit_certificate(files, list.items[i], uses, visit, user);
         mem_free(list.items[i]);
     }
     mem_free(list.items);
@@ -329,10 +329,12 @@ static int issue_ca_certificate(struct cert_files *files, struct cert_result *ou
     struct certificate_file left = {0};
     struct certificate_pair old = files->ca;
     char *key_path = cert_files_path(files->directory, CERT_FILES_CA, ".key");
-    /* The CA's name includes the date, so that operators can tell an old CA from a new one. */
+    /* The date tells an old CA from a new one, and the random number tells apart two clusters of the same day. */
     char date[CERTIFICATE_DATE_BYTES];
+    uint32_t number;
+    os_random(&number, sizeof number);
     certificate_format_date(files->now_s, date);
-    snprintf(name, sizeof name, "Coracle CA %.10s", date);
+    snprintf(name, sizeof name, "Coracle CA %.10s %08x", date, number);
     int exit_code = old.key == NULL ? read_orphaned_key(files, key_path, &left) : CLI_OK;
     if (exit_code == CLI_OK) {
         struct certificate_request request = {.common_name = old.key != NULL ? old.certificate->common_name : name,

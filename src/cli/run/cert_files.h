@@ -3,6 +3,7 @@
  *
  *      DIR/ca.crt, ca.key        the CA. Nodes and clients need ca.crt; ca.key is only needed for signing.
  *      DIR/NAME.crt, NAME.key    a node or a client
+ *      DIR/NAME.context          all that a client needs (cert_contexts.h)
  *
  * A certificate that is still valid is kept, so every operation is idempotent. A renewed certificate has the same
  * public key as the old one, so only NAME.crt changes. Therefore a node that reloads the files never sees a mismatched
@@ -34,8 +35,12 @@ struct cert_result {
     enum cert_outcome outcome;
     char *path; /* the certificate file's path */
     struct certificate *certificate;
+    const char *context; /* the path of a client's context, or NULL; borrowed, and set by the caller */
 };
 void cert_result_free(struct cert_result *result);
+
+/* Returns a path such as "DIR/NAME.crt", owned by the caller. */
+char *cert_files_path(const char *directory, const char *name, const char *extension);
 
 /* Loads the CA. The caller must free `ca` with certificate_pair_free, even after a failure. */
 int cert_files_open(struct cert_files *files);
@@ -50,7 +55,10 @@ int cert_files_check_node(const char *name, const char *hosts);
 int cert_files_add_node(struct cert_files *files, const char *name, const char *hosts, struct cert_result *out);
 int cert_files_add_client(struct cert_files *files, const char *name, struct cert_result *out);
 
-/* Renews the certificates of all nodes in the directory, and calls `add` for each. */
-int cert_files_renew_nodes(struct cert_files *files, void (*add)(void *user, struct cert_result *result), void *user);
+#define CERT_FILES_NODE_USES (CERTIFICATE_SERVER | CERTIFICATE_CLIENT)
+/* Calls `visit` for each certificate in the directory that is named after its subject, and has exactly these uses. Stops
+   at the first exit code that isn't CLI_OK, and returns it. */
+typedef int cert_files_visitor(void *user, const struct certificate *certificate);
+int cert_files_for_each(const struct cert_files *files, unsigned uses, cert_files_visitor *visit, void *user);
 
 #endif

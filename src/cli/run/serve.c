@@ -135,9 +135,10 @@ int serve_command(int argument_count, char **arguments)
         join_resolve(&config, &cluster, listen_host, &problems);
         config_check_paths(&config, &problems);
         struct join_listen listen = join_listen_on(&config, listen_host);
-        if (problems.size == 0 && !config.print_config) exposure_check(&config, &cluster, &listen, &problems);
+        bool is_startable = problems.size == 0 && !config.print_config;
+        if (is_startable) exposure_check(&config, &cluster, &listen, &problems);
         /* Settings are checked before --init, too, so a missing store doesn't fail --check. */
-        if (problems.size == 0 && !config.print_config && !config.init)
+        if (is_startable && !config.init)
             lone_store_check(&config, &cluster, config.check ? &config.warnings : &problems);
         if (config.check) join_check_listen_host(&config, &problems);
         if (config.check) check_root_password(&config);

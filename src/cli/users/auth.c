@@ -72,6 +72,7 @@ static void print_auth_status(struct call_run *run, const void *response, struct
 
 const struct call auth_calls[] = {
     {.usage = "auth enable",
+     .names_cluster = true,
      .summary = "enable authentication",
      .description = "Enables authentication. Every request then needs a user, and is denied unless one of the user's\n"
                     "roles permits it. The root user must exist; it is granted the root role, which has full access.\n"
@@ -81,6 +82,7 @@ const struct call auth_calls[] = {
                  "  coracle get message --user=root\n",
      .run = run_auth_enable},
     {.usage = "auth disable",
+     .names_cluster = true,
      .summary = "disable authentication",
      .description = "Disables authentication: every client that can connect then has full access. Users and roles\n"
                     "are kept.\n",
@@ -102,6 +104,7 @@ const struct call auth_calls[] = {
 /* etcdctl doesn't have these. */
 const struct call own_auth_calls[] = {
     {.usage = "auth revoke-tokens",
+     .names_cluster = true,
      .summary = "replace the secret that signs auth tokens",
      .description =
          "Replaces the secret that signs auth tokens, as after a data directory was stolen. Authentication\n"

@@ -624,7 +624,7 @@ static bool run_provision_pass(struct provision *provision)
 
 static bool may_next_pass_succeed(const struct provision *provision)
 {
-    if (provision->obstacle != NULL) return false;
+    if (provision->obstacle != NULL || session_is_untrusted(provision->session)) return false;
 
     /* A request that timed out in an earlier pass may take effect between this pass's read and its change. */
     enum error error = session_error(provision->session);
@@ -714,6 +714,9 @@ static int run_provision(struct call_run *run)
     if (prunes && keeps_others) return cli_fail(CLI_USAGE, "--prune and --keep-others are mutually exclusive");
     if (!load_provision_file(run->arguments[0], &run->arena, &provision)) return CLI_USAGE;
     if (!call_connect(run, true)) return run->exit_code;
+
+    if (is_dry_run && !provision.prints_json) remote_print_cluster(&run->remote);
+    if (!is_dry_run) remote_announce_cluster(&run->remote);
 
     provision.session = run->session;
     int exit_code = run_provision_passes(&provision, (time_ns)wait_s * TIME_NS_PER_S);

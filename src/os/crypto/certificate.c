@@ -467,13 +467,19 @@ void certificate_file_free(struct certificate_file *file)
     *file = (struct certificate_file){0};
 }
 
-enum error certificate_chain_read(const char *certificate_path, const char *key_path, struct certificate_file *out,
-                                  char text[static ERROR_TEXT_BYTES])
+enum error certificate_part_read(certificate_reader *reader, const char *path, enum certificate_part part,
+                                 struct certificate_file *out, char text[static ERROR_TEXT_BYTES])
+{
+    return reader != NULL ? reader(path, part, out, text) : certificate_file_read(path, out, text);
+}
+
+enum error certificate_chain_read(certificate_reader *reader, const char *certificate_path, const char *key_path,
+                                  struct certificate_file *out, char text[static ERROR_TEXT_BYTES])
 {
     struct certificate_file keys = {0};
-    enum error error = certificate_file_read(certificate_path, out, text);
+    enum error error = certificate_part_read(reader, certificate_path, CERTIFICATE_PART_CHAIN, out, text);
     if (error != ERR_OK) return error;
-    error = certificate_file_read(key_path, &keys, text);
+    error = certificate_part_read(reader, key_path, CERTIFICATE_PART_KEY, &keys, text);
     if (error == ERR_OK && out->certificate_count == 0) {
         error = certificate_error(text, ERR_CONFIG, "%s has no certificate", certificate_path);
     } else if (error == ERR_OK && keys.key == NULL) {
@@ -497,7 +503,7 @@ enum error certificate_pair_read(const char *certificate_path, const char *key_p
 {
     struct certificate_file chain;
     *out = (struct certificate_pair){0};
-    enum error error = certificate_chain_read(certificate_path, key_path, &chain, text);
+    enum error error = certificate_chain_read(NULL, certificate_path, key_path, &chain, text);
     if (error != ERR_OK) return error;
 
     *out = (struct certificate_pair){certificate_of_x509(chain.certificates[0]->x509), chain.key};
@@ -719,12 +725,35 @@ enum error certificate_create(const struct certificate_request *request, const s
 
 /* ---- writing files ---- */
 
-static enum error write_pem_file(BIO *pem, const char *path, mode_t mode, bool replace, char *text)
+/* Appends what was written to `pem`, and frees `pem`. */
+static void bio_into_buffer(BIO *pem, struct buffer *out)
 {
     char *data;
     long size = BIO_get_mem_data(pem, &data);
+    if (size > 0) buffer_append(out, data, (size_t)size);
+    BIO_free(pem);
+}
+
+void certificate_append_pem(const struct certificate *certificate, struct buffer *out)
+{
+    BIO *pem = BIO_new(BIO_s_mem());
+    PEM_write_bio_X509(pem, certificate->x509);
+    bio_into_buffer(pem, out);
+}
+
+bool certificate_append_key_pem(const EVP_PKEY *key, struct buffer *out)
+{
+    BIO *pem = BIO_new(BIO_s_secmem()); /* wipes its memory when it is freed */
+    bool good = PEM_write_bio_PKCS8PrivateKey(pem, key, NULL, NULL, 0, NULL, NULL) == 1;
+    bio_into_buffer(pem, out);
+    ERR_clear_error();
+    return good;
+}
+
+static enum error write_pem_file(struct bytes pem, const char *path, mode_t mode, bool replace, char *text)
+{
     unsigned flags = OS_FILE_DURABLE | OS_FILE_EXACT_MODE | (replace ? 0 : OS_FILE_EXCLUSIVE);
-    if (os_file_write(path, bytes_of(data, (size_t)size), mode, flags)) return ERR_OK;
+    if (os_file_write(path, pem, mode, flags)) return ERR_OK;
     if (errno == EEXIST) return certificate_error(text, ERR_EXISTS, "%s already exists, and was not overwritten", path);
     return certificate_errno_error(text, path, "written", errno);
 }
@@ -732,22 +761,21 @@ static enum error write_pem_file(BIO *pem, const char *path, mode_t mode, bool r
 enum error certificate_write(const struct certificate *certificate, const char *path, bool replace,
                              char text[static ERROR_TEXT_BYTES])
 {
-    BIO *pem = BIO_new(BIO_s_mem());
-    PEM_write_bio_X509(pem, certificate->x509);
-    enum error error = write_pem_file(pem, path, 0644, replace, text);
-    BIO_free(pem);
+    struct buffer pem = {0};
+    certificate_append_pem(certificate, &pem);
+    enum error error = write_pem_file(buffer_bytes(&pem), path, 0644, replace, text);
+    buffer_free(&pem);
     return error;
 }
 
 enum error certificate_write_key(const EVP_PKEY *key, const char *path, bool replace,
                                  char text[static ERROR_TEXT_BYTES])
 {
-    BIO *pem = BIO_new(BIO_s_secmem()); /* wipes its memory when it is freed */
-    if (PEM_write_bio_PKCS8PrivateKey(pem, key, NULL, NULL, 0, NULL, NULL) != 1) {
-        BIO_free(pem);
-        return certificate_error(text, ERR_INTERNAL, "OpenSSL can't write the key for %s", path);
-    }
-    enum error error = write_pem_file(pem, path, 0600, replace, text);
-    BIO_free(pem);
+    struct buffer pem = {0};
+    enum error error = certificate_append_key_pem(key, &pem)
+                           ? write_pem_file(buffer_bytes(&pem), path, 0600, replace, text)
+                           : certificate_error(text, ERR_INTERNAL, "OpenSSL can't write the key for %s", path);
+    OPENSSL_cleanse(pem.data, pem.size);
+    buffer_free(&pem);
     return error;
 }

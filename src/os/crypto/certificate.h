@@ -73,6 +73,14 @@ enum error certificate_file_read_revocations(const char *path, struct certificat
                                              char text[static ERROR_TEXT_BYTES]);
 void certificate_file_free(struct certificate_file *file);
 
+/* Replaces certificate_file_read where one file may keep the CAs, a chain and its key apart. */
+enum certificate_part { CERTIFICATE_PART_CA, CERTIFICATE_PART_CHAIN, CERTIFICATE_PART_KEY };
+typedef enum error certificate_reader(const char *path, enum certificate_part part, struct certificate_file *out,
+                                      char text[static ERROR_TEXT_BYTES]);
+/* Calls `reader`, or certificate_file_read if that is NULL. */
+enum error certificate_part_read(certificate_reader *reader, const char *path, enum certificate_part part,
+                                 struct certificate_file *out, char text[static ERROR_TEXT_BYTES]);
+
 /* Wraps an X509, such as a peer's, and increments its reference count. Returns NULL if its dates can't be parsed. */
 struct certificate *certificate_of_x509(struct x509_st *x509);
 void certificate_free(struct certificate *certificate);
@@ -121,9 +129,9 @@ enum error certificate_create(const struct certificate_request *request, const s
 enum error certificate_pair_read(const char *certificate_path, const char *key_path, struct certificate_pair *out,
                                  char text[static ERROR_TEXT_BYTES]);
 /* Like certificate_pair_read, but `out` also gets the other certificates of the first file, which are the issuers. The
-   caller frees it after a success. */
-enum error certificate_chain_read(const char *certificate_path, const char *key_path, struct certificate_file *out,
-                                  char text[static ERROR_TEXT_BYTES]);
+   caller frees it after a success. `reader` may be NULL. */
+enum error certificate_chain_read(certificate_reader *reader, const char *certificate_path, const char *key_path,
+                                  struct certificate_file *out, char text[static ERROR_TEXT_BYTES]);
 void certificate_pair_free(struct certificate_pair *pair);
 
 /* These functions write a file atomically and durably, with mode 0644 for a certificate and 0600 for a key. Errors:
@@ -133,6 +141,10 @@ enum error certificate_write(const struct certificate *certificate, const char *
                              char text[static ERROR_TEXT_BYTES]);
 enum error certificate_write_key(const struct evp_pkey_st *key, const char *path, bool replace,
                                  char text[static ERROR_TEXT_BYTES]);
+
+/* These append what the functions above write. The second fails if OpenSSL can't encode the key. */
+void certificate_append_pem(const struct certificate *certificate, struct buffer *out);
+bool certificate_append_key_pem(const struct evp_pkey_st *key, struct buffer *out);
 
 #define CERTIFICATE_DATE_BYTES sizeof "-2147481748-12-31 23:59 UTC"
 /* Formats a date as "2027-03-31 12:00 UTC". */

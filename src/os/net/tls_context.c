@@ -154,10 +154,12 @@ static void explain_verify_error(struct tls_verdict *verdict, const struct certi
                              certificate->subject, certificate->issuer);
             break;
         }
-        set_verify_error(verdict,
-                         "the certificate of %s was issued by %s, which isn't in %s; add that CA, or use a certificate "
-                         "from a trusted CA",
-                         certificate->subject, certificate->issuer, ca_source_text(settings));
+        set_verify_error(
+            verdict,
+            "the certificate of %s was issued by %s, which isn't in %s; %sadd that CA, or use a certificate "
+            "from a trusted CA",
+            certificate->subject, certificate->issuer, ca_source_text(settings),
+            dialed ? "this may be another cluster. If not, " : "");
         break;
     case X509_V_ERR_EE_KEY_TOO_SMALL:
     case X509_V_ERR_CA_KEY_TOO_SMALL:
@@ -360,11 +362,11 @@ static bool use_ephemeral_certificate(SSL_CTX *ssl, char text[static ERROR_TEXT_
 }
 
 /* Loads the certificate, its issuers and the key. */
-static bool load_own_certificate(struct tls_context *context, SSL_CTX *ssl, const char *certificate_file,
-                                 const char *key_file, char text[static ERROR_TEXT_BYTES])
+static bool load_own_certificate(struct tls_context *context, SSL_CTX *ssl, certificate_reader *reader,
+                                 const char *certificate_file, const char *key_file, char text[static ERROR_TEXT_BYTES])
 {
     struct certificate_file file;
-    if (certificate_chain_read(certificate_file, key_file, &file, text) != ERR_OK) return false;
+    if (certificate_chain_read(reader, certificate_file, key_file, &file, text) != ERR_OK) return false;
 
     const struct certificate *own = file.certificates[0];
     STACK_OF(X509) *issuers = sk_X509_new_null();
@@ -436,7 +438,8 @@ static bool load_trusted_cas(SSL_CTX *ssl, const struct os_tls_settings *setting
         return !verifies || SSL_CTX_set_default_verify_paths(ssl) == 1;
     }
     struct certificate_file file;
-    if (certificate_file_read(settings->ca_file, &file, text) != ERR_OK) return false;
+    if (certificate_part_read(settings->reader, settings->ca_file, CERTIFICATE_PART_CA, &file, text) != ERR_OK)
+        return false;
     if (file.certificate_count == 0) {
         snprintf(text, ERROR_TEXT_BYTES, "%s contains no certificate; specify the CA's certificate file",
                  settings->ca_file);
@@ -635,7 +638,7 @@ static SSL_CTX *create_ssl_context(struct tls_context *context, const struct os_
     set_security_level(ssl, settings);
     bool good = apply_tls_settings(ssl, settings, text);
     if (certificate_file != NULL) {
-        good = good && load_own_certificate(context, ssl, certificate_file, key_file, text);
+        good = good && load_own_certificate(context, ssl, settings->reader, certificate_file, key_file, text);
     } else if (settings->is_peer_port) {
         good = good && use_ephemeral_certificate(ssl, text);
     }

@@ -7,6 +7,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "os/crypto/certificate.h"
+
 #define OS_TLS_CHAIN_BYTES_MAX (64 * 1024)
 #define OS_TLS_CHAIN_DEPTH_MAX 8
 #define OS_TLS_WARNING_DAYS 30 /* warn this many days before a certificate expires */
@@ -28,6 +30,7 @@ struct os_tls_settings {
     const char *client_certificate_file, *client_key_file;
     const char *ca_file;        /* PEM; NULL selects the system's trust store */
     const char *crl_file;       /* CRLs in PEM, or a single CRL in DER */
+    certificate_reader *reader; /* reads the certificates, keys and CAs, also for a reload; NULL for PEM files */
     bool requires_certificates; /* require a client certificate on inbound connections */
     bool skips_verification;    /* don't verify the server on outbound connections */
     /* Accept a self-signed certificate that fails verification, but treat the peer as unverified. */

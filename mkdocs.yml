@@ -139,7 +139,6 @@ nav:
       - Configuration:
           - reference/configuration.md
           - reference/settings.md
-          - reference/tls.md
           - reference/console.md
       - Members:
           - Admitting new members: reference/admission.md

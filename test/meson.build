@@ -75,6 +75,7 @@ if unit_tests
             'client_habits',
             'closed',
             'compare',
+            'contexts',
             'compatibility',
             'compression',
             'config',

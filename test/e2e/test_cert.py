@@ -114,7 +114,8 @@ class MakeTest(Certificates):
         self.assertEqual(self.outcomes("node", "node-1"), {"node-1.crt": "kept"})
         self.assertEqual(self.contents(), before)
         self.assertEqual(self.outcomes("init", "node-1", "node-2")["node-2.crt"], "made")
-        self.run_cert("node", "node-1", "--host=10.0.0.9", code=1, expected="certs/node-1.crt doesn't cover 10.0.0.9; use --renew to add it")
+        for expected in "certs/node-1.crt doesn't cover 10.0.0.9. If the same machine", "key of its own: first delete node-1.crt and node-1.key":
+            self.run_cert("node", "node-1", "--host=10.0.0.9", code=1, expected=expected)
         self.run_cert("client", "node-1", code=1, expected='certs/node-1.crt belongs to a server, "node-1"')
         self.assertEqual({**self.contents(), **before}, self.contents())
 

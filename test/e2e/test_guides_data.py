@@ -173,6 +173,7 @@ class Machines(e2e.TestCase):
         def status(path, flags=""):
             return int(proxy.paste(f"curl -s -o /dev/null -w '%{{http_code}}' --interface 127.0.0.9 {flags} localhost:80/coracle/{path}"))
 
+        computer.paste("coracle role add app; coracle role grant-permission app readwrite app/ --prefix")
         computer.paste("coracle user add bob --new-user-password-file=-; coracle user grant-role bob app", stdin="secret\n")
         (proxy.home / "large").write_bytes(b"x" * 1_500_000)
         self.assertEqual(status("console/"), 200)

@@ -355,7 +355,10 @@ class UndoTest(HistoryCase):
         command = [e2e.BINARY, "undo", *words, f"--endpoints={endpoints or self.all.endpoints()}"]
         process = subprocess.Popen(command, stdin=terminal, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         os.close(terminal)
-        self.assertEqual(process.stderr.read(15), "Proceed? [y/N] ")
+        prompt = ""
+        while not prompt.endswith("? [y/N] ") and (character := process.stderr.read(1)):
+            prompt += character
+        self.assertRegex(prompt, r"^Change the cluster at 127\.0\.0\.1:\d+\? \[y/N\] $")
 
         def reply(text):
             os.write(keyboard, text)

@@ -263,7 +263,7 @@ class ProvisionTest(AccessTest):
             self.assertRegex(self.provision({"users": [self.user("other"), user]}, code=1), f"{problem}.*Add --prune")
             planned = self.provision({"users": [user]}, "--prune", "--dry-run")
             self.assertEqual(self.coracle("auth", "status"), before)
-            self.assertEqual(self.provision({"users": [user]}, "--prune"), planned.replace("would have ", ""))
+            self.assertEqual(self.provision({"users": [user]}, "--prune"), planned.partition("\n")[2].replace("would have ", ""))
             self.assertEqual(status_of(node, "ci:secret", "GET", "/v1/data//app/key"), status)
             self.assertEqual(self.provision({"users": [user]}), "nothing to change\n")
 

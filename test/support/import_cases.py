@@ -35,7 +35,7 @@ class Prompt:
         test.addCleanup(self.process.kill)
         os.close(other_end)
         self.shown = ""
-        while "Proceed? [y/N]" not in self.shown:
+        while "? [y/N]" not in self.shown:
             test.assertTrue(self.read(), self.shown)
 
     def read(self):

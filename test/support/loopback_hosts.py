@@ -137,9 +137,10 @@ class Host:
             self.hosts.wait_until_ready()
 
     def add_setting(self, line):
-        """Adds a line to the node's settings, after the opening brace."""
+        """Adds a line to the node's settings, after the opening brace, unless they have it."""
         path = self.root / "etc/coracle/coracle.json"
-        path.write_text(path.read_text().replace("{", "{" + self.hosts.localize(line), 1))
+        if self.hosts.localize(line).strip() not in path.read_text():
+            path.write_text(path.read_text().replace("{", "{" + self.hosts.localize(line), 1))
 
     def change_setting(self, line):
         """Replaces the line of the node's settings that has the same name."""
@@ -192,7 +193,7 @@ class Hosts:
         for machine in machines:
             machine.paste(step("systemctl start coracle"))
         self.wait_until_ready()
-        computer.paste(step("cat >admin.env"))
+        computer.paste(step("export CORACLE_CONTEXT"))
         if users:
             computer.paste(step("coracle auth enable"))
         return computer, machines

@@ -32,7 +32,7 @@ exec cp "${paths[@]}"
 STEADY = "CORACLE_ELECTION_TIMEOUT=3000 CORACLE_RPC_TIMEOUT=3000"
 PATIENT_CORACLE = r"""#!/bin/sh
 case "$1 $2" in
-alarm* | "archive check" | "archive forget" | auth* | backup* | del* | doctor* | member* | put* | role* | upgrade* | usage* | user*)
+alarm* | "archive check" | "archive forget" | auth* | backup* | del* | doctor* | member* | provision* | put* | role* | upgrade* | usage* | user*)
     set -- "$@" --timeout=60000 ;;
 esac
 exec /usr/bin/coracle "$@"
@@ -40,10 +40,10 @@ exec /usr/bin/coracle "$@"
 
 # The application puts a new key through each node in turn. It rereads the endpoints, since some guides change them.
 WRITER = r"""#!/bin/bash
-while . ./admin.env; do
-    for endpoint in ${CORACLE_ENDPOINTS//,/ }; do
+while endpoints=$(sed -n 's/^endpoints: //p' certs/alice.context); do
+    for endpoint in ${endpoints//,/ }; do
         key=app/written/$((++count))
-        /usr/bin/coracle put $key 1 --endpoints=$endpoint --timeout=1000 --cert=certs/alice.crt --key=certs/alice.key && echo $key >>acknowledged
+        /usr/bin/coracle put $key 1 --endpoints=$endpoint --timeout=1000 --context=certs/alice.context && echo $key >>acknowledged
         sleep 0.2
     done
 done
@@ -227,7 +227,7 @@ class Operator:
 
     def assert_color(self, color):
         """The application can read its key from each node, and nothing outside its prefix."""
-        alice = "--cert=certs/alice.crt --key=certs/alice.key"
+        alice = "--context=certs/alice.context"
         for node in self.nodes:
             shown = self.computer.paste_until(f"coracle get app/color {alice} --endpoints=https://{node.address}:7777")
             self.test.assertEqual(shown, f"{color}\n")
@@ -244,11 +244,12 @@ class Operator:
             self.nodes[0].paste(page.block("systemctl start"))  # returns without the others, so one terminal is enough
         self.nodes[0].paste_until(page.block("journalctl"), "waiting for the other initial members to bootstrap the cluster")
         at_once(self.nodes[1:], page.block("systemctl start"))
-        self.computer.paste_until(page.block("admin.env"), r"(?s)node-1.*node-2.*node-3")
+        self.computer.paste_until(page.block("export CORACLE_CONTEXT"), r"(?s)node-1.*node-2.*node-3")
         self.wait_until_ready()
-        self.test.assertNotIn("warning", self.computer.paste(page.block("auth enable")))
+        self.test.assertNotIn("warning", shown := self.computer.paste(page.block("auth enable")))
+        self.test.assertIn("alice@", shown)
         self.assert_color("blue")
-        self.computer.paste_until("! CORACLE_CERT= CORACLE_KEY= coracle get app/color", "certificate")
+        self.computer.paste_until("! CORACLE_CONTEXT= coracle get app/color --endpoints=10.0.0.1:7777 --cacert=certs/ca.crt", "certificate")
 
     def back_up(self, page):
         self.computer.paste(page.block("backup first.snap"))
@@ -397,14 +398,14 @@ class Operator:
             node.wait_for_log("certificates were reloaded")
 
         def get(node, ca, directory):
-            return f"coracle get app/color --endpoints=https://{node.address}:7777 --cacert={ca} --cert={directory}/root.crt --key={directory}/root.key"
+            return f"coracle get app/color --endpoints={node.address}:7777 --cacert={ca} --context={directory}/root.context"
 
-        self.computer.paste(page.block("cat certs/ca.crt"))
+        self.computer.paste(page.block(">both.crt"))
         for node in self.nodes:
             self.computer.paste_until(get(node, "both.crt", "certs-new"))
         self.computer.paste(page.block("mv certs"))
         for node in self.nodes:
-            self.computer.paste_until(get(node, "certs/ca.crt", "certs-old"))
+            self.computer.paste_until(get(node, "new-ca.crt", "certs-old"))
         self.computer.paste(page.block("scp certs/ca.crt"))
         for node in self.nodes:
             self.computer.paste_until(f"! {get(node, 'certs/ca.crt', 'certs-old')}", "doesn't trust the CA")
@@ -492,7 +493,7 @@ class Operator:
         """Restores the backup into a single node beside the machine's own."""
         node = "--id=reader --data-dir=reader --api-port=17777 --rpc-port=16666"
         machine.paste(f"rm -rf reader; coracle restore {backup} --without-users {node}; systemd-run --unit=reader --same-dir coracle serve {node}")
-        keys = machine.paste_until("CORACLE_CACERT= CORACLE_CERT= CORACLE_KEY= coracle get app/ --prefix --keys-only --endpoints=127.0.0.1:17777")
+        keys = machine.paste_until("CORACLE_CONTEXT= coracle get app/ --prefix --keys-only --endpoints=127.0.0.1:17777")
         machine.paste("systemctl stop reader")
         return set(keys.split())
 
@@ -633,4 +634,4 @@ class Operator:
             writer.wait_for_progress()
         self.nodes[2], self.spare = new, old
         self.assert_color("orange")
-        self.test.assertIn(f"{new.address}:", self.computer.paste("echo $CORACLE_ENDPOINTS"))
+        self.test.assertIn(f"{new.address}:", self.computer.paste("grep ^endpoints $CORACLE_CONTEXT"))

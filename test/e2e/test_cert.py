@@ -335,7 +335,7 @@ class LocalClusterTest(Certificates):
         self.assertEqual(e2e.coracle("put", "a", "c", environment=access).stdout, "ok\n")
         self.check_denials_name_alice(access, alice, client)
         result = e2e.coracle("get", "a", "--timeout=2000", f"--endpoints=https://127.0.0.1:{client}", f"--cacert={certs}/ca.crt")
-        self.assertEqual(result.returncode, 4, result)
+        self.assertEqual(result.returncode, 1, result)
 
         # A client's certificate is from the same CA, but must not be accepted on the peer port.
         def handshake(name):

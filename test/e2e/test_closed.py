@@ -47,11 +47,18 @@ class SettingsTest(e2e.TestCase):
         return fields
 
     def test_a_node_on_a_network_needs_tls_and_a_credential_for_its_peers(self):
-        for flags in [self.listed()], ["--listen-host=0.0.0.0"], ["--listen-host=0.0.0.0", "--single-node"]:
-            self.assertEqual(self.missing(*flags), ["cert_file", "cluster_secret_file"])
-            self.assertEqual(self.missing(*flags, self.secret), ["cert_file"])
-            self.assertEqual(self.missing(*flags, "--auto-tls"), ["cluster_secret_file"])
-            self.assertEqual(self.missing(*flags, "--auto-tls", self.secret), [])
+        listed = self.listed()
+        self.assertEqual(self.missing(listed), ["cert_file", "cluster_secret_file"])
+        self.assertEqual(self.missing(listed, self.secret), ["cert_file"])
+        self.assertEqual(self.missing(listed, "--auto-tls"), ["cluster_secret_file"])
+        self.assertEqual(self.missing(listed, "--auto-tls", self.secret), [])
+
+        # A lone node has no peers, and admits later ones only with a join token.
+        for flag in "--single-node", "--init":
+            self.assertEqual(self.missing("--listen-host=0.0.0.0", flag), ["cert_file"])
+            self.assertEqual(self.missing("--listen-host=0.0.0.0", flag, "--auto-tls"), [])
+        started = e2e.coracle("serve", "--id=node-1", "--listen-host=0.0.0.0", cwd=self.place)
+        self.assertRegex(started.stderr, r"cert_file: is required.*\n.*has no store")
         self.assertFalse((self.place / "node-1.coracle").exists())
 
     def test_peer_certificates_count_only_if_they_are_required(self):

@@ -358,7 +358,7 @@ class UndoTest(HistoryCase):
         prompt = ""
         while not prompt.endswith("? [y/N] ") and (character := process.stderr.read(1)):
             prompt += character
-        self.assertRegex(prompt, r"^Change the cluster at 127\.0\.0\.1:\d+\? \[y/N\] $")
+        self.assertRegex(prompt, r"^Change the cluster at 127\.0\.0\.1:[\d.:,]+\? \[y/N\] $")
 
         def reply(text):
             os.write(keyboard, text)

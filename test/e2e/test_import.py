@@ -213,7 +213,7 @@ class Plans(OneNode):
 
     def test_a_log_gets_only_keys(self):
         expected = "overwrite app/conf\ndelete    app/gone\ncreate    app/logo\n\nPlan: 1 to create, 1 to overwrite, 1 to delete, 1 unchanged.\n"
-        expected += f"Compared with revision 4.\nCluster: {self.node.endpoint()}\n"
+        expected += f"Compared with revision 4.\nCluster: {self.endpoint_flag().partition('=')[2]}\n"
         self.assertEqual(self.run_import(self.root, "app/", "--delete", "--dry-run"), expected)
         self.assertIn("add --yes", self.run_import(self.root, "app/", "--delete", code=2, stdin="y\n"))
         self.assertEqual(self.revision(), 4)

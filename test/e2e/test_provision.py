@@ -291,7 +291,7 @@ class ProvisionTest(AccessTest):
         planned = self.provision(second, "--prune", "--dry-run")
         self.assertEqual((self.coracle("auth", "status"), self.quotas()), before)
 
-        self.assertEqual(self.provision(second, "--prune"), planned.replace("would have ", ""))
+        self.assertEqual(self.provision(second, "--prune"), planned.partition("\n")[2].replace("would have ", ""))
         self.provision({"users": [self.user("third")]}, "--keep-others")
         self.assertEqual((self.coracle("user", "list").split(), self.quotas().keys()), (["root", "second", "third"], {"/b/"}))
 

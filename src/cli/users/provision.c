@@ -624,7 +624,7 @@ static bool run_provision_pass(struct provision *provision)
 
 static bool may_next_pass_succeed(const struct provision *provision)
 {
-    if (provision->obstacle != NULL || session_is_untrusted(provision->session)) return false;
+    if (provision->obstacle != NULL) return false;
 
     /* A request that timed out in an earlier pass may take effect between this pass's read and its change. */
     enum error error = session_error(provision->session);

@@ -87,6 +87,7 @@ cli_sources = files(
     'progress.c',
     'remote.c',
     'remote_context.c',
+    'remote_options.c',
     'run/cert.c',
     'run/cert_contexts.c',
     'run/cert_files.c',

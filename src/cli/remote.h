@@ -11,47 +11,10 @@
 
 #include "base/options.h"
 #include "cli/cli.h"
-#include "cli/credentials.h"
+#include "cli/remote_options.h"
 #include "client/blocking/session.h"
 
-struct client_context;
 struct os_tls;
-
-/* Paths are NULL if they weren't given. */
-struct remote_tls {
-    const char *ca_file; /* CA certificates for verifying the nodes */
-    const char *certificate, *key;
-    bool skips_verification;
-    bool allows_weak_keys; /* for etcdctl, which must reach whatever `coracle etcd` serves (os_tls_settings) */
-};
-
-/* Where the endpoints come from. */
-enum remote_origin {
-    REMOTE_FROM_ARGUMENT,
-    REMOTE_FROM_VARIABLE,
-    REMOTE_FROM_CONTEXT,
-    REMOTE_FROM_UNUSABLE_CONTEXT, /* there are no endpoints; remote_endpoints prints why */
-    REMOTE_FROM_LOCAL_CLUSTER,
-    REMOTE_FROM_UNUSABLE_CLUSTER, /* there are no endpoints; remote_endpoints prints why */
-    REMOTE_FROM_DEFAULT,
-};
-
-/* The flags of every command that talks to nodes. */
-struct remote_options {
-    struct remote_tls tls;
-    bool secured; /* use TLS even if neither `endpoints` nor `tls` requires it */
-    const char *endpoints;
-    enum remote_origin origin;
-    const char *context_flag;             /* the value of --context, or NULL */
-    const struct client_context *context; /* the context in use, or NULL; it lasts as long as the command */
-    const char *stateful_set;             /* if not NULL, only its pods are used (client_expect_stateful_set) */
-    struct credentials_options credentials;
-    uint64_t timeout_ms;
-    bool json;
-    /* For commands that use the etcd v3 API. */
-    const char *write_out; /* NULL, or a value of etcdctl's -w */
-    bool own_json;         /* --json prints the command's own JSON format, instead of etcd's as with -w json */
-};
 
 /* The connection flags: endpoints, credentials and TLS. */
 #define REMOTE_ENDPOINTS_ROW(options)                                                                                  \
@@ -106,7 +69,7 @@ struct remote_options remote_for_second_cluster(const struct remote_options *opt
 /* For the help of a command that calls remote_for_second_cluster. */
 #define REMOTE_SECOND_CLUSTER_TEXT                                                                                     \
     "The user and TLS flags apply to both clusters; prefix an address with http:// if that cluster has no\n"           \
-    "TLS. A context applies to one cluster only. ENDPOINTS may be the path of another, ending in .context.\n"
+    "TLS. A context applies to one cluster. ENDPOINTS may be the path of another, ending in .context.\n"
 
 /* Appends which cluster the options lead to: the endpoints, and the context or the variable that has selected them. */
 void remote_append_cluster(const struct remote_options *options, struct buffer *out);
@@ -127,10 +90,6 @@ const char *remote_endpoints_variable(void);
 
 enum remote_format { REMOTE_TEXT, REMOTE_JSON, REMOTE_ETCD_JSON };
 enum remote_format remote_format(const struct remote_options *options);
-
-/* Returns true if connections use TLS: an endpoint begins with https://, or a TLS flag is set and no endpoint begins
-   with http:// or unix://. */
-bool remote_is_secured(const struct remote_options *options);
 
 /* Loads the certificates and keys that the options name. `protocol` is the ALPN protocol name. Sets *out to NULL if TLS
    isn't used; otherwise the caller frees it. On failure, prints the error and returns false. */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/shell_word.h"
+#include "cli/cli.h"
 #include "cli/client_context.h"
 
 static struct applied_context {

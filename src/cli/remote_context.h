@@ -10,7 +10,7 @@
 #ifndef CORACLE_CLI_REMOTE_CONTEXT_H
 #define CORACLE_CLI_REMOTE_CONTEXT_H
 
-#include "cli/remote.h"
+#include "cli/remote_options.h"
 
 enum remote_side { REMOTE_FIRST_CLUSTER, REMOTE_SECOND_CLUSTER, REMOTE_SIDE_COUNT };
 

@@ -535,7 +535,7 @@ static int cert_init_command(int argument_count, char **arguments)
             "certificate covers its name, the given DNS names and IP addresses, and localhost. Existing files\n"
             "are kept, so you can repeat the command, for example with more nodes. `--renew` without a node\n"
             "renews all nodes' certificates.\n\n"
-            "With --cluster-config-path, each client also gets a context, NAME.context (see `coracle connection`).\n"
+            "With --cluster-config-path, each client gets a context, NAME.context (see `coracle connection`).\n"
             "Each run rewrites all contexts, so repeat the command when the list of members has changed.\n\n"
             "Anyone who has ca.key can issue certificates that the cluster accepts. No node needs this file: keep\n"
             "it where only you can read it.\n",

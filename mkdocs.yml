@@ -96,7 +96,6 @@ nav:
       - Repair:
           - guides/doctor.md
           - guides/troubleshooting.md
-          - guides/replace-machine.md
           - guides/lost-quorum.md
       - Use it:
           - guides/configuration.md
@@ -140,8 +139,6 @@ nav:
           - reference/configuration.md
           - reference/settings.md
           - reference/console.md
-      - Members:
-          - Admitting new members: reference/admission.md
       - Limits:
           - reference/limits.md
           - reference/memory.md

@@ -210,10 +210,11 @@ class Operator:
         self.change_all_addresses(lost_quorum, ["10.0.0.11", "10.0.0.12", "10.0.0.13"])
         self.change_all_addresses(lost_quorum, ["10.0.0.1", "10.0.0.2", "10.0.0.3"])
         self.restore_on_new_machines(backup)
-        self.add_and_remove_member()
+        members = Page(self.test, "guides/members")
+        self.add_and_remove_member(members)
         self.spare.move_to("10.0.0.5")
-        self.replace_machine()
-        self.replace_machine()
+        self.replace_machine(members)
+        self.replace_machine(members)
 
     def wait_until_ready(self):
         for node in self.nodes:
@@ -597,27 +598,25 @@ class Operator:
 
         e2e.wait_until(voters, f"the voters {addresses}", interval=0.5)
 
-    def add_and_remove_member(self):
-        page = Page(self.test, "guides/members")
-        first = [node.address for node in self.nodes]
-        self.computer.paste(page.block("join.json"))
+    def add_and_remove_member(self, page):
+        first, list_members = [node.address for node in self.nodes], page.block("coracle member list\n", is_all=True)
+        self.computer.paste(page.block("node-4.key"))
         self.spare.paste(page.block("apt install"))
-        self.wait_for_voters(page.block("member list"), [*first, "10.0.0.4"])
+        self.wait_for_voters(list_members, [*first, "10.0.0.4"])
 
         self.computer.paste_until(page.block("member update"))
         self.spare.move_to("10.0.0.14")
         self.spare.paste(page.block("systemctl restart"))
         self.computer.paste_until("coracle get app/color --endpoints=https://10.0.0.14:7777", "orange")
-        self.wait_for_voters(page.block("member list"), [*first, "10.0.0.14"])
+        self.wait_for_voters(list_members, [*first, "10.0.0.14"])
 
         self.computer.paste_until(page.block("member remove"))
         self.spare.wait_for_log("this member was removed from the cluster")
         self.spare.paste(page.block("systemctl disable"))
-        self.wait_for_voters(page.block("member list"), first)
+        self.wait_for_voters(list_members, first)
 
-    def replace_machine(self):
+    def replace_machine(self, page):
         """The spare machine replaces node-3, and the old machine becomes the spare one, with its files and its running node."""
-        page = Page(self.test, "guides/replace-machine")
         old, new = self.nodes[2], self.spare
         addresses = {"3": old.address[-1], "5": new.address[-1]}
 
@@ -626,10 +625,10 @@ class Operator:
 
         with Writer(self.test, self.computer) as writer:
             writer.wait_for_progress()
-            self.computer.paste(block("join.json"))
+            self.computer.paste(block("node-3.key"))
             self.computer.paste_until(block("member replace"), "--join-token")
             new.paste(block("apt install"))
-            self.wait_for_voters(block("member list"), ["10.0.0.1", "10.0.0.2", new.address])
+            self.wait_for_voters(block("until curl"), ["10.0.0.1", "10.0.0.2", new.address])
             old.paste_until("curl -s http://localhost:8888/readyz", "reason: removed")
             writer.wait_for_progress()
         self.nodes[2], self.spare = new, old

@@ -127,8 +127,7 @@ static void warn_of_remaining_access(const json_t *root)
     static const struct {
         const char *name, *text;
     } credentials[] = {
-        {"address",
-         "its address, which can admit it again: give all nodes a cluster secret (docs/reference/admission.md)"},
+        {"address", "its address, which can admit it again: give all nodes a cluster secret (docs/guides/members.md)"},
         {"cluster_secret", "the cluster secret, which admits it again: rotate it (docs/guides/certificates.md)"},
         {"certificate", "its certificate, which can admit it again: list it in the nodes' --peer-crl-file, or replace "
                         "the CA (docs/guides/certificates.md)"},

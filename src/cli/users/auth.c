@@ -46,7 +46,7 @@ static int run_auth_enable(struct call_run *run)
     if (lacks_secret) {
         fputs("warning: no cluster secret is configured, so a member that loses its disk now needs a join token from "
               "`coracle member replace`, unless its peer certificate admits it. To avoid that, restart the nodes one "
-              "at a time with the same cluster secret (docs/reference/admission.md)\n",
+              "at a time with the same cluster secret (docs/guides/members.md)\n",
               stderr);
     }
     return run->exit_code;

@@ -105,7 +105,6 @@ nav:
       - Move from etcd:
           - guides/beside-etcd.md
           - guides/from-etcd.md
-          - guides/to-etcd.md
       - Kubernetes:
           - guides/kubernetes.md
           - reference/chart.md

@@ -1,4 +1,4 @@
-"""Follows docs/guides/from-etcd.md and docs/guides/to-etcd.md with a real etcd that has random contents. etcd's own tools check the
+"""Follows docs/guides/from-etcd.md, in both directions, with a real etcd that has random contents. etcd's own tools check the
 result: `bbolt check`, `etcdutl`, and an etcd that starts from it."""
 
 import json
@@ -101,9 +101,9 @@ class Migration(coracle.TestCase):
                 revision = int(reply["header"]["revision"])
 
     def test_the_guides(self):
-        page, way_back = Page(self, "guides/from-etcd"), Page(self, "guides/to-etcd")
-        self.replace_in_place(page, way_back)
-        self.move_to_new_clusters(page, way_back)
+        way_back = Page(self, "guides/from-etcd", "Move back to etcd")
+        self.replace_in_place(Page(self, "guides/from-etcd", "Replace etcd in place"), way_back)
+        self.move_to_new_clusters(Page(self, "guides/from-etcd", "Move to a new cluster"), way_back)
 
     def replace_in_place(self, page, way_back):
         """Replaces an etcd and then Coracle, while clients keep running. Each time, the member that has just been deposed lacks the newest writes."""

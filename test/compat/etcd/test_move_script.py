@@ -17,7 +17,7 @@ MEGABYTES = 5 if e2e.QUICK else 100
 
 class MoveScript(e2e.TestCase):
     def setUp(self):
-        page, way_back = Page(None, "guides/from-etcd"), Page(None, "guides/to-etcd")
+        page, way_back = Page(None, "guides/from-etcd", "Replace etcd in place"), Page(None, "guides/from-etcd", "Move back to etcd")
         self.machines = Machines(self, page, build_programs())
         self.blocks = {"coracle": page.block("move.sh"), "etcd": way_back.block("move.sh")}
         self.list_members, self.delete_old_data = page.block("member list"), page.block("rm -r")

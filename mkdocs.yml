@@ -68,9 +68,6 @@ nav:
       - concepts/guarantees.md
   - Clients:
       - clients/index.md
-      - clients/go.md
-      - clients/python.md
-      - clients/others.md
       - clients/applications.md
   - Guides:
       - Set up a cluster:
@@ -101,7 +98,6 @@ nav:
           - guides/configuration.md
           - guides/discovery.md
           - guides/scripts.md
-          - guides/recipes.md
       - Move from etcd:
           - guides/beside-etcd.md
           - guides/from-etcd.md

@@ -14,7 +14,7 @@ from mkdocs.structure.files import File, InclusionLevel
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 DOCS = ROOT / "docs"
 # The first two alternatives match code, in which nothing is a link. The groups are the text before a relative path, and that path.
-LINK = re.compile(r"^ *```(?s:.*?)^ *```$|`[^`\n]*`|(\]\()([^):#\s]+)(?=[)#])", re.M)
+LINK = re.compile(r"^ *```(?s:.*?)^ *```+$|`[^`\n]*`|(\]\()([^):#\s]+)(?=[)#])", re.M)
 EXAMPLE = re.compile(r"(?<=\n\n)\[[^]]+\]\(([./]+/examples/[^)]+)\)$(?!\n.)", re.M)
 SOURCE_PAGE = "---\nhide: [navigation, toc]\nsearch: {exclude: true}\n---\n"
 LANGUAGES = {".h": "c", "": "text"}  # otherwise the suffix is the language

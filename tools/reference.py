@@ -355,7 +355,7 @@ RETRY_COLUMN = [
     "**safe**: the request had no effect, and may succeed later or on another node. Coracle's commands retry it for you.",
     "**no**: the request was rejected and had no effect. It will fail again until you change it, or remove the cause.",
     """**outcome unknown**: a write may have taken effect, or may still do so. Read the key to find out, or repeat the write with a condition
-    ([Recipes](../guides/recipes.md)). A read is always safe to repeat.""",
+    ([Recipes](../clients/index.md#recipes)). A read is always safe to repeat.""",
 ]
 
 SCOPES = {

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The helpers of the recipes for the REST API; docs/guides/recipes.md explains them. Copy this file together with a recipe. Needs bash,
+# The helpers of the recipes for the REST API; docs/clients/index.md explains them. Copy this file together with a recipe. Needs bash,
 # curl and jq.
 
 set -euo pipefail

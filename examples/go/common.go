@@ -1,4 +1,4 @@
-// The helpers of all recipes; docs/guides/recipes.md explains them. Copy this file together with a recipe.
+// The helpers of all recipes; docs/clients/index.md explains them. Copy this file together with a recipe.
 
 package main
 

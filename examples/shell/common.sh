@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The helpers of all recipes; docs/guides/recipes.md explains them. Copy this file together with a recipe. Needs bash, coracle and jq.
+# The helpers of all recipes; docs/clients/index.md explains them. Copy this file together with a recipe. Needs bash, coracle and jq.
 
 set -euo pipefail
 shopt -s inherit_errexit

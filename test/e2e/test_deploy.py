@@ -156,7 +156,7 @@ class TestsTest(e2e.TestCase):
 
     def test_tests_that_run_go_declare_it(self):
         texts = {file: file.read_text() for file in self.FILES if file.name != "test_deploy.py"}
-        uses_go = r'"go",|go_test\(|build_(etcd|programs)\(|"clients/go"'
+        uses_go = r'"go",|go_test\(|build_(etcd|programs)\(|"clients/index", "Go"'
         uses_go += r'|from (bench|support)\b.*\b(etcd_\w+_cases|faults|fleet|go_suite|machine_guides|s3_servers|survey)\b'
         uses_go += r'|from (control_plane|suite) import|import upstream'
         runs = {file for file, text in texts.items() if re.search(uses_go, text)}

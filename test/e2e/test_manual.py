@@ -269,7 +269,7 @@ class SiteTest(TestCase):
         self.assert_none(lambda _, text: re.findall(r'<(?!a )\w+ [^>]*(?:src|href)="(?:\w+:)?//[^"]*', text), html)
         self.assertIn('href="../repository/src/codec/json.h.html"', html["design/dependencies.html"])
         self.assertIn("json_parse", html["repository/src/codec/json.h.html"])
-        self.assertIn("ssl_channel_credentials", html["clients/python.html"])
+        self.assertIn("ssl_channel_credentials", html["clients/index.html"])
 
         server = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(SiteServer, directory=site)))
         threading.Thread(target=server.serve_forever, daemon=True).start()

@@ -1,4 +1,4 @@
-"""Follows the pages of docs/clients: prepares the secured cluster of the first page, and runs the program of another one."""
+"""Follows docs/clients/index.md: prepares the secured cluster of its first section, and runs the program of another one."""
 
 import os
 import re
@@ -17,7 +17,7 @@ class TestCase(tour.TestCase):
         (self.here / "examples").symlink_to(e2e.REPOSITORY / "examples")
         (self.here / "coracle").symlink_to(e2e.BINARY)
 
-        page = Page(self, "clients/index")
+        page = Page(self, "clients/index", "Prepare a cluster")
         api, rpc = e2e.free_ports(6)[::3]
         self.output, self.exports = page.block("got blue", "text"), page.block("export")
         self.removal = page.block("cluster down")
@@ -34,9 +34,9 @@ class TestCase(tour.TestCase):
         self.assertEqual(done.returncode, 0, done)
         return done.stdout
 
-    def follow(self, page, before="", program=""):
-        """`before` stands for the installation of the client library. If the page has several programs, `program` chooses one."""
-        (command,) = (block for block in page.remaining() if program in block)
+    def follow(self, page, before=""):
+        """`before` stands for the installation of the client library."""
+        (command,) = page.remaining()
         self.assertEqual(self.paste(f"{self.exports}{before}\n{command}"), self.output)
 
         # The newest changes show that the program has really taken the lock, and released it.

@@ -28,7 +28,7 @@ class Java(tour.TestCase):
 
 class Manual(manual.TestCase):
     def test_the_program(self):
-        self.follow(Page(self, "clients/others"), f"ln -s {self.java_client()}/jars .", program="Hello.java")
+        self.follow(Page(self, "clients/index", "Java"), f"ln -s {self.java_client()}/jars .")
 
 
 if __name__ == "__main__":

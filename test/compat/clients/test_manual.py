@@ -14,10 +14,10 @@ from support.client_pages import Page
 
 class Programs(manual.TestCase):
     def test_go(self):
-        self.follow(Page(self, "clients/go"))
+        self.follow(Page(self, "clients/index", "Go"))
 
     def test_python(self):
-        page, client = Page(self, "clients/python"), self.python_client()
+        page, client = Page(self, "clients/index", "Python"), self.python_client()
         self.assertIn(page.block("pip install").split()[-1], (client / "requirements.txt").read_text().split())
         self.watch_with_python(page.block("watch.py"), client)
         self.follow(page, f"PATH={client}/bin:$PATH")
@@ -37,10 +37,10 @@ class Programs(manual.TestCase):
         e2e.wait_until(lambda: e2e.coracle(*put).returncode == 0 and "PUT hello\n" in output.read_text(), "the watch prints the change")
 
     def test_javascript(self):
-        self.follow(Page(self, "clients/others"), f"export NODE_PATH={self.node_client()}/node_modules", program="hello.js")
+        self.follow(Page(self, "clients/index", "JavaScript"), f"export NODE_PATH={self.node_client()}/node_modules")
 
     def test_curl(self):
-        self.follow(Page(self, "clients/others"), program="hello.sh")
+        self.follow(Page(self, "clients/index", "curl"))
 
 
 if __name__ == "__main__":

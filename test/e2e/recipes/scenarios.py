@@ -1,4 +1,4 @@
-"""The scenarios for the recipes of docs/guides/recipes.md, which are the same in each language.
+"""The scenarios for the recipes of docs/clients/index.md, which are the same in each language.
 
 The recipes reach three nodes through a Spoiler, a proxy that drops the first response to each change of a key. Each scenario also
 kills the cluster's leader. A recipe does its "work" by printing a line and reading one, so the scenario decides when it is done.

@@ -16,7 +16,7 @@ class Mixed(scenarios.Together):
 
 class Guide(e2e.TestCase):
     def test_the_lock_recipe_runs_as_printed(self):
-        page = Page(self, "guides/recipes")
+        page = Page(self, "clients/index", "Recipes")
         host = Hosts(self).add("localhost")
         (host.home / "examples").symlink_to(scenarios.EXAMPLES)
         pins = scenarios.tour.CLIENTS / "python/requirements.txt"

@@ -89,13 +89,14 @@ class Readme(e2e.TestCase):
                 (programs / "coracle").symlink_to(e2e.BINARY)
                 self.follow(0, steps, programs, 0, f"export PATH={programs}:$PATH CORACLE_ENDPOINTS={cluster.nodes[0].endpoint()}")
 
-    def check_the_first_put(self, export, api):
-        start, first_put, first_import = (step.commands for step in steps_of(README))
-        self.assertEqual(start, "./dev run\n./dev test\n")
-        shell = self.paste(f"{export}\n{first_put}", self.directory(), api, [*ZSH, "-e"])
-        self.assertEqual(shell.returncode, 0, shell)
-        self.assertRegex(shell.stdout, r'(?s)"v":"blue"}\nkilled .*\nok\nstarted .*REVISION.*app/color.*app/color')
-        shell = self.paste(f"{export}\n{first_import}", self.directory(), api, [*ZSH, "-e"])
+    def check_the_readme(self, work_dir, export, api):
+        """The first steps need only the terminal in which the nodes were started. The import runs elsewhere, since `build` is shared."""
+        start, failover, first_import = steps_of(README)
+        self.assertEqual(start.commands, "./dev run --detach\n")
+        self.assertIn("`./dev test`", README)
+        self.assertTrue(failover.output)
+        self.follow(0, [failover], work_dir, api)
+        shell = self.paste(f"{export}\n{first_import.commands}", self.directory(), api, [*ZSH, "-e"])
         self.assertEqual(shell.returncode, 0, shell)
         self.assertRegex(shell.stdout, r"(?s)Done: 1 created.*\ndb\.example\.org\n")
 
@@ -113,7 +114,7 @@ class Readme(e2e.TestCase):
         for run, shell in enumerate((ZSH, BASH)):
             output = self.follow(run, [*TOUR, Step("\n".join(suggested), "")], self.directory(), api, export, shell)
             self.assertRegex(output, r'(?s)"v":"hello from node-1"}\n{"revision":[^\n]*\nok\n.*\nleader ')
-        self.check_the_first_put(export, api)
+        self.check_the_readme(work_dir, export, api)
 
         # A second run must find the nodes running. The nodes of another checkout must have no influence.
         self.assertIn("the nodes are already running", self.dev(work_dir, "run", "--detach"))

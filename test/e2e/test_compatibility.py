@@ -1,5 +1,5 @@
-"""Tests that docs/guides/upgrade.md names tests that exist, and versions that these tests use; and that the binary, the page and the baseline
-agree on the oldest release for a rolling upgrade."""
+"""Tests that docs/guides/upgrade.md and docs/design/evidence.md name tests that exist, and versions that these tests use; and that the binary,
+the guide and the baseline agree on the oldest release for a rolling upgrade."""
 
 # suite: ci
 # needs: git
@@ -13,6 +13,7 @@ from support import cluster as e2e
 from support.upgrades import THIS_RELEASE
 from tools import evidence, test_headers
 
+VERSIONS_PAGE = "docs/design/evidence.md"
 DEBIAN = {"bullseye": "11", "bookworm": "12", "trixie": "13"}
 ETCD_MODULES = "test/compat/etcd/go.mod"
 KUBERNETES = "test/compat/kubernetes/go.mod", r"k8s\.io/kubernetes v(\S+)"
@@ -58,9 +59,9 @@ def read(path):
     return (e2e.REPOSITORY / path).read_text()
 
 
-def rows(first_heading):
+def rows(first_heading, page="docs/guides/upgrade.md"):
     """Returns the cells of the rows of all tables whose first column has this heading."""
-    tables = re.findall(rf"^\| {first_heading} \|.*\n\| ---.*\n((?:\|.*\n)+)", read("docs/guides/upgrade.md"), re.M)
+    tables = re.findall(rf"^\| {first_heading} \|.*\n\| ---.*\n((?:\|.*\n)+)", read(page), re.M)
     assert tables, first_heading
     return [line[2:-2].split(" | ") for line in "".join(tables).splitlines()]
 
@@ -82,7 +83,7 @@ class PageTest(unittest.TestCase):
                 self.assertTrue(any(test_headers.of(name).suite in test_headers.IN_CI for name in self.full_names(tests)))
 
     def test_the_versions_are_those_that_the_tests_pin(self):
-        versions = {what: version for what, version, _, _ in rows("what")}
+        versions = {what: version for what, version, _, _ in rows("what", VERSIONS_PAGE)}
         self.assertEqual(set(versions), set(PINS))
         for what in filter(PINS.get, PINS):
             with self.subTest(what):
@@ -91,7 +92,7 @@ class PageTest(unittest.TestCase):
 
     def test_each_version_is_tested_by_ci_nightly_or_by_its_row_of_evidence(self):
         commands = {f"[{row.name}](../../{evidence.PAGE})": evidence.words_of(row.command) for row in evidence.rows_of(read(evidence.PAGE))}
-        for what, _, tests, run in rows("what"):
+        for what, _, tests, run in rows("what", VERSIONS_PAGE):
             with self.subTest(what):
                 for name in self.full_names(tests):
                     if test_headers.of(name).suite in test_headers.IN_CI:

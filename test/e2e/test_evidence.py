@@ -28,7 +28,8 @@ class PageTest(unittest.TestCase):
     page, readme = read(CLAIMS_PAGE), in_one_line(read("README.md"))
     runs_tables = read(evidence.PAGE).partition("\n## Instructions")[0]
     rows = evidence.rows_of(runs_tables)
-    claims, short_tests, longer_runs = zip(*re.findall(r"^\| (?!claim |--- )(.*?)\|(.*?)\|(.*?)\|$", page, re.MULTILINE), strict=True)
+    claims_table = page.partition("\n## Claims\n")[2].partition("\n## ")[0]
+    claims, short_tests, longer_runs = zip(*re.findall(r"^\| (?!claim |--- )(.*?)\|(.*?)\|(.*?)\|$", claims_table, re.MULTILINE), strict=True)
 
     def test_the_readme_still_says_what_is_quoted(self):
         quotes = [quote.strip('"') for claim in self.claims for quote in re.findall(r'\*\*.*?\*\*|".*?"', claim)]

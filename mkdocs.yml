@@ -57,58 +57,63 @@ markdown_extensions:
 # Pages below repository/ are files from outside docs/. See the hook.
 nav:
   - Home: index.md
-  - Getting started:
+  - Start:
       - start/first-cluster.md
       - start/install.md
-  - Concepts:
-      - concepts/keys.md
-      - concepts/transactions.md
-      - concepts/watches.md
-      - concepts/leases.md
-      - concepts/guarantees.md
-  - Clients:
-      - clients/index.md
-      - clients/applications.md
-  - Guides:
-      - Set up a cluster:
+  - Write programs:
+      - Concepts:
+          - concepts/keys.md
+          - concepts/transactions.md
+          - concepts/watches.md
+          - concepts/leases.md
+          - concepts/guarantees.md
+      - Code:
+          - clients/index.md
+          - guides/scripts.md
+      - Without code:
+          - guides/configuration.md
+          - guides/discovery.md
+          - clients/applications.md
+  - Operate:
+      - Set up:
           - guides/three-machines.md
           - guides/sizing.md
           - guides/witness.md
-      - Secure it:
+      - Secure:
           - guides/certificates.md
           - guides/users.md
-          - guides/audit-log.md
           - guides/reverse-proxy.md
-      - Back up and restore:
-          - guides/backup.md
-          - guides/archive.md
-          - guides/s3.md
-          - guides/undo.md
-      - Operate:
+          - guides/audit-log.md
+      - Maintain:
           - guides/monitoring.md
-          - guides/load.md
-          - guides/members.md
-          - guides/upgrade.md
-          - guides/storage.md
-      - Repair:
           - guides/doctor.md
-          - guides/troubleshooting.md
-          - guides/lost-quorum.md
-      - Use it:
-          - guides/configuration.md
-          - guides/discovery.md
-          - guides/scripts.md
-      - Move from etcd:
-          - guides/beside-etcd.md
-          - guides/from-etcd.md
-      - Kubernetes:
+          - guides/load.md
+          - reference/console.md
+          - guides/members.md
+          - guides/storage.md
+          - guides/upgrade.md
+  - Protect and repair:
+      - guides/backup.md
+      - guides/archive.md
+      - guides/s3.md
+      - guides/undo.md
+      - guides/troubleshooting.md
+      - guides/lost-quorum.md
+  - Kubernetes:
+      - Coracle in pods:
           - guides/kubernetes.md
           - reference/chart.md
           - guides/kubernetes-restore.md
-          - guides/from-bitnami.md
+      - Kubernetes' own data:
+          - guides/kubernetes-undo.md
           - guides/kubeadm.md
           - guides/kubeadm-archive.md
-          - guides/kubernetes-undo.md
+  - Coming from etcd:
+      - reference/etcd.md
+      - reference/as-etcd.md
+      - guides/beside-etcd.md
+      - guides/from-etcd.md
+      - guides/from-bitnami.md
   - Reference:
       - Commands:
           - All commands: reference/commands.md
@@ -127,31 +132,24 @@ nav:
           - reference/permissions.md
           - reference/metrics.md
           - reference/replog.md
-      - etcd:
-          - reference/etcd.md
-          - reference/as-etcd.md
-      - Configuration:
+      - A node:
           - reference/configuration.md
           - reference/settings.md
-          - reference/console.md
-      - Limits:
           - reference/limits.md
           - reference/memory.md
       - Releases:
           - repository/CHANGELOG.md
           - repository/deploy/index.md
   - Design:
-      - How it works:
-          - design/architecture.md
-          - design/recovery.md
-          - repository/SECURITY.md
-          - design/security.md
-          - design/dependencies.md
-      - How it is tested:
-          - design/evidence.md
-          - contributing/tests.md
-          - design/performance.md
-      - How to change it:
-          - repository/CONTRIBUTING.md
-          - contributing/changes.md
-          - contributing/releases.md
+      - design/recovery.md
+      - repository/SECURITY.md
+      - design/security.md
+      - design/performance.md
+      - design/evidence.md
+  - Contribute:
+      - repository/CONTRIBUTING.md
+      - design/architecture.md
+      - design/dependencies.md
+      - contributing/tests.md
+      - contributing/changes.md
+      - contributing/releases.md

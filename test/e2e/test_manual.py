@@ -119,12 +119,12 @@ class TestCase(e2e.TestCase):
 
 class TextTest(TestCase):
     def test_links_and_anchors_resolve(self):
-        example = "[a](../README.md) [b](gone.md) [c](#guides) [d](#gone) [e](../SECURITY.md#gone) `[f](code.md)` [g](https://example.org)"
+        example = "[a](../README.md) [b](gone.md) [c](#reference) [d](#gone) [e](../SECURITY.md#gone) `[f](code.md)` [g](https://example.org)"
         self.assertEqual(list(broken_links("docs/index.md", example)), ["gone.md", "#gone", "../SECURITY.md#gone"])
         self.assert_none(broken_links, pages())
 
     def test_pages_and_sections_that_code_names_exist(self):
-        example = "See 'Guides' in docs/index.md, 'Gone' in\n * docs/index.md. See docs/gone.md and docs/index.md ('Lost')."
+        example = "See 'Reference' in docs/index.md, 'Gone' in\n * docs/index.md. See docs/gone.md and docs/index.md ('Lost')."
         self.assertEqual(list(broken_mentions(example)), ["docs/index.md Gone", "docs/gone.md", "docs/index.md Lost"])
         self.assert_none(lambda _, text: broken_mentions(text), texts())
 

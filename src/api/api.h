@@ -207,6 +207,7 @@ struct api {
     struct client_memory memory;
     struct etcd_watch_message *watch_message; /* the watch response that is being encoded; may be NULL */
     struct eager_watch_streams eager_streams;
+    struct queue_indexes *queue_indexes; /* of locks (etcd/queue_index.h); may be NULL */
 };
 
 /* The state that the node must have reached before it serves a route or a method. The default (0) is the strictest. */

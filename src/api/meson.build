@@ -18,6 +18,7 @@ api_sources = files(
     'etcd/lock_waiter.c',
     'etcd/maintenance_service.c',
     'etcd/method_table.c',
+    'etcd/queue_index.c',
     'etcd/range_stream.c',
     'etcd/stream.c',
     'etcd/wait_queue.c',

@@ -164,6 +164,11 @@ static bool view_is_valid(const struct kv *kv, const struct view_slot *slot)
     return store_compacted_bytes(kv->store) <= slot->compacted_bytes + KV_VIEW_BYTES_MAX;
 }
 
+uint64_t kv_store_number(const struct kv *kv)
+{
+    return kv->store_number;
+}
+
 const struct store *kv_view_store(const struct kv *kv, const struct kv_view *view)
 {
     return view_is_valid(kv, &kv->views.slots[view->slot]) ? kv->store : NULL;

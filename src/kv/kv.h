@@ -140,6 +140,8 @@ void kv_observe(struct kv *kv, const struct kv_observer *observer);
 /* While replog_current.released is set, the store is a placeholder that has only its revisions. The caller must then
    neither serve data from it nor call watch_next. Watchers keep their positions, and may be added and removed. */
 const struct store *kv_store(const struct kv *kv);
+/* Changes whenever another store takes the place of that one, as when a snapshot is loaded. */
+uint64_t kv_store_number(const struct kv *kv);
 /* Returns the watch registry. The caller must call watch_next at the end of each loop iteration, and must remove all
    watchers before kv_free. */
 struct watch_registry *kv_watch_registry(const struct kv *kv);

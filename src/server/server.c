@@ -9,6 +9,7 @@
 #include "server/server.h"
 
 #include "api/audit/audit.h"
+#include "api/etcd/queue_index.h"
 #include "api/etcd/watch_service.h"
 #include "api/status/cluster_status.h"
 #include "api/status/load_report.h"
@@ -869,6 +870,7 @@ void server_free(struct server *server)
     authenticator_free(server->authenticator);
     largest_prefixes_free(&server->largest_prefixes);
     etcd_watch_pump_free(&server->api);
+    queue_indexes_free(&server->api);
     member_free(server->member);
     audit_free(server->api.audit);
     kv_results_free(&server->results);

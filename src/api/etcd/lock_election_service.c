@@ -4,6 +4,7 @@
  */
 #include "api/etcd/etcd.h"
 #include "api/etcd/lock_waiter.h"
+#include "api/etcd/queue_index.h"
 #include "api/etcd/wait_queue.h"
 #include "codec/protobuf_message.h"
 #include "proto/binary.h"
@@ -161,7 +162,7 @@ static void read_current_leader(struct observation *observation)
 {
     const struct store *store = kv_store(observation->stream.api->kv);
     struct bytes prefix = buffer_bytes(&observation->prefix);
-    const struct store_record *leader = wait_queue_first(store, prefix);
+    const struct store_record *leader = queue_index_first(observation->stream.api, prefix);
     if (leader != NULL) {
         store_revision revision = store_current_revision(store);
         observation->has_leader = true;
@@ -348,7 +349,7 @@ static void leader_finish(struct etcd_call *call, const struct kv_result *result
         etcd_fail_with(call, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(rejected)));
         return;
     }
-    const struct store_record *leader = wait_queue_first(kv_store(call->api->kv), buffer_bytes(&call->message));
+    const struct store_record *leader = queue_index_first(call->api, buffer_bytes(&call->message));
     if (leader == NULL) {
         etcd_fail_with(call, GRPC_UNKNOWN, "election: no leader");
         return;

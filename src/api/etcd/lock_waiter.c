@@ -1,5 +1,6 @@
 #include "api/etcd/lock_waiter.h"
 
+#include "api/etcd/queue_index.h"
 #include "api/etcd/wait_queue.h"
 
 /* The TTL of the lease that is granted if the client supplies none, as in etcd. It is never renewed. */
@@ -55,7 +56,7 @@ static struct entry *command_to_leave_unconfirmed(const struct lock_waiter *wait
     if (!api_has_store(waiter->stream.api)) return NULL;
 
     const struct store_record *older =
-        wait_queue_before(waiter_store_of(waiter), buffer_bytes(&waiter->prefix), waiter->requested + 1);
+        queue_index_before(waiter->stream.api, buffer_bytes(&waiter->prefix), waiter->requested + 1);
     if (older == NULL) return NULL;
     conditions[2] = (struct txn_compare){.result = COMPARE_EQUAL,
                                          .target = COMPARE_CREATE,
@@ -142,8 +143,8 @@ static void waiter_advance(struct lock_waiter *waiter)
     const struct store_record *own = waiter_validate(waiter);
     if (own == NULL) return;
 
-    const struct store *store = waiter_store_of(waiter);
-    const struct store_record *before = wait_queue_before(store, buffer_bytes(&waiter->prefix), waiter->created);
+    struct bytes prefix = buffer_bytes(&waiter->prefix);
+    const struct store_record *before = queue_index_before(waiter->stream.api, prefix, waiter->created);
     if (before != NULL && waiter->is_out_of_time) {
         waiter_propose(waiter, WAITER_LEAVE, command_to_leave(waiter));
     } else if (before != NULL) {
@@ -154,7 +155,7 @@ static void waiter_advance(struct lock_waiter *waiter)
         waiter->step = WAITER_CONFIRM;
         etcd_stream_submit(&waiter->stream, &(struct awaited_request){.wait = API_READ});
     } else {
-        waiter_acquire(waiter, own, store_current_revision(store));
+        waiter_acquire(waiter, own, store_current_revision(waiter_store_of(waiter)));
     }
 }
 

@@ -40,41 +40,6 @@ bool wait_queue_is_waiter(struct bytes prefix, struct bytes key)
     return hex_decode_number(text, &lease);
 }
 
-/* Returns the oldest waiter if `before` is 0. Otherwise returns the newest waiter that was created before revision
-   `before`. Scans the entire queue. */
-static const struct store_record *find_waiter_key(const struct store *store, struct bytes prefix, store_revision before)
-{
-    struct buffer end = {0};
-    wait_queue_end(prefix, &end);
-    struct store_cursor cursor;
-    store_cursor_open(&cursor, prefix, buffer_bytes(&end), 0);
-    const struct store_record *best = NULL;
-    while (!cursor.done) {
-        const struct store_record *batch[64];
-        size_t count = store_cursor_next(store, &cursor, batch, ARRAY_COUNT(batch));
-        for (size_t i = 0; i < count; i++) {
-            if (!wait_queue_is_waiter(prefix, store_record_key(batch[i]))) continue;
-            store_revision created = store_record_create_revision(batch[i]);
-            store_revision chosen = best != NULL ? store_record_create_revision(best) : 0;
-            bool is_better = before == 0 ? created < chosen : created < before && created > chosen;
-            if (is_better || (before == 0 && best == NULL)) best = batch[i];
-        }
-    }
-    store_cursor_close(&cursor);
-    buffer_free(&end);
-    return best;
-}
-
-const struct store_record *wait_queue_first(const struct store *store, struct bytes prefix)
-{
-    return find_waiter_key(store, prefix, 0);
-}
-
-const struct store_record *wait_queue_before(const struct store *store, struct bytes prefix, store_revision created)
-{
-    return find_waiter_key(store, prefix, created);
-}
-
 void wait_queue_describe_holder(struct bytes key, const char *lease, struct bytes value, struct buffer *out)
 {
     if (lease == NULL) {

@@ -12,14 +12,17 @@
  * those keys, too. Mutual exclusion still holds, because a waiter that is the oldest of all keys is also the oldest
  * waiter.
  *
- * Finding a call's place in the queue scans all keys below the name. That never happens while a watch event is delivered:
- * one event may wake thousands of calls, and the events of all other watchers would wait for their scans. A call that is
- * woken yields instead, so that the scan counts against its own client's share of the time (server/scheduler.h).
+ * queue_index.h finds a call's position in the queue, and may have to scan it. That never happens while a watch event is
+ * delivered: one event may wake thousands of calls, and the events of all other watchers would wait for them. A call that
+ * is woken yields instead, so that the work counts against its own client's share of the time (server/scheduler.h).
  */
 #ifndef CORACLE_API_ETCD_WAIT_QUEUE_H
 #define CORACLE_API_ETCD_WAIT_QUEUE_H
 
 #include "api/api.h"
+
+/* The most that follows the prefix in a waiter's key: a minus sign, and 16 digits. */
+#define WAIT_QUEUE_LEASE_BYTES_MAX 17u
 
 /* Appends "name/", the prefix of all keys in the queue. */
 void wait_queue_prefix(struct bytes name, struct buffer *out);
@@ -33,12 +36,6 @@ bool wait_queue_is_waiter(struct bytes prefix, struct bytes key);
 /* Returns ERR_OK if the caller may read the entire queue, which waiting requires. Otherwise returns an error from
    kv/users.h. */
 enum error wait_queue_check(const struct api *api, const struct caller *caller, struct bytes prefix);
-
-/* Returns the key of the newest waiter that was created before revision `created`, or NULL. The record is borrowed
-   until the store changes. */
-const struct store_record *wait_queue_before(const struct store *store, struct bytes prefix, store_revision created);
-/* Returns the first waiter's record, or NULL. Borrowed until the store changes. */
-const struct store_record *wait_queue_first(const struct store *store, struct bytes prefix);
 
 /* Appends a clause that names the first waiter to a client that gives up: `another client holds it (key "jobs/1da3",
    lease 7587, value "host-a")`. `lease` is in that client's notation, or NULL if the key has none. Such a key never

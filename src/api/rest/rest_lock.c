@@ -11,6 +11,7 @@
 
 #include "api/etcd/json_gateway.h"
 #include "api/etcd/lock_waiter.h"
+#include "api/etcd/queue_index.h"
 #include "api/etcd/wait_queue.h"
 #include "api/rest/rest.h"
 #include "base/duration.h"
@@ -115,10 +116,10 @@ static void rest_waiter_on_acquired(struct lock_waiter *waiter, store_revision r
 /* Appends nothing if the lock has become free, or the caller may no longer read its queue. */
 static void rest_waiter_name_holder(const struct lock_waiter *waiter, struct buffer *why)
 {
-    const struct api *api = waiter->stream.api;
+    struct api *api = waiter->stream.api;
     struct bytes prefix = buffer_bytes(&waiter->prefix);
     if (wait_queue_check(api, &waiter->stream.caller, prefix) != ERR_OK) return;
-    const struct store_record *holder = wait_queue_first(kv_store(api->kv), prefix);
+    const struct store_record *holder = queue_index_first(api, prefix);
     if (holder == NULL || store_record_lease(holder) == waiter->lease) return;
 
     char lease[24];
@@ -250,7 +251,7 @@ static enum api_wait lock_finish_show(struct api_call *call, const struct kv_res
     if (error != ERR_OK) return api_fail(call, error, NULL);
 
     struct buffer body = {0}, scratch = {0};
-    const struct store_record *holder = wait_queue_first(kv_store(call->api->kv), buffer_bytes(&call->key));
+    const struct store_record *holder = queue_index_first(call->api, buffer_bytes(&call->key));
     if (holder == NULL) return api_fail(call, rest_reject(&body, ERR_NOT_FOUND, "nobody holds the lock"), &body);
 
     struct bytes value = store_record_value(holder, &scratch);

@@ -4,6 +4,7 @@
 
 #include "../commands.h"
 #include "api/etcd/kv_codec.h"
+#include "api/etcd/queue_index.h"
 #include "api/etcd/watch_service.h"
 #include "base/check.h"
 #include "base/mem.h"
@@ -188,6 +189,7 @@ void fixture_close(struct fixture *fixture)
     buffer_free(&fixture->out);
     fixture->api.kv = fixture->kv; /* a test may have set it to NULL */
     etcd_watch_pump_free(&fixture->api);
+    queue_indexes_free(&fixture->api);
     replog_free(fixture->replog);
     kv_results_free(&fixture->results);
     kv_free(fixture->kv);

@@ -4,6 +4,7 @@
 #include "../commands.h"
 #include "../unit.h"
 #include "api/etcd/etcd.h"
+#include "api/etcd/queue_index.h"
 #include "api/etcd/wait_queue.h"
 #include "api/etcd/watch_service.h"
 #include "base/mem.h"
@@ -358,43 +359,122 @@ static bool is_waiter_key_of_door(struct bytes key)
     return is_waiter_key;
 }
 
-/* The queue is found correctly among any other keys, written in any order. */
+static struct bytes random_key(struct random *random, struct buffer *key)
+{
+    static const char *const parts[] = {"0", "a", "c/", "f", "x", "/", "-", "a/b", ".", "~", "1", "2", "3", "e"};
+    buffer_set(key, bytes_of_string(random_chance(random, 900) ? "door/" : "doo"));
+    for (uint64_t left = 1 + random_below(random, 3); left > 0; left--)
+        buffer_append_string(key, parts[random_below(random, ARRAY_COUNT(parts))]);
+    return buffer_bytes(key);
+}
+
+static void change_at_random(struct random *random, uint64_t puts_per_mille)
+{
+    struct buffer keys[2] = {{0}};
+    struct bytes key = random_key(random, &keys[0]), other = random_key(random, &keys[1]);
+    if (random_chance(random, 100) && !bytes_equal(key, other)) {
+        struct txn_op puts[] = {{.kind = TXN_PUT, .put.key = key}, {.kind = TXN_PUT, .put.key = other}};
+        apply(command_encode(&(struct command){COMMAND_TXN, .txn = {.success = puts, .success_count = 2}}));
+    } else if (random_chance(random, puts_per_mille)) {
+        fixture_put(&fixture, key, bytes_of_string(""));
+    } else {
+        apply(command_delete(key));
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) buffer_free(&keys[i]);
+}
+
+static void assert_found_as_by_a_scan(store_revision before, bool asks_for_first)
+{
+    const struct store *store = fixture_store(&fixture);
+    const struct store_record *first_waiter = NULL, *last_waiter = NULL, *record;
+    struct store_cursor cursor;
+    store_cursor_open(&cursor, bytes_of_string("d"), bytes_of(NULL, 0), 0);
+    while (!cursor.done) {
+        if (store_cursor_next(store, &cursor, &record, 1) == 0 || !is_waiter_key_of_door(store_record_key(record)))
+            continue;
+        store_revision created = store_record_create_revision(record);
+        if (first_waiter == NULL || created < store_record_create_revision(first_waiter)) first_waiter = record;
+        bool is_later = last_waiter == NULL || created >= store_record_create_revision(last_waiter);
+        if (created < before && is_later) last_waiter = record;
+    }
+    store_cursor_close(&cursor);
+    if (asks_for_first) assert_ptr_equal(queue_index_first(&fixture.api, bytes_of_string("door/")), first_waiter);
+    assert_ptr_equal(queue_index_before(&fixture.api, bytes_of_string("door/"), before), last_waiter);
+}
+
+static void ask_about_other_locks(uint64_t count)
+{
+    static uint64_t number;
+    for (; count > 0; count--) {
+        char prefix[32];
+        snprintf(prefix, sizeof prefix, "other-%llu/", (unsigned long long)number++);
+        assert_null(queue_index_first(&fixture.api, bytes_of_string(prefix)));
+    }
+}
+
+/* The queue is found correctly among any other keys, while it grows and shrinks, the history is compacted, and other locks
+   push its index out. */
 TEST_WITH(test_waiter_keys_among_other_keys, open_fixture, close_fixture)
 {
-    static const char *const parts[] = {"0", "a", "c/", "f", "x", "/", "-", "a/b", ".", "~"};
     const struct store *store = fixture_store(&fixture);
-    struct bytes prefix = bytes_of_string("door/");
     struct random random;
     random_seed(&random, 1);
-    for (int i = 0; i < 1500; i++) {
-        struct buffer key = {0};
-        buffer_append_string(&key, random_chance(&random, 900) ? "door/" : "doo");
-        for (uint64_t left = 1 + random_below(&random, 3); left > 0; left--) {
-            buffer_append_string(&key, parts[random_below(&random, ARRAY_COUNT(parts))]);
-        }
-        if (random_chance(&random, 600)) {
-            fixture_put(&fixture, buffer_bytes(&key), bytes_of_string(""));
-        } else {
-            apply(command_delete(buffer_bytes(&key)));
-        }
-        buffer_free(&key);
+    for (int i = 0; i < 3000; i++) {
+        for (uint64_t left = random_chance(&random, 20) ? 200 : random_below(&random, 4); left > 0; left--)
+            change_at_random(&random, i / 500 % 2 == 0 ? 600 : 20);
+        if (random_chance(&random, 20) && store_compacted_revision(store) < store_current_revision(store))
+            apply(command_compact(store_current_revision(store)));
+        if (random_chance(&random, 2)) ask_about_other_locks(200 * QUEUE_INDEXES_MAX);
 
-        store_revision before = 1 + (store_revision)random_below(&random, (uint64_t)store_current_revision(store) + 1);
-        const struct store_record *first_waiter = NULL, *last_waiter = NULL, *record;
-        struct store_cursor cursor;
-        store_cursor_open(&cursor, bytes_of_string("d"), bytes_of(NULL, 0), 0);
-        while (!cursor.done) {
-            if (store_cursor_next(store, &cursor, &record, 1) == 0 || !is_waiter_key_of_door(store_record_key(record)))
-                continue;
-            store_revision created = store_record_create_revision(record);
-            if (first_waiter == NULL || created < store_record_create_revision(first_waiter)) first_waiter = record;
-            bool is_later = last_waiter == NULL || created > store_record_create_revision(last_waiter);
-            if (created < before && is_later) last_waiter = record;
-        }
-        store_cursor_close(&cursor);
-        assert_ptr_equal(wait_queue_first(store, prefix), first_waiter);
-        assert_ptr_equal(wait_queue_before(store, prefix, before), last_waiter);
+        store_revision last = store_current_revision(store) + 1;
+        store_revision any = 1 + (store_revision)random_below(&random, (uint64_t)last);
+        assert_found_as_by_a_scan(random_chance(&random, 500) ? last : any, random_chance(&random, 300));
     }
+}
+
+static void put_waiter(uint64_t lease)
+{
+    struct buffer key = {0};
+    wait_queue_key(bytes_of_string("door/"), lease, &key);
+    fixture_put(&fixture, buffer_bytes(&key), bytes_of_string(""));
+    buffer_free(&key);
+}
+
+/* Returns the work for 100 rounds, in each of which a client queues and gives up, and the lock is handed over. Other keys
+   are written and other locks are used in between. */
+static uint64_t work_beside_waiters(uint64_t waiter_count)
+{
+    struct bytes prefix = bytes_of_string("door/");
+    uint64_t begun = 0, lease = 100;
+    while (lease < 100 + waiter_count) put_waiter(random_mix(lease++));
+    for (int round = -1; round < 100; round++) {
+        if (round == 0) begun = work_done();
+        fixture_put(&fixture, bytes_of_string("elsewhere"), bytes_of_string(""));
+        ask_about_other_locks(QUEUE_INDEXES_MAX);
+        lock(first, 1);
+        assert_waits(first);
+        disconnect(first);
+        fake_transport_close(first);
+        memset(first, 0, sizeof *first);
+
+        put_waiter(random_mix(lease++));
+        apply(command_delete(store_record_key(queue_index_first(&fixture.api, prefix))));
+        store_revision next = store_record_create_revision(queue_index_first(&fixture.api, prefix));
+        assert_null(queue_index_before(&fixture.api, prefix, next));
+    }
+    return work_done() - begun;
+}
+
+TEST(test_entering_and_handing_over_cost_no_more_in_a_long_queue)
+{
+    uint64_t work[2];
+    for (size_t i = 0; i < ARRAY_COUNT(work); i++) {
+        open_fixture(NULL);
+        grant(1);
+        work[i] = work_beside_waiters(i == 0 ? 200 : 16000);
+        close_fixture(NULL);
+    }
+    assert_in_range(work[1], 1, work[0] + work[0] / 10);
 }
 
 /* The next waiter must not get the lock just because the waiter ahead of it cancels. */

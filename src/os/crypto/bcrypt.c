@@ -6,7 +6,6 @@
 #include <pthread.h>
 #include <sys/param.h>
 #include <sys/queue.h>
-#include <sys/resource.h>
 
 #include "base/check.h"
 #include "base/hash_table.h"
@@ -15,7 +14,6 @@
 #include "os/thread.h"
 
 #define BCRYPT_BYTES_MAX 72u
-#define PRIORITY 10 /* a `nice` value */
 #define KEY_BYTES 32u
 #define DIGEST_BYTES 16u
 #define CACHE_SLOTS 32768u
@@ -28,6 +26,9 @@
 /* A job's level is the sum of the logarithms of two 32-bit counters. */
 #define COUNTER_LOG2_MAX 31u
 #define LEVEL_COUNT (2 * COUNTER_LOG2_MAX + 1)
+/* Wrong passwords get one in this many seconds of a core, after a burst that is enough for typing errors. */
+#define GUESS_SHARE_PARTS 4
+#define GUESS_BURST (2 * TIME_NS_PER_S)
 
 struct password_job {
     TAILQ_ENTRY(password_job) in_queue;
@@ -64,6 +65,7 @@ struct os_passwords {
     uint8_t cache[CACHE_SLOTS][DIGEST_BYTES];
     uint32_t counters[COUNTER_COUNT];
     uint32_t hashes_since_decay;
+    time_ns guesses_paid_at; /* until then, only jobs of level 0 start */
     bool stopping;
 };
 
@@ -105,16 +107,18 @@ static void dequeue_password_job(struct os_passwords *passwords, struct password
     hash_table_remove(&passwords->numbers, &job->in_numbers, random_mix(job->number));
 }
 
-/* Returns NULL if no job waits. A job whose level has risen while it waited queues again. */
-static struct password_job *take_password_job(struct os_passwords *passwords)
+/* Returns NULL if no job below that level waits. A job whose level has risen while it waited queues again. */
+static struct password_job *take_password_job(struct os_passwords *passwords, unsigned level_end)
 {
-    passwords->takes_newest = !passwords->takes_newest;
-    for (unsigned level = 0; level < LEVEL_COUNT; level++) {
+    for (unsigned level = 0; level < level_end; level++) {
         struct password_jobs *jobs = &passwords->waiting[level];
         while (!TAILQ_EMPTY(jobs)) {
             struct password_job *job = passwords->takes_newest ? TAILQ_LAST(jobs, password_jobs) : TAILQ_FIRST(jobs);
             dequeue_password_job(passwords, job);
-            if (level_of_job(job) <= level) return job;
+            if (level_of_job(job) <= level) {
+                passwords->takes_newest = !passwords->takes_newest;
+                return job;
+            }
             enqueue_password_job(passwords, job);
         }
     }
@@ -129,7 +133,11 @@ static void count_hash(struct os_passwords *passwords, const struct password_job
     }
     /* New hashes can't be cached either. They share the counter of the empty hash. */
     *job->of_user += job->error != ERR_OK || !job->compares;
-    *job->of_origin += job->error != ERR_OK;
+    if (job->error == ERR_OK) return;
+
+    ++*job->of_origin;
+    time_ns unpaid_from = clock_now() - GUESS_BURST;
+    passwords->guesses_paid_at = MAX(passwords->guesses_paid_at, unpaid_from) + GUESS_SHARE_PARTS * job->cpu_time;
 }
 
 /* ---- hashing ---- */
@@ -206,14 +214,19 @@ static void run_password_job(struct os_passwords *passwords, struct password_job
 static void *password_thread_main(void *user)
 {
     struct os_passwords *passwords = user;
-    setpriority(PRIO_PROCESS, 0, PRIORITY); /* on Linux this affects only the calling thread; errors are ignored */
     pthread_mutex_lock(&passwords->mutex);
     while (!passwords->stopping) {
-        struct password_job *job = take_password_job(passwords);
-        if (job == NULL) {
+        time_ns paid_at = passwords->guesses_paid_at;
+        bool is_paced = clock_now() < paid_at;
+        struct password_job *job = take_password_job(passwords, is_paced ? 1 : LEVEL_COUNT);
+        if (job == NULL && is_paced) {
+            struct timespec until = {.tv_sec = paid_at / TIME_NS_PER_S, .tv_nsec = paid_at % TIME_NS_PER_S};
+            pthread_cond_clockwait(&passwords->submitted, &passwords->mutex, CLOCK_MONOTONIC, &until);
+        } else if (job == NULL) {
             pthread_cond_wait(&passwords->submitted, &passwords->mutex);
-            continue;
         }
+        if (job == NULL) continue;
+
         run_password_job(passwords, job);
         TAILQ_INSERT_TAIL(&passwords->finished, job, in_queue);
         CHECK(uv_async_send(&passwords->finished_async) == 0);
@@ -286,6 +299,7 @@ struct os_passwords *os_passwords_new(struct os_loop *loop, unsigned cost)
     passwords->port.operations = &operations;
     passwords->loop = loop;
     passwords->cost = cost;
+    passwords->takes_newest = true;
     loop_entropy(os_loop_port(loop), passwords->key, sizeof passwords->key);
     for (unsigned i = 0; i < LEVEL_COUNT; i++) TAILQ_INIT(&passwords->waiting[i]);
     TAILQ_INIT(&passwords->finished);

@@ -3,7 +3,9 @@
  *
  * A client that guesses passwords doesn't delay other clients:
  *
- * - The threads are few and have a low priority, so other requests aren't delayed.
+ * - Wrong passwords get a quarter of one core. While they are over that budget, jobs wait if their user or their host has
+ *   had repeated failures. The threads have the usual priority: a lower one would also yield to other programs, so that
+ *   an honest login took seconds on a busy machine.
  * - Jobs whose user and client host have had the fewest recent failures go first. So guesses against other users, or
  *   from other hosts, don't delay a login.
  * - Among those, the oldest and the newest job take turns. So nobody starves, an operator passes a crowd, and if the

@@ -1,6 +1,9 @@
 /* Passwords are hashed on another thread, and also verified against hashes from other implementations. */
 #include "os/crypto/bcrypt.h"
 
+#include <dirent.h>
+#include <stdlib.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "../unit.h"
@@ -16,6 +19,7 @@ static struct {
     unsigned position; /* position among all completed requests */
 } results[CROWD_COUNT];
 static unsigned done_count, expected;
+static time_ns total_cpu_time;
 
 static int begin(void **state)
 {
@@ -37,7 +41,7 @@ static int finish(void **state)
 
 static void on_done(void *user, uint64_t number, enum error error, const char *hash, time_ns cpu_time)
 {
-    (void)cpu_time;
+    total_cpu_time += cpu_time;
     assert_ptr_equal(user, &done_count);
     results[number].error = error;
     results[number].position = done_count;
@@ -159,6 +163,28 @@ TEST_WITH(guesses_at_a_user_do_not_delay_her_on_another_machine, begin, finish)
 }
 
 /* The cache confirms only the same password for the same hash. */
+/* A lower priority would yield to other programs, too. */
+TEST_WITH(passwords_are_hashed_at_the_usual_priority, begin, finish)
+{
+    for (unsigned i = 0; i < 4 * PASSWORDS_THREADS; i++) assert_int_equal(submit(i, "guess", "*"), ERR_OK);
+    wait_for(4 * PASSWORDS_THREADS);
+
+    DIR *threads = opendir("/proc/self/task");
+    for (struct dirent *entry; (entry = readdir(threads)) != NULL;)
+        assert_int_equal(getpriority(PRIO_PROCESS, (id_t)atoi(entry->d_name)), getpriority(PRIO_PROCESS, 0));
+    closedir(threads);
+}
+
+/* This compares the threads' CPU time with the time that they were allowed, which holds however slow the machine is. */
+TEST_WITH(guesses_get_a_quarter_of_a_core, begin, finish)
+{
+    time_ns began = clock_now();
+    for (total_cpu_time = 0; total_cpu_time < TIME_NS_PER_S; wait_for(16)) {
+        for (unsigned i = 0; i < 16; i++) assert_int_equal(submit_from(i, i, "guess", "*"), ERR_OK);
+    }
+    assert_true(total_cpu_time <= (clock_now() - began) / 4 + TIME_NS_PER_S * 6 / 10); /* half a second is the burst */
+}
+
 TEST_WITH(a_correct_password_is_cached, begin, finish)
 {
     char alices[PASSWORD_HASH_BYTES], newer[PASSWORD_HASH_BYTES];

@@ -21,6 +21,7 @@ void call_failover_init(struct call_failover *call, struct client_connection *cl
 {
     call->kind = failover_kind_of(client, traits);
     call->needs_leader = request->has_leader;
+    call->has_renewed = method->lingers && !api_is_unavailable(client->clients->api);
     call->client = client;
     call->method = method;
     call->deadline = deadline;
@@ -164,6 +165,9 @@ static bool should_repeat_at_open_member(const struct call_failover *call)
 
 void call_failover_adapt_error(struct call_failover *call, enum grpc_status *status, struct bytes *text)
 {
+    if (call->has_renewed && call->kind == FAILS_OVER_IF_POSSIBLE && api_is_unavailable(call->client->clients->api))
+        connection_divert_renewals(call->client);
+
     if (is_text_of(*text, ETCD_ERROR_CLOSED)) {
         if (!should_repeat_at_open_member(call)) return;
     } else if (call->kind != FAILS_OVER_IF_POSSIBLE) {

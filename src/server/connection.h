@@ -465,6 +465,8 @@ bool connections_shed(const struct connections *clients);
 void connection_park_if_shed(struct client_connection *client);
 /* Frees the rounds that no longer matter at this time; all of them at TIME_NS_NEVER. */
 void connections_forget_shed_rounds(struct connections *clients, time_ns now);
+/* Call it when a Go client's keep-alive stream ends because this member can no longer serve. */
+void connection_divert_renewals(struct client_connection *client);
 /* Continues the failover check, and acts on its verdict. Call it after input, and at each sweep. */
 void connection_review_shedding(struct client_connection *client);
 /* Counts the clients that aren't shed, and logs why. Call it after each sweep. */

@@ -10,6 +10,11 @@
  * *rounds*, and exactly as many connections must arrive from it in each. One more or one fewer means that the wrong
  * client may be parked. All connections from that address are then served, and it gets no more GOAWAYs: only the
  * checks continue, which reject each client's calls on its own connection. The same holds for unauthenticated clients.
+ *
+ * A member that can't serve parks a Go client, too, but only once, briefly, and if it has just ended that client's
+ * keep-alive stream. The client reopens the stream every 500 ms, on its next ready connection. Each call that this member
+ * rejects uses up the connection after this one, so every other attempt would return here, until a short lease is lost.
+ * No check is needed for so short a time. A longer one would block serializable reads if no member can serve.
  */
 #include "base/mem.h"
 #include "base/probe.h"
@@ -23,6 +28,8 @@
 #define MISMATCH_TIME (600 * TIME_NS_PER_S)
 /* grpc-go gives up after 20 s, and then backs off, so a parked connection is replaced before that. */
 #define PARKED_TIME (15 * TIME_NS_PER_S)
+/* Enough for two attempts to reopen a keep-alive stream. */
+#define UNAVAILABLE_PARKED_TIME (1200 * TIME_NS_PER_MS)
 /* After this time, the client is checked again. It may have lost its other endpoints. */
 #define RECHECK_INTERVAL (120 * TIME_NS_PER_S)
 /* The clients that stay are logged once the others have had time to leave, and then at an interval. */
@@ -41,6 +48,13 @@ bool connections_shed(const struct connections *clients)
 {
     const struct replog *replog = clients->api->replog;
     return replog != NULL && replog_current(replog)->sheds && !clients->stopped;
+}
+
+/* Returns for how long a client stays away from now on, or 0 if this member takes all clients. */
+static time_ns time_to_stay_away(const struct connections *clients)
+{
+    if (connections_shed(clients)) return RECHECK_INTERVAL;
+    return api_is_unavailable(clients->api) && !clients->stopped ? UNAVAILABLE_PARKED_TIME : 0;
 }
 
 static uint64_t hash_of_round(const struct hash_link *link, uint64_t seed)
@@ -80,7 +94,7 @@ void connection_park_if_shed(struct client_connection *client)
 {
     struct shed_round *round = round_of(client);
     time_ns now = connection_now(client);
-    if (round == NULL || now >= round->began + ROUND_TIME || !connections_shed(client->clients)) return;
+    if (round == NULL || now >= round->began + ROUND_TIME || time_to_stay_away(client->clients) == 0) return;
     round->has_surplus |= round->awaited_count == 0;
     if (round->has_surplus) return;
 
@@ -109,13 +123,18 @@ static void send_away(struct client_connection *client, time_ns shed_since)
     http2_shutdown(client->http2->grpc);
 }
 
+void connection_divert_renewals(struct client_connection *client)
+{
+    if (client->flow.owner != 0 && !client->http2->is_sent_away) send_away(client, connection_now(client));
+}
+
 void connection_review_shedding(struct client_connection *client)
 {
     struct client_http2 *http2 = client->http2;
     time_ns now = connection_now(client);
     bool sheds = connections_shed(client->clients);
     if (http2->parked.is_set) {
-        bool stays_away = sheds && !http2->had_request && now < http2->shed_since + RECHECK_INTERVAL;
+        bool stays_away = !http2->had_request && now < http2->shed_since + time_to_stay_away(client->clients);
         if (!stays_away || has_mismatch(round_of(client), now)) timer_stop(&http2->parked);
         if (timer_has_expired(http2->parked, now)) send_away(client, http2->shed_since);
         return;
@@ -130,7 +149,7 @@ void connections_count_staying(struct connections *clients, time_ns now)
 {
     struct staying_clients *staying = &clients->staying;
     *staying = (struct staying_clients){0};
-    connections_forget_shed_rounds(clients, connections_shed(clients) ? now : TIME_NS_NEVER);
+    connections_forget_shed_rounds(clients, time_to_stay_away(clients) != 0 ? now : TIME_NS_NEVER);
     if (!connections_shed(clients)) {
         timer_stop(&clients->staying_log);
         return;

@@ -259,6 +259,45 @@ TEST_WITH(a_lingering_stream_does_not_delay_a_shutdown, begin, close_fixture)
     assert_true(has_received(socket, "RST_STREAM 3 0"));
 }
 
+/* ---- a member that can't serve ---- */
+
+#define NEEDS_LEADER "hasleader: true\n"
+
+static void open_renewing_streams(struct client_socket *socket, const char *headers)
+{
+    open_streams(socket, headers);
+    ((struct client_connection *)socket->user)->flow.owner = 1;
+}
+
+static void set_unavailable(void)
+{
+    ((struct replog_current *)replog_current(fixture.node.replog))->unavailable = true;
+    clients_wait(&fixture, 1);
+}
+
+TEST_WITH(a_go_client_that_renews_is_parked_once_and_briefly, begin, close_fixture)
+{
+    set_shedding(false);
+    struct client_socket *socket = connect_by_http2(), *own = connect_by_http2(), *idle = connect_by_http2();
+    open_renewing_streams(socket, GO_CLIENT NEEDS_LEADER);
+    open_renewing_streams(own, OWN_CLIENT NEEDS_LEADER);
+    set_unavailable();
+    assert_true(has_received(socket, "GOAWAY"));
+    assert_false(has_received(own, "GOAWAY") || has_received(idle, "GOAWAY"));
+
+    socket = connect_by_http2();
+    clients_wait(&fixture, 1);
+    assert_true(is_parked(socket));
+    clients_wait(&fixture, 1);
+    assert_false(is_parked(socket));
+
+    clients_wait(&fixture, 5);
+    open_renewing_streams(socket, GO_CLIENT NEEDS_LEADER);
+    clients_wait(&fixture, 1);
+    assert_true(has_received(socket, "HEADERS 3 END_STREAM"));
+    assert_false(has_received(socket, "GOAWAY"));
+}
+
 /* ---- pauses ---- */
 
 /* Shedding allows for the pauses of a member, and so does the judgment of its disk. */

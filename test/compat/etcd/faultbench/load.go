@@ -37,6 +37,7 @@ type client struct {
 	pinned               bool
 	leaseLost, watchLost atomic.Bool
 	latestTickNs         atomic.Int64
+	renewalGapNs         atomic.Int64 // the longest time between two renewals
 }
 
 type request struct {
@@ -81,7 +82,10 @@ func startClient(ctx context.Context, plan *faultPlan, index int) (*client, erro
 		return nil, err
 	}
 	go func() {
+		last := time.Now()
 		for range renewals {
+			c.renewalGapNs.Store(max(c.renewalGapNs.Load(), int64(time.Since(last))))
+			last = time.Now()
 		}
 		c.leaseLost.Store(true)
 	}()

@@ -36,11 +36,12 @@ type result struct {
 	Late   interval `json:"late"`
 	Healed interval `json:"healed"`
 
-	LeasesLost  int            `json:"leases_lost"`
-	WatchesLost int            `json:"watches_lost"`
-	WatchLagsS  []float64      `json:"watch_lags_s"` // the age of each client's latest tick when the faults end
-	Errors      map[string]int `json:"errors"`
-	Timeline    []interval     `json:"timeline"`
+	LeasesLost   int            `json:"leases_lost"`
+	RenewalGapsS []float64      `json:"renewal_gaps_s"` // each client's longest; it loses its lease at the TTL
+	WatchesLost  int            `json:"watches_lost"`
+	WatchLagsS   []float64      `json:"watch_lags_s"` // the age of each client's latest tick when the faults end
+	Errors       map[string]int `json:"errors"`
+	Timeline     []interval     `json:"timeline"`
 }
 
 func summarizeInterval(plan *faultPlan, requests []*request, begin, length time.Duration) interval {
@@ -89,6 +90,7 @@ func (r *result) summarize(plan *faultPlan, clients []*client, requests []*reque
 		r.Victims = append(r.Victims, victim.name())
 	}
 	for _, c := range clients {
+		r.RenewalGapsS = append(r.RenewalGapsS, time.Duration(c.renewalGapNs.Load()).Round(10*time.Millisecond).Seconds())
 		if c.leaseLost.Load() {
 			r.LeasesLost++
 		}

@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"math/rand/v2"
+	"time"
 
 	etcd "go.etcd.io/etcd/client/v3"
 )
@@ -15,7 +17,9 @@ func counter(orders []string) {
 			last := get("invoices/last")
 			next := fmt.Sprint(number(last) + 1)
 			unchanged := etcd.Compare(etcd.ModRevision("invoices/last"), "=", last.GetModRevision())
-			txn([]etcd.Cmp{unchanged, missing(receipt)}, etcd.OpPut("invoices/last", next), etcd.OpPut(receipt, next))
+			if !txn([]etcd.Cmp{unchanged, missing(receipt)}, etcd.OpPut("invoices/last", next), etcd.OpPut(receipt, next)) {
+				time.Sleep(rand.N(100 * time.Millisecond)) // so that the losers don't collide again
+			}
 		}
 		fmt.Println(order, number(found))
 	}

@@ -8,7 +8,7 @@ for order in "$@"; do
         last=$(number invoices/last)
         unchanged="value(\"invoices/last\") = \"$last\""
         [ -n "$last" ] || unchanged='create("invoices/last") = "0"'
-        txn <<END || true
+        txn <<END || sleep "0.0$((RANDOM % 10))" # so that the losers don't collide again
 $unchanged
 create($(quote "$receipt")) = "0"
 

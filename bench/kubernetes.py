@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import shutil
+import statistics
 import subprocess
 import time
 
@@ -158,6 +159,8 @@ class Run:
 
 # ---- the mix, beside etcd ----
 
+STEADY_RATE = 1000  # writes of pods a second, which both stores can take
+
 MIX_ROWS = {
     "peak_mb": "peak resident memory of a member, MB",
     "written_mb": "written to disk by a member, MB",
@@ -168,6 +171,7 @@ MIX_ROWS = {
     "heartbeat_p99_ms": "p99 of a heartbeat, ms",
     "paged_s": "paged list under load, s",
     "streamed_s": "streamed list under load, s",
+    "steady_s": f"streamed list at {STEADY_RATE:,} writes/s, s",
     "restart_s": "restart, s",
     "restart_peak_mb": "peak resident memory after the restart, MB",
 }
@@ -202,6 +206,13 @@ def measure_mix(bench, kind, size, pods):
             "streamed_s": mix["streamed_list"]["seconds"],
             "load": mix,
         }
+
+        # In the mix, the store that takes more writes has less time left for its lists.
+        steady = run.command(leader, "mix", "-root=/load", "-pods=300", "-versions=2", f"-rate={STEADY_RATE}", "-compact-every=24h", "-until-eof")
+        with subprocess.Popen(steady, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as load:
+            load.stdout.readline()
+            result["steady_s"] = statistics.median(run.list(leader, mix["state"])["seconds"] for _ in range(3))
+            run.result(load)
 
         run.kill_all()
         result["restart_s"] = run.start_all()

@@ -15,11 +15,15 @@ EXEMPT = {
     "it is a TLS handshake": r"tls\.\w+\.handshake\..*",
     "it waits for a timer": r"lease\.expiry-of-3s-done",
     "it confirms a lease with a quorum": r"lease\.(keepalive.*|ttl|ttl\.rest|ttl-with-keys)",
+    "it counts the clients that give up": r"txn\.crowd\.\w+-lost",
     "etcd does another job": r"data\.(separator|usage|history)\.\w+|history\.versions\.cli",
 }
 
 # The geometric mean is that of a fixed set of rows, so that it can be compared between releases. These rows came later.
-ADDED = r"(config|users)\..*|lease\.(grant|keepalive|ttl|revoke)\.rest|lock\.rest.*|txn\.read-only\..*|.*\.cli-to-rest"
+ADDED = (
+    r"(config|users)\..*|lease\.(grant|keepalive|ttl|revoke)\.rest|lease\.renewals-at-once|lock\.(rest.*|register|\w+\.enter)"
+    r"|txn\.(read-only|crowd)\..*|auth\.busy\..*|.*\.cli-to-rest"
+)
 
 # In these rows, the work for one unit doesn't depend on the size, so its cost shouldn't either.
 CONSTANT_WORK = (

@@ -12,6 +12,8 @@ from typing import Self
 # `wall` the elapsed seconds, and `mb` the peak memory. An operation may add fields, such as `p50`.
 Measurement = dict[str, float]
 
+LOST = "lost"  # a field that counts requests, and may be 0
+
 ETCD = "etcd"
 REST = "own REST"  # any further reference is a floor
 
@@ -39,13 +41,17 @@ class Row:
 
     @classmethod
     def of(cls, name: str, size: int, coracle: Measurement, other: Measurement, reference: str, by: str) -> Self:
-        return cls(name, size, by, reference, other[by] / max(coracle[by], 1e-9), coracle, other)
+        ratio = (other[by] + 1) / (coracle[by] + 1) if by == LOST else other[by] / max(coracle[by], 1e-9)
+        return cls(name, size, by, reference, ratio, coracle, other)
+
+    def show(self, measurement: Measurement) -> str:
+        return f"{measurement[LOST]:.0f}" if self.by == LOST else show_seconds(measurement[self.by])
 
     def __str__(self) -> str:
         memory = "/".join(f"{measurement.get('mb', 0):.0f}" for measurement in (self.coracle, self.other))
         return (
-            f"{self.name:46} {self.size:>7} {self.by:4}  Coracle {show_seconds(self.coracle[self.by]):>8}"
-            f"  {self.reference:>8} {show_seconds(self.other[self.by]):>8}  ratio {self.ratio:7.2f}  MB {memory}"
+            f"{self.name:46} {self.size:>7} {self.by:4}  Coracle {self.show(self.coracle):>8}"
+            f"  {self.reference:>8} {self.show(self.other):>8}  ratio {self.ratio:7.2f}  MB {memory}"
         )
 
 

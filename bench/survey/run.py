@@ -41,7 +41,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     groups = "groups:\n" + "\n".join(f"  {name:8} {group.__doc__}" for name, group in GROUPS.items())
     parser = argparse.ArgumentParser("./dev bench survey", description=__doc__, epilog=groups, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("rows", nargs="*", metavar="ROW", help="the rows to measure [all]")
-    parser.add_argument("--binary", default=os.environ.get("CORACLE_BINARY"), metavar="FILE", help="the binary to measure [that of the working tree]")
+    parser.add_argument("--binary", default=os.environ.get("CORACLE_BINARY"), metavar="FILE", help="the binary to measure [the static one]")
     parser.add_argument("--runs", type=int, default=1, metavar="N", help="measure each row N times, and take the median [1]")
     parser.add_argument("--seed", type=int, default=1, metavar="N", help="chooses the keys and values [1]")
     parser.add_argument("--scale", type=float, default=1, metavar="FACTOR", help="multiplies the sizes [1]")

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from bench.survey import goals
-from bench.survey.rows import ETCD, REST, Row, group_runs, median, show_seconds
+from bench.survey.rows import ETCD, LOST, REST, Row, group_runs, median, show_seconds
 
 
 def table(header: Sequence[str], lines: Sequence[Sequence[object]]) -> str:
@@ -38,7 +38,7 @@ def lines_of(rows: Sequence[Row]) -> Iterator[list[object]]:
     for name, group in itertools.groupby(rows, key=lambda row: row.name):
         first, *_ = sizes = list(group)
         ratios = "; ".join(f"{row.ratio:.2f}" + (f" at {row.size:,}" if row.size > 1 else "") for row in sizes)
-        yield [f"`{name}`" + ("" if first.by == "cpu" else " (elapsed)"), first.reference, ratios]
+        yield [f"`{name}`" + ("" if first.by in ("cpu", LOST) else " (elapsed)"), first.reference, ratios]
 
 
 def summarize(results: Sequence[Row], last: int = 0) -> str:

@@ -12,6 +12,12 @@ from bench.survey.session import Survey
 from bench.survey.stores import Store, to_base64
 
 VARIABLES_MAX = 10_000  # Linux limits the size of the environment
+SETTINGS = {  # for each format: the opening, one setting, and the closing
+    "env": ("", "{}='{}'\n", ""),
+    "json": ("{", '"{}": "{}",\n', '"last": 1}'),
+    "yaml": ("", "{}: {}\n", ""),
+    "properties": ("", "{} = {}\n", ""),
+}
 
 
 def cli(survey: Survey) -> None:
@@ -44,6 +50,8 @@ def config_rows(survey: Survey, ours: Store, n: int, directory: Path) -> None:
     measure("export.json", ["export", prefix], get, stdout=dump)
     if n <= VARIABLES_MAX:
         measure("env", ["env", prefix, "--", "true"], get)
+        measure("env.layers", ["env", prefix, prefix, "--", "true"], plus(get, get))
+        measure("env.watch", ["env", prefix, "--watch", "--", "true"], get)
 
     exported = survey.coracle([ours], ["export", prefix, files, ours.endpoints], survey.profile("config.export.files", n))
     write_files = measure_command([], ["cp", "--recursive", files, directory / "copy"])
@@ -54,6 +62,25 @@ def config_rows(survey: Survey, ours: Store, n: int, directory: Path) -> None:
     measure("import.unchanged", ["import", dump, prefix, *confirmed], plus(get, get))
     measure("import.json", ["import", dump, f"/json{prefix}", f"--from={prefix}", *confirmed], plus(get, filled), writes=True)
     measure("import.files", ["import", files, f"/files{prefix}", *confirmed], plus(get, filled, read_files), writes=True)
+    measure("import.layers", ["import", files, files, f"/layers{prefix}", *confirmed], plus(get, filled, read_files, read_files), writes=True)
+
+    for extension, (opening, line, closing) in SETTINGS.items():
+        settings = directory / f"settings.{extension}"
+        settings.write_text(opening + "".join(line.format(f"name_{i}", f"{i:x}".ljust(100, "x")) for i in range(n)) + closing)
+        measure(f"import.expand.{extension}", ["import", settings, f"/{extension}{prefix}", "--expand", *confirmed], plus(get, filled), writes=True)
+
+    for name, flags in ("export.watch", []), ("export.watch.leased", ["--leased", "--check-command=true"]):
+        key, current = f"{prefix}{name}", directory / name / "current"
+
+        def has_followed(key: str = key, current: Path = current, name: str = name) -> bool:
+            """Changes a key once the first version is there."""
+            if current.exists() and not ours.has(key):
+                ours.call("kv/put", {"key": to_base64(key)})
+            return (current / name).exists()
+
+        used = survey.coracle([ours], ["export", prefix, current.parent, "--watch", *flags, ours.endpoints], survey.profile(f"config.{name}", n),
+                              until=has_followed)
+        survey.record(f"config.{name}", n, used, plus(get, write_files, write_files), "floor")
 
 
 def config(survey: Survey) -> None:

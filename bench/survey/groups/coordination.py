@@ -3,8 +3,9 @@
 import contextlib
 from concurrent.futures import ThreadPoolExecutor
 
-from bench.survey.rows import Measurement
-from bench.survey.session import Survey
+from bench.survey.meter import measure_command
+from bench.survey.rows import ETCD
+from bench.survey.session import Parts, Survey
 from bench.survey.stores import Store
 
 
@@ -28,28 +29,33 @@ def lease(survey: Survey) -> None:
             survey.beside_etcdctl(both, "lease.list-all", 4000, ["lease", "list"], ["lease", "list"], times=3)
 
 
-def etcd_hand_overs(survey: Survey, etcd: Store, via: str, n: int) -> Measurement:
+def etcd_locks(survey: Survey, etcd: Store, via: str, n: int) -> Parts:
     """A load ends with many calls that wait in etcd's Lock service. After that, the member may never wake a waiter again, even for
     another lock, and keeps using CPU time. So each load for this service gets a new cluster."""
     with survey.started(survey.new_store(False, etcd.size)) if via in ("service", "gateway") else contextlib.nullcontext([etcd]) as (store,):
-        return survey.load(store, "locks", via=via, n=n, prefix=f"/{via}{n}/")
+        return survey.parts(store, "locks", enter=1, via=via, n=n, prefix=f"/{via}{n}/")
 
 
 def lock(survey: Survey) -> None:
-    """Three members. The size is the number of waiting clients, or of earlier holders. The unit is one hand-over."""
+    """Three members. The size is the number of waiting clients, or of earlier holders. The unit is one hand-over, or one client that enters."""
     with survey.pair(3) as both:
         for n in survey.sizes(10):
-            theirs: dict[str, Measurement] = {}
+            theirs: dict[str, Parts] = {}
             for via in "mutex", "election", "service", "gateway", "rest":
                 name, their_via = f"lock.{via}", "gateway" if via == "rest" else via
                 if survey.wants(name):
                     with survey.attempt(name):
-                        ours = survey.load(both[0], "locks", profile=survey.profile(name, n), via=via, n=n, prefix=f"/{via}{n}/")
+                        ours = survey.parts(both[0], "locks", survey.profile(f"{name}{{}}", n), enter=1, via=via, n=n, prefix=f"/{via}{n}/")
                         if their_via not in theirs:
-                            theirs[their_via] = etcd_hand_overs(survey, both[1], their_via, n)
-                        survey.record(name, n, ours, theirs[their_via])
-                        survey.record(f"{name}-wall", n, ours, theirs[their_via], by="wall")
+                            theirs[their_via] = etcd_locks(survey, both[1], their_via, n)
+                        survey.record(name, n, ours[""], theirs[their_via][""])
+                        survey.record(f"{name}-wall", n, ours[""], theirs[their_via][""], by="wall")
+                        survey.record(f"{name}.enter", n, ours["enter"], theirs[their_via]["enter"])
         survey.beside_etcdctl(both, "lock.run", 1, ["lock", "job", "true"], ["lock", "job", "true"], times=10)
+        # Both commands grant a lease, put a key, run a program, and revoke the lease.
+        etcdctl_lock = [survey.programs.etcdctl, both[1].endpoints, "lock", "job", "true"]
+        register = ["register", "services/a", "127.0.0.1:1", both[0].endpoints, "--", "sleep", "0.02"]
+        survey.command([both[0]], "lock.register", 1, register, ETCD, lambda: measure_command([both[1]], etcdctl_lock, times=10), times=10)
 
         # Each holder leaves a deleted key until the next compaction.
         for n in survey.sizes(500) if survey.wants("lock.after-many.") else ():

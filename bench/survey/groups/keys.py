@@ -40,6 +40,13 @@ def txn(survey: Survey) -> None:
         for n in operations:
             shape_rows("read-only", n, "rest")
 
+        for kind, pause_ms in ("lockstep", 0), ("paused", 100):
+            name = f"txn.crowd.{kind}"
+            if survey.wants(name):
+                ours, theirs = (survey.load(store, "swaps", n=20, bytes=52_000, pause_ms=pause_ms, prefix=f"/{kind}") for store in both)
+                survey.record(name, 20, ours, theirs)
+                survey.record(f"{name}-lost", 20, ours, theirs, by="lost")
+
 
 def watch(survey: Survey) -> None:
     """One member. The size is the number of watches. The unit is a watch, a put or a delivered event."""

@@ -1,11 +1,15 @@
 """The groups for authentication, users and TLS."""
 
+import contextlib
+import functools
+import json
 import ssl
 import subprocess
 from pathlib import Path
 from typing import Any
 
 from bench.survey.groups.members import restart
+from bench.survey.meter import measure_command, running
 from bench.survey.session import Pair, Survey
 
 USERS_MAX = 20_000  # with short keys in their permissions, so many fit into the limit on the size of all users and roles
@@ -52,6 +56,14 @@ def auth(survey: Survey) -> None:
         for n in survey.sizes(10):
             survey.beside(both, "auth.{}", n, "permissions", n=n, user="root", prefix=f"{survey.prefix}{n}/")
 
+    if survey.wants("auth.busy.first-login"):
+        with survey.pair(1) as both, contextlib.ExitStack() as loops:
+            for store in both:
+                survey.parts(store, "enable", n=6)
+            for _ in range(3):
+                loops.enter_context(running(["sh", "-c", "while :; do :; done"]))
+            survey.compare(both, "auth.busy.first-login", 1, "login", by="wall", n=6)
+
     if survey.wants("auth.jwt."):
         keys = make_certificates(survey)
         with survey.pair(1, [f"--auth-token=jwt,pub-key={keys}/rsa.pub,priv-key={keys}/rsa.key,sign-method=RS256"]) as both:
@@ -75,6 +87,14 @@ def users(survey: Survey) -> None:
                 survey.record("users.roles.grant", n, roles["grant"], survey.load(floor, "fill", n=n, batch=1, **keys), "own puts")
                 sorted_list = survey.load(floor, "list", sort="value", expect=n, **keys)  # to merge n permissions, a member sorts them
                 survey.record("users.roles.first-read", n, roles["first-read"], sorted_list, "own sort")
+
+    access = survey.directory / "access.json"
+    for n in survey.sizes(10, USERS_MAX) if survey.wants("users.provision") else ():
+        with survey.attempt("users.provision"), survey.started(survey.new_store(True), survey.new_store(True)) as (ours, floor):
+            declared = [{"name": f"user{i}", "no_password": True, "permissions": [{"prefix": f"/{i}/", "access": "read"}]} for i in range(n)]
+            access.write_text(json.dumps({"users": declared}))
+            provisioned = survey.coracle([ours], ["provision", access, ours.endpoints], survey.profile("users.provision", n), writes=True)
+            survey.record("users.provision", n, provisioned, survey.load(floor, "users", n=n, prefix="/"), "own API")
 
 
 def tls(survey: Survey) -> None:
@@ -100,3 +120,10 @@ def tls(survey: Survey) -> None:
                 survey.beside(both, "tls.mutual.{}.grpc", 1, "values", n=1500, prefix=survey.prefix, **client)
                 get = ["get", "/none", "--prefix", f"--cacert={keys}/ca.crt", f"--cert={keys}/app.crt", f"--key={keys}/app.key"]
                 survey.beside_etcdctl(both, "tls.mutual.get", 1, get, get, times=10)
+
+                file = keys / "app.context"
+                pem = {"ca": "ca.crt", "certificate": "app.crt", "key": "app.key"}
+                file.touch(0o600)
+                file.write_text(json.dumps({"endpoints": both[0].address} | {field: (keys / name).read_text() for field, name in pem.items()}))
+                survey.command([both[0]], "tls.mutual.context", 1, [*get[:3], f"--context={file}"], "own flags",
+                               functools.partial(measure_command, [both[0]], [survey.programs.coracle, *get, both[0].endpoints], times=10), times=10)

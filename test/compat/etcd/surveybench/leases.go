@@ -10,7 +10,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-const longTTL = 3600 // no such lease expires during the survey
+const (
+	longTTL        = 3600 // no such lease expires during the survey
+	renewalsAtOnce = 64
+)
 
 // leases calls each method on n leases, and then on one lease with 4n keys.
 func leases(n int) {
@@ -20,6 +23,14 @@ func leases(n int) {
 	timed("keepalive", 5000, 1, 75, func(i int) {
 		succeed(stream.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: int64(ids[i%n])}))
 		check(must(stream.Recv()).TTL > 0, "a lease wasn't renewed")
+	})
+	timed("renewals-at-once", 500, 1, 75, func(round int) {
+		for i := range renewalsAtOnce {
+			succeed(stream.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: int64(ids[(round*renewalsAtOnce+i)%n])}))
+		}
+		for range renewalsAtOnce {
+			check(must(stream.Recv()).TTL > 0, "a lease wasn't renewed")
+		}
 	})
 	timed("keepalive-once", 5000, 8, 75, func(i int) { must(client.KeepAliveOnce(ctx, ids[i%n])) })
 	timed("keepalive.gateway", 5000, 8, 75, func(i int) { post("/v3/lease/keepalive", object{"ID": fmt.Sprint(int64(ids[i%n]))}) })

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"net/url"
 	"strings"
@@ -44,13 +45,15 @@ func newContender(name string) (lock, unlock func()) {
 	return func() { call("POST", path, nil) }, func() { call("DELETE", path, nil) }
 }
 
-// locks lets n clients queue, and then counts hand-overs. A client that releases the lock queues again.
+// locks lets n clients queue, which is the part "enter" if enter=1, and then counts hand-overs. A client that releases the lock
+// queues again.
 func locks(n int) {
 	var holders atomic.Int64
-	held, release := make(chan struct{}), make(chan struct{})
-	for range n {
+	start, held, release := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	each(n, 32, 0, func(int) {
+		lock, unlock := newContender(strings.TrimSuffix(prefix, "/"))
 		go func() {
-			lock, unlock := newContender(strings.TrimSuffix(prefix, "/"))
+			<-start
 			for {
 				lock()
 				check(holders.Add(1) == 1, "two clients hold the lock")
@@ -60,11 +63,22 @@ func locks(n int) {
 				unlock()
 			}
 		}()
+	})
+
+	if isSet("enter") {
+		begin("enter")
 	}
+	watching, stop := context.WithCancel(ctx)
+	queued := client.Watch(watching, prefix, clientv3.WithPrefix(), clientv3.WithCreatedNotify())
+	<-queued
+	close(start)
 	<-held
-	for try := 0; must(client.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())).Count < int64(n); try++ {
-		check(try < 3000, "the clients don't queue")
-		time.Sleep(20 * time.Millisecond)
+	for count := 0; count < n; {
+		count += len((<-queued).Events)
+	}
+	stop()
+	if isSet("enter") {
+		end(n, nil)
 	}
 
 	begin("")

@@ -31,6 +31,7 @@ var operations = map[string]func(n int){
 	"compact":     compact,
 	"list":        list,
 	"txn":         txn,
+	"swaps":       swaps,
 	"leases":      leases,
 	"httpleases":  httpLeases,
 	"ttlput":      putsWithTTL,

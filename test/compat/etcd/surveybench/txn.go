@@ -4,6 +4,9 @@ package main
 
 import (
 	"bytes"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -87,4 +90,36 @@ func txn(n int) {
 			check(bytes.Contains(call("POST", path, body), []byte(`"succeeded":true`)), "the transaction failed")
 		}
 	})
+}
+
+// swaps lets n clients compare and swap one key, all starting together, as the members of Grafana's ring do. Before a retry, a
+// client pauses at random for up to pause_ms. The result has the number of clients that gave up, in all rounds, as `lost`.
+func swaps(n int) {
+	const rounds, tries = 15, 10
+	clients := make([]*clientv3.Client, n)
+	for i := range clients {
+		clients[i] = connect("")
+		must(clients[i].Put(ctx, prefix, value(i)))
+	}
+	swap := func(own *clientv3.Client, next string) bool {
+		version := must(own.Get(ctx, prefix)).Kvs[0].Version
+		return must(own.Txn(ctx).If(clientv3.Compare(clientv3.Version(prefix), "=", version)).Then(clientv3.OpPut(prefix, next)).Commit()).Succeeded
+	}
+	pause := time.Duration(number("pause_ms", 0)) * time.Millisecond
+
+	var lost atomic.Int64
+	begin("")
+	for round := range rounds {
+		each(n, n, 0, func(i int) {
+			next := value(round*n + i)
+			for try := 1; !swap(clients[i], next); try++ {
+				if try == tries {
+					lost.Add(1)
+					return
+				}
+				time.Sleep(rand.N(pause + 1))
+			}
+		})
+	}
+	end(rounds*n, object{"lost": lost.Load()})
 }

@@ -200,6 +200,7 @@ def command_pages(program):
         commands = [command for command in commands if command != "connection"]
         members = [one for words, one in helps.items() if words and words[0] in commands]
         blocks = [block for one in members for block in command_blocks(one, top.sections["EXIT STATUS"][0])]
+        blocks = [re.sub(r"\]\(\.\./(?=\w+/)", "](../../", block) for block in blocks]  # `prose` links as from the directory above
         introduction = "[Commands](../commands.md) lists all commands. Unless a command says otherwise, it has the [usual exit codes](../errors.md#exit-codes)."
         pages[path] = page(GROUP_TITLES[group], origin, introduction, *blocks)
         rows = [[f"[`{name}`]({path}#coracle-{name})", prose(top.commands[name]), stability(interface.is_promised_command(name))] for name in commands]

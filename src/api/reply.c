@@ -105,9 +105,9 @@ static void describe_denied_user(const struct api_call *call, enum error error, 
     if (permissions_lacks_certified_user(users, caller)) {
         buffer_append_string(why, "the client certificate names the user ");
         buffer_append_quoted(why, bytes_of_string(caller->common_name));
-        buffer_append_string(why, ", who was deleted or never created");
+        buffer_append_string(why, ", " USERS_MISSING_TEXT);
     } else if (caller->problem == ERR_DENIED && caller->common_name == NULL) {
-        buffer_append_string(why, "the auth token names a user who was deleted or never created");
+        buffer_append_string(why, "the auth token names a user " USERS_MISSING_TEXT);
     } else if (error == ERR_BAD_AUTH_TOKEN && caller->user != 0) {
         buffer_append_string(why, API_LOST_USER_TEXT);
     } else if (error == ERR_DENIED && user != NULL) {

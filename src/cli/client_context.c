@@ -4,6 +4,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "base/types.h"
@@ -13,6 +14,8 @@
 #include "os/text_file.h"
 
 #define CONTEXT_BYTES_MAX (2u << 20)
+/* Less than any context with a key, even in base64 or without its line ends. */
+#define QUOTED_NAME_BYTES_MAX 512u
 
 static const struct context_field {
     const char *name;
@@ -138,6 +141,12 @@ static bool read_context_file(struct client_context *context, struct buffer *pro
 bool client_context_read(const char *name, struct client_context *out, struct buffer *problems)
 {
     *out = (struct client_context){0};
+    /* CI systems hand out a secret as a variable, and the other messages would print it. */
+    if (strchr(name, '\n') != NULL || (strlen(name) > QUOTED_NAME_BYTES_MAX && access(name, F_OK) != 0)) {
+        return buffer_fail(problems, "a context is selected by its name or path, but this looks like its content. If a "
+                                     "variable SECRET has the content, use --context=<(printenv SECRET)\n");
+    }
+
     bool is_path = strchr(name, '/') != NULL || client_context_has_suffix(name);
     char *path = is_path ? mem_copy_string(name) : path_of_named_context(name);
     if (path == NULL)

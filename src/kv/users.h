@@ -28,6 +28,9 @@ struct users;
 /* etcd's error for a login of a user who has no password. Coracle sends it only to root, since it reveals the user. */
 #define USERS_NO_PASSWORD_TEXT "auth: authentication failed, password was given for no password user"
 
+/* How each message ends that says that a certificate or a token has no user. */
+#define USERS_MISSING_TEXT "who was deleted or never created"
+
 /* Why a watch is canceled if its client has no auth token that could be invalid. */
 #define USERS_DELETED_TEXT "coracle: the user whom the client certificate names was deleted"
 

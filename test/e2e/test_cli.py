@@ -680,7 +680,7 @@ class CoordinationTest(CommandLine):
 
         rejected = e2e.wait_until(contends, "the lock is requested")
         self.assertEqual(rejected.returncode, 1, rejected)
-        self.assertIn("another client holds it", rejected.stderr)
+        self.assertRegex(rejected.stderr, rf'another client holds it .*value "process \d+ on {os.uname().nodename}"')
         self.assertEqual(self.end(below), 0)
 
         # A signal terminates the command and releases the lock. The next waiter must get it at once.

@@ -178,6 +178,8 @@ class Contexts(e2e.TestCase):
         }.items():
             path.write_text(text)
             self.assertNotIn("hunter2", self.run_command("get", "k", f"--context={path}", code=2, says=expected).stderr)
+        for content in "endpoints: 127.0.0.1:1\nkey: hunter2", "hunter2/" * 100:
+            self.assertNotIn("hunter2", self.run_command("get", "k", f"--context={content}", code=2, says="looks like its content").stderr)
 
     def test_a_secure_single_node(self):
         directory = self.disk_directory()

@@ -63,6 +63,7 @@ class Proxy(DiscoveryGuide):
         (self.proxy.home / "etc").symlink_to("../etc")
         nginx.start(self.proxy, "proxy_next_upstream off; include /etc/nginx/conf.d/*.conf;")
         self.export_log, _ = self.proxy.start(Page(self, "guides/discovery", "3. Let nginx follow them").block("export"))
+        self.computer.paste("coracle put services/web/zone/mistyped http://localhost")
         self.wait_until_listed(self.instances)
         e2e.wait_until(lambda: not e2e.is_free("127.0.0.1", self.hosts.port("10.0.0.10:80")), "nginx listens")
 
@@ -73,14 +74,19 @@ class Proxy(DiscoveryGuide):
                 instance.start(configured.block("coracle env").replace("5m", "100ms") if instance is third else register)
                 self.wait_until_served_by(instance, "hello" if instance is third else "None")
 
+            self.machines[0].node.pause()  # all commands use it
+            self.terminate(first)
+            self.machines[0].node.resume()
+            first.start(register)
+            self.wait_until_served_by(first)
+
             keys = self.computer.paste("coracle get services/ --prefix --json")
             leader = json.loads(self.computer.paste("coracle status --json"))["leader"]
             next(machine.node for machine in self.machines if machine.node.name == leader).kill()
             self.assertEqual(self.computer.paste("coracle get services/ --prefix --json"), keys)
 
-            self.computer.paste("coracle put prod/web/greeting welcome")
+            self.computer.paste("coracle put config/web/greeting welcome")
             self.wait_until_served_by(third, "welcome")
-        self.assertEqual([instance.log().count("coracle:") for instance in (first, second)], [1, 1], first.log() + second.log())
 
         for instance, number, others in (first, signal.SIGKILL, [second, third]), (second, signal.SIGSTOP, [third]):
             program, began = instance.program(), time.monotonic()

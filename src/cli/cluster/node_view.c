@@ -7,6 +7,7 @@
 #include "client/blocking/rejection.h"
 #include "client/blocking/response_check.h"
 #include "codec/json.h"
+#include "kv/users.h"
 
 /* ==== querying several nodes ==== */
 
@@ -44,8 +45,12 @@ static void query_nodes_on_close(void *user, const struct client_outcome *outcom
         struct buffer advice = {0};
         struct suggestion ignored;
         const struct client_credentials *who = &session_options_of(call->session)->credentials;
-        bool has_advice = rejection_explain_rest(outcome->error, who, "GET", call->path, &advice, &ignored);
-        response->text = copy_as_string(has_advice ? buffer_bytes(&advice) : outcome->text);
+        response->text = copy_as_string(outcome->text);
+        if (strstr(response->text, USERS_MISSING_TEXT) == NULL &&
+            rejection_explain_rest(outcome->error, who, "GET", call->path, &advice, &ignored)) {
+            mem_free(response->text);
+            response->text = copy_as_string(buffer_bytes(&advice));
+        }
         buffer_free(&advice);
     }
     if (response->error != ERR_OK) utf8_sanitize(response->text);

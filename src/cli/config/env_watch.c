@@ -39,9 +39,11 @@ struct env_watch {
     struct buffer running, proven, next, failed;
 };
 
+/* Under its own name, `coracle register` would read as if the store were meant. */
 static struct shell_word program_name(const struct env_watch *watch)
 {
-    return shell_word_of(watch->run->child[0]);
+    bool is_coracle = strcmp(basename(watch->run->child[0]), "coracle") == 0;
+    return is_coracle ? (struct shell_word){"the program"} : shell_word_of(watch->run->child[0]);
 }
 
 /* ---- the program ---- */

@@ -371,6 +371,7 @@ int export_watch_run(struct call_run *run, const struct export_source *source,
         follower_init(&watch.follower, &(struct follower_options){.run = run,
                                                                   .prefix_count = 1,
                                                                   .includes_leased = source->includes_leased,
+                                                                  .is_urgent = source->includes_leased,
                                                                   .failed = export_watch_on_failed_request,
                                                                   .user = &watch});
         while (export_watch_continues(&watch) || watch.command_state == COMMAND_RUNNING) export_watch_step(&watch);

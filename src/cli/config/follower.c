@@ -9,6 +9,8 @@
 #define READ_PAUSE TIME_NS_PER_S
 /* A silent watch doesn't show that nothing has changed, since its node may be cut off. A linearizable read does. */
 #define PROBE_INTERVAL (5 * TIME_NS_PER_S)
+#define URGENT_PROBE_INTERVAL (400 * TIME_NS_PER_MS)
+#define URGENT_PROBE_TIMEOUT (600 * TIME_NS_PER_MS)
 /* A failover makes a watch or two fail. More than that is worth a message. */
 #define WATCH_FAILURES_REPORTED 3u
 
@@ -88,15 +90,36 @@ void follower_fail_read(struct follower *follower)
     follower_invalidate(follower, 0);
 }
 
-/* Returns true if the cluster serves a linearizable read. Also notices if it was restored. */
-static bool follower_probe(struct follower *follower)
+static void follower_schedule_probe(struct follower *follower)
 {
+    time_ns interval = follower->options.is_urgent ? URGENT_PROBE_INTERVAL : PROBE_INTERVAL;
+    follower->probe_at = session_now(follower->session) + interval;
+}
+
+/* An urgent follower soon gives up on its node, but gives the next one the usual time, in case all are slow. */
+static const Etcdserverpb__RangeResponse *follower_send_probe(struct follower *follower)
+{
+    struct session *session = follower->session;
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = follower->prefixes[0].create.key;
     request.count_only = true;
+    if (follower->options.is_urgent && session_options_of(session)->endpoint_count > 1) {
+        const Etcdserverpb__RangeResponse *response =
+            session_call(session, ETCD_RANGE, &request.base, URGENT_PROBE_TIMEOUT);
+        enum error error = session_error(session);
+        if (response != NULL || (error != ERR_TIMEOUT && error != ERR_NETWORK)) return response;
+        if (error == ERR_TIMEOUT) session_use_next_node(session);
+        follower_invalidate(follower, 0);
+    }
+    return session_call(session, ETCD_RANGE, &request.base, 0);
+}
+
+/* Returns true if the cluster serves a linearizable read. Also notices if it was restored. */
+static bool follower_probe(struct follower *follower)
+{
     follower->is_interrupted = false;
-    const Etcdserverpb__RangeResponse *response = session_call(follower->session, ETCD_RANGE, &request.base, 0);
-    follower->probe_at = session_now(follower->session) + PROBE_INTERVAL;
+    const Etcdserverpb__RangeResponse *response = follower_send_probe(follower);
+    follower_schedule_probe(follower);
     if (response == NULL) {
         follower_fail_read(follower);
         return false;
@@ -135,7 +158,7 @@ void follower_end_read(struct follower *follower, uint64_t cluster_id, int64_t r
         prefix->stream = session_stream_open(follower->session, ETCD_WATCH, &request.base);
     }
     follower->is_watching = true;
-    follower->probe_at = session_now(follower->session) + PROBE_INTERVAL;
+    follower_schedule_probe(follower);
 }
 
 /* ---- watching ---- */

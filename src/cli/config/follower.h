@@ -19,6 +19,7 @@ struct follower_options {
     struct call_run *run; /* its session must catch signals */
     size_t prefix_count;  /* the prefixes are the first of the run's arguments */
     bool includes_leased; /* keys with a lease count, too */
+    bool is_urgent;       /* a node that hangs must be left within two seconds, at the cost of more requests */
     time_ns settle_time;  /* from a change until the read, so that further changes can join it */
     /* A request has failed, and the keys will be read again. `text` says why. */
     void (*failed)(void *user, const char *text);

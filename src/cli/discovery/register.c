@@ -41,6 +41,7 @@ struct instance {
     enum instance_phase phase;
     int stop_signal;
     time_ns gives_up_at; /* on the key's removal */
+    time_ns slow_at;     /* when the user is told that the program hasn't stopped yet */
 };
 
 static void instance_wake(void *user)
@@ -77,6 +78,19 @@ static time_ns instance_leaves_until(const struct instance *instance)
     return MIN(removed_at, instance->gives_up_at) + (instance->program.has_exited ? 0 : DRAIN_TIME);
 }
 
+/* Only whoever has sent the signal knows how long the program may take, so it isn't killed. */
+static time_ns instance_await_exit(struct instance *instance)
+{
+    if (instance->program.process == NULL) {
+        instance->phase = INSTANCE_DONE;
+    } else if (session_now(instance->session) >= instance->slow_at) {
+        cli_error("%s has got the signal, but is still running; waiting for it",
+                  shell_word_of(instance->run->child[0]).text);
+        instance->slow_at = TIME_NS_NEVER;
+    }
+    return instance->slow_at;
+}
+
 /* Returns the time by which it must be called again. */
 static time_ns instance_step(struct instance *instance)
 {
@@ -96,10 +110,11 @@ static time_ns instance_step(struct instance *instance)
         time_ns until = instance_leaves_until(instance);
         if (session_now(instance->session) < until) return MIN(next, until);
         instance->phase = INSTANCE_STOPPING;
+        instance->slow_at = session_now(instance->session) + SERVICE_STOP_GRACE;
         service_signal(&instance->program, instance->stop_signal);
     }
-    if (instance->phase == INSTANCE_STOPPING && instance->program.process == NULL) instance->phase = INSTANCE_DONE;
-    return next;
+    time_ns warns_at = instance->phase == INSTANCE_STOPPING ? instance_await_exit(instance) : TIME_NS_NEVER;
+    return MIN(next, warns_at);
 }
 
 static void instance_start_program(struct instance *instance)
@@ -170,8 +185,8 @@ static const struct option_row register_flags[] = {
              "accepts a connection."),
     OPT_TEXT("check-command", &check_command, "COMMAND",
              "The service is healthy if this shell command exits with 0. Its stdout is discarded."),
-    OPT_DURATION("check-interval", &check_interval_ms, "DURATION",
-                 "The time between two checks, such as 5s. It is also their timeout, which is at least 2 s.",
+    OPT_DURATION("check-interval", &check_interval_ms, "MS",
+                 "The milliseconds between two checks. This is also their timeout, which is at least 2 s.",
                  .unit = DURATION_MS, .low = 100, .high = 3600000),
     OPT_DURATION("ttl", &ttl_s, "SECONDS",
                  "How long the key stays if this command is killed, or can't reach the cluster.", .unit = DURATION_S,

@@ -7,6 +7,7 @@
 #include "base/shell_word.h"
 #include "cli/cli.h"
 #include "cli/keys/keep_alive.h"
+#include "kv/users.h"
 
 #define RETRY_PAUSE_MIN (50 * TIME_NS_PER_MS)
 #define RETRY_PAUSE_MAX (2 * TIME_NS_PER_S)
@@ -120,6 +121,14 @@ static bool registration_reports(struct registration *registration, enum registr
     bool is_new = registration->reported != report;
     registration->reported = report;
     return is_new;
+}
+
+static void registration_report_error(struct registration *registration, enum registration_report report)
+{
+    char text[SESSION_EXPLANATION_BYTES];
+    if (!registration_reports(registration, report)) return;
+    cli_error("can't %s %s: %s", registration->is_wanted ? "register" : "remove", registration->name.text,
+              session_explain_error(registration->session, NULL, text));
 }
 
 /* ---- requests ---- */
@@ -270,11 +279,7 @@ static void registration_on_failure(struct registration *registration)
     enum error error = session_error(session);
     bool is_permanent = session_failed_permanently(session) || error == ERR_TOO_LARGE || error == ERR_BAD_REQUEST;
     bool may_be_failover = registration->failure_count == 0 && (error == ERR_TIMEOUT || error == ERR_LEADER_CHANGED);
-    if (!may_be_failover && registration_reports(registration, is_permanent ? REPORTED_REJECTION : REPORTED_FAILURE)) {
-        char text[SESSION_EXPLANATION_BYTES];
-        cli_error("can't %s %s: %s", registration->is_wanted ? "register" : "remove", registration->name.text,
-                  session_explain_error(session, NULL, text));
-    }
+    if (!may_be_failover) registration_report_error(registration, is_permanent ? REPORTED_REJECTION : REPORTED_FAILURE);
 
     if (error == ERR_TIMEOUT) session_use_next_node(session);
     registration->needs_read = registration->is_wanted;
@@ -326,6 +331,9 @@ static void registration_poll_watch(struct registration *registration)
     if (response == NULL && !session_stream_ended(registration->watch)) return;
 
     if (response != NULL) session_record_cancellation(registration->session, ETCD_WATCH, NULL, response->cancel_reason);
+    /* The denial of a request doesn't say why. */
+    if (strcmp(session_error_text(registration->session), USERS_DELETED_TEXT) == 0)
+        registration_report_error(registration, REPORTED_REJECTION);
     close_stream(&registration->watch);
     registration->needs_read = true;
     registration->watch_at = session_now(registration->session) + WATCH_RETRY_PAUSE;

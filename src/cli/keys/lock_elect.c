@@ -3,6 +3,8 @@
  * long as its lease is kept alive.
  */
 #include <inttypes.h>
+#include <limits.h>
+#include <unistd.h>
 
 #include "api/etcd/wait_queue.h"
 #include "base/mem.h"
@@ -12,6 +14,8 @@
 #include "cli/keys/keep_alive.h"
 #include "cli/keys/subprocess.h"
 #include "cli/remote.h"
+
+static bool listens;
 
 /* ==== the lease ==== */
 
@@ -424,7 +428,8 @@ static void print_holder(struct call_run *run, const Etcdserverpb__RangeResponse
     struct key_style style = call_key_style(run);
     struct buffer out = {0};
     if (call_print_response(run, ETCD_RANGE, &response->base)) return;
-    if (response->kvs[0]->value.len == 0 && !run->as_etcdctl) style.parts = KEY_ONLY;
+    bool is_lock = run->argument_count == 1 && !listens;
+    if ((is_lock || response->kvs[0]->value.len == 0) && !run->as_etcdctl) style.parts = KEY_ONLY;
     key_print_all(&style, response->kvs, response->n_kvs, &out);
     cli_print_and_free(&out);
 }
@@ -466,15 +471,23 @@ static int campaign_lock(struct campaign *campaign, const char *name)
                             : campaign_fail(campaign, "can't acquire the lock");
 }
 
-static int campaign_elect(struct campaign *campaign, const char *name, const char *value)
+static int campaign_elect(struct campaign *campaign, const char *name, const char *value, const char *failure)
 {
     V3electionpb__CampaignRequest request = V3ELECTIONPB__CAMPAIGN_REQUEST__INIT;
     request.name = proto_binary(bytes_of_string(name));
     request.value = proto_binary(bytes_of_string(value));
     V3electionpb__CampaignResponse *response =
         campaign_wait_for_win(campaign, ETCD_CAMPAIGN, &request.base, &request.lease);
-    return response != NULL ? campaign_hold_key(campaign, response->leader->key)
-                            : campaign_fail(campaign, "can't win the election");
+    return response != NULL ? campaign_hold_key(campaign, response->leader->key) : campaign_fail(campaign, failure);
+}
+
+/* A lock has the same queue as an election, so a campaign can leave a value that tells others who is ahead of them. */
+static int campaign_lock_by_name(struct campaign *campaign, const char *name)
+{
+    char host[HOST_NAME_MAX + 1] = "", value[sizeof host + 32];
+    gethostname(host, sizeof host - 1);
+    text_format(value, sizeof value, "process %d on %s", (int)getpid(), host);
+    return campaign_elect(campaign, name, value, "can't acquire the lock");
 }
 
 /* Implements `elect --listen`: prints each new leader of the election until a signal arrives. This client isn't a
@@ -520,7 +533,6 @@ static int campaign_print_leaders(struct campaign *campaign, const char *name)
 
 #define CTL_ELECTION_TTL_S 60u
 
-static bool listens;
 static uint64_t ttl_s = 10, wait_s;
 
 /* Returns the exit code of `lock` or `elect`, which is normally `exit_code`. When running as etcdctl without a child
@@ -537,7 +549,8 @@ static int run_lock(struct call_run *run)
     if ((int64_t)ttl_s <= 0) ttl_s = CTL_ELECTION_TTL_S; /* only etcdctl accepts that, and takes a session's default */
     struct campaign campaign = {.run = run, .ttl_s = ttl_s, .wait_s = wait_s, .what = "the lock"};
     int exit_code = campaign_start(&campaign);
-    if (exit_code == CLI_OK) exit_code = campaign_lock(&campaign, run->arguments[0]);
+    if (exit_code == CLI_OK)
+        exit_code = (run->as_etcdctl ? campaign_lock : campaign_lock_by_name)(&campaign, run->arguments[0]);
     return lock_exit_code(run, campaign_release(&campaign, exit_code));
 }
 
@@ -551,7 +564,8 @@ static int run_elect(struct call_run *run)
         return run->exit_code;
     }
     int exit_code = listens ? campaign_print_leaders(&campaign, run->arguments[0]) : campaign_start(&campaign);
-    if (!listens && exit_code == CLI_OK) exit_code = campaign_elect(&campaign, run->arguments[0], run->arguments[1]);
+    if (!listens && exit_code == CLI_OK)
+        exit_code = campaign_elect(&campaign, run->arguments[0], run->arguments[1], "can't win the election");
     return lock_exit_code(run, campaign_release(&campaign, exit_code));
 }
 

@@ -268,7 +268,7 @@ static void warn_about_other_roles(const char *name, const Etcdserverpb__AuthUse
     for (size_t i = 0; i < user->n_roles; i++) {
         if (strcmp(user->roles[i], own_role) == 0) continue;
         struct buffer text = {0};
-        buffer_append_string(&text, "coracle: warning: user ");
+        buffer_append_string(&text, "warning: user ");
         buffer_append_quoted(&text, bytes_of_string(name));
         buffer_append_string(&text, " also has the role ");
         buffer_append_quoted(&text, bytes_of_string(user->roles[i]));
@@ -394,7 +394,7 @@ static bool warn_about_restored_user(struct provision *provision, const char *na
     if (read_user(provision, name) == NULL) return session_error(provision->session) == ERR_USER_NOT_FOUND;
 
     struct buffer text = {0};
-    buffer_append_string(&text, "coracle: warning: user ");
+    buffer_append_string(&text, "warning: user ");
     buffer_append_quoted(&text, bytes_of_string(name));
     buffer_append_string(&text, " isn't declared, but came with restored data; `coracle user delete` removes it\n");
     cli_print_error(buffer_bytes(&text));

@@ -1,6 +1,7 @@
 #include "client/blocking/rejection.h"
 
 #include "base/types.h"
+#include "kv/users.h"
 #include "store/store_request.h"
 
 static void print_quoted(const char *before, struct bytes key, struct buffer *out)
@@ -150,8 +151,7 @@ static void append_denial(const struct client_credentials *who, const char *oper
 
 void rejection_append_missing_user(const struct client_credentials *who, struct buffer *out)
 {
-    buffer_append_format(out, "the client certificate names the user \"%s\", who was deleted or never created",
-                         who->certified_user);
+    buffer_append_format(out, "the client certificate names the user \"%s\", " USERS_MISSING_TEXT, who->certified_user);
 }
 
 /* ---- users and roles ---- */

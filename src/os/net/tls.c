@@ -203,7 +203,8 @@ static void explain_alert(struct tls_session *session, int alert)
                               : "the server doesn't serve HTTP on this port; clients use api_port, not rpc_port");
         break;
     case SSL_AD_CERTIFICATE_REQUIRED:
-        set_session_error(session, "the server requires a client certificate; specify --cert and --key");
+        set_session_error(
+            session, "the server requires a client certificate; specify --cert and --key, or a context that has both");
         break;
     case SSL_AD_UNKNOWN_CA:
         set_session_error(session, "the %s doesn't trust the CA that issued %s; add that CA to its trusted CAs", other,

@@ -32,7 +32,7 @@ class Writes(Console):
         self.go("keys/app/?key=app/color")
 
     def go(self, page):
-        self.browser.open(f"{self.between.url}console/#/{page}")
+        self.visit(f"{self.between.url}console/#/{page}")
 
     def edit(self, text):
         self.browser.click("Edit")

@@ -1147,7 +1147,7 @@ components:
       description: The load in one row of a `GET /v1/load` response, summed over the period whose length is in the response's field `seconds`
       required: [share, estimated, watches, requests, bytes_received, bytes_sent, keys_visited, keys_returned, events, leases, errors]
       properties:
-        share: {type: number, minimum: 0, maximum: 1, description: 'This row''s fraction of the CPU time of all members. The time for requests is estimated; the time for password checks and handshakes is measured'}
+        share: {type: number, minimum: 0, maximum: 1, description: 'This row''s fraction of the CPU time of all members. A write counts for every member. The time for requests is estimated; the time for password checks and handshakes is measured'}
         estimated: {type: boolean, description: True if the counts in this row may be too low}
         watches: {type: integer, format: int64, description: The average number of open watches}
         requests: {type: integer, format: int64}

@@ -47,6 +47,7 @@ api_sources = files(
     'status/diagnostics.c',
     'status/health.c',
     'status/load.c',
+    'status/load_cost.c',
     'status/load_report.c',
     'status/load_summary.c',
     'status/member_report.c',

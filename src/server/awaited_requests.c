@@ -387,8 +387,11 @@ static void count_submitted(const struct awaited_requests *requests, struct pend
         pending->hashed_for = load_client_ref(load->client);
         return;
     }
-    if (request->wait == API_PROPOSE)
-        load_count(load, LOAD_WORK, LOAD_WRITE_WORK + request->propose.work * WORK_KEY_VISIT);
+    if (request->wait == API_PROPOSE) {
+        load_count_write(load, request->propose.command->record_bytes, request->propose.work);
+    } else {
+        load_count(load, LOAD_ROUNDS, 1);
+    }
     load_enter_phase(load, LOAD_IN_CONSENSUS, loop_now(requests->loop));
 }
 

@@ -173,7 +173,8 @@ struct client_connection {
     bool is_trusted_proxy;              /* each request may name another client */
     char *address;                      /* the remote address */
     struct load_client *identity;       /* who sent the last request; before the first, only the host is known */
-    time_ns handshake_cpu_time;         /* not yet counted, because no request has said who the client is */
+    bool is_counted;                    /* a request has said who the client is, and has paid for the connection */
+    time_ns handshake_cpu_time;         /* not yet counted */
     uint64_t sender_hash;               /* of that request's user agent and forwarded address; 0 before the first */
     uint8_t first[HTTP2_PREFACE_BYTES]; /* the first bytes received, while they match the HTTP/2 preface */
     uint8_t first_bytes;

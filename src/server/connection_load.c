@@ -76,7 +76,11 @@ static void change_user(struct client_connection *client, struct load_call *call
 void connection_identify_user(struct client_connection *client, struct load_call *call, uint64_t user_id)
 {
     if (call->client->user_id != user_id) change_user(client, call, user_id);
-    if (client->handshake_cpu_time > 0) count_handshake(client, call->client);
+    if (client->is_counted) return;
+
+    client->is_counted = true;
+    load_count(call, LOAD_CONNECTIONS, 1);
+    count_handshake(client, call->client);
 }
 
 static double milliseconds_of(uint64_t duration_ns)

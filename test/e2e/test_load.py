@@ -100,7 +100,7 @@ class LoadTest(CommandLine):
     def test_the_first_row_is_the_culprit(self):
         """Each culprit has a store of its own, which a bystander reads more often than the culprit sends anything."""
         culprits = {
-            "list of /tenants/b/ without a limit": (20, lambda node, client: client.request("POST", "/v3/kv/range", below("/tenants/b/"))),
+            "list of /tenants/b/ without a limit": (200, lambda node, client: client.request("POST", "/v3/kv/range", below("/tenants/b/"))),
             "put in /tenants/b/": (450, lambda node, client: client.put("/tenants/b/x", "1")),
             "watch in /tenants/b/": (450, lambda node, client: self.watch(node, "", "/tenants/b/").close()),
         }
@@ -121,6 +121,22 @@ class LoadTest(CommandLine):
             self.assertEqual(load["requests"][0]["request"], request)
             self.assertEqual(load["prefixes"][0]["prefix"], "/tenants/b/")
             self.assertEqual((load["clients"][0]["program"], load["clients"][0]["mostly"]), ("", request))
+
+    def test_a_writer_counts_for_all_members(self):
+        """The reader has more modeled work than the writer, but each write is replicated and synced by itself."""
+        self.begin(3, **STEADY)
+        a, b, _ = self.nodes.nodes
+        a.request("PUT", "/v1/data/large/1", b"v" * 1_000_000)
+        e2e.wait_until(lambda: all(member["seconds"] >= 4 for member in self.load()["members"]), "CPU times", interval=0.2)
+        with a.client() as writer, b.client() as reader:
+            for i in range(500):
+                writer.request("PUT", f"/v1/data/small/{i}", b"v", {"User-Agent": "writer"})
+                if i % 100 == 0:
+                    reader.request("GET", "/v1/data?prefix=large/", None, {"User-Agent": "reader"})
+        self.counted("clients", program="reader", requests=5)
+        load = self.counted("clients", program="writer", requests=500)
+        self.assertEqual((load["clients"][0]["program"], load["prefixes"][0]["prefix"]), ("writer", "small/"))
+        self.assertEqual(load["timeline"]["clients"][0]["id"], load["clients"][0]["id"])
 
     def test_passwords_handshakes_and_signatures_count_for_their_clients(self):
         certificates = self.make_certificates()

@@ -158,7 +158,7 @@ static void evict_cached_row(struct load *load, size_t slot)
     if (load->cache_tags[slot] == 0) return;
     uint64_t *counts = load->cache[slot].counts;
     counts[LOAD_WORK] += counts[LOAD_REQUESTS] * REQUEST_WORK + counts[LOAD_EVENTS] * EVENT_WORK +
-                         counts[LOAD_BYTES_RECEIVED] + counts[LOAD_BYTES_SENT];
+                         counts[LOAD_BYTES_RECEIVED] + counts[LOAD_BYTES_SENT] + counts[LOAD_APPLY_WORK];
     load_summary_add(load->recent.open, &load->cache[slot]);
     load->cache_tags[slot] = 0;
 }
@@ -250,7 +250,8 @@ void load_call_begin(struct load_call *call, struct load *load, struct load_clie
     CHECK(call->client == NULL);
     /* Compilers turn one larger memset into an instruction that is slow to start. */
     memset(call, 0, offsetof(struct load_call, counts));
-    memset(call->counts, 0, sizeof call->counts);
+    memset(call->counts, 0, LOAD_CONNECTIONS * sizeof call->counts[0]);
+    memset(call->counts + LOAD_CONNECTIONS, 0, (LOAD_COUNTER_COUNT - LOAD_CONNECTIONS) * sizeof call->counts[0]);
     memset(call->phase_ns, 0, sizeof call->phase_ns);
     call->client = client;
     call->load = load;

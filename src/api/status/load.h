@@ -9,11 +9,11 @@
  *                          the last 10        the last 45          encoded; load_report.c merges them
  *
  * Work is in the units of base/work.h, about nanoseconds. For requests it is a model, since reading the CPU clock would
- * cost as much as a small request. A write counts at the member that received it. Passwords, TLS handshakes and JWT
- * signatures are measured, because their cost depends on settings and keys.
+ * cost as much as a small request. Passwords, TLS handshakes and JWT signatures are measured, because their cost depends
+ * on settings and keys. A request counts at the member that received it; load_cost.h adds what it costs the others.
  *
  * Each period also has the process's CPU time, and shares are parts of that. So work that nobody counts, such as
- * replication and snapshots, lowers all shares, and doesn't make a harmless client look like the cause.
+ * snapshots, lowers all shares, and doesn't make a harmless client look like the cause.
  */
 #ifndef CORACLE_API_STATUS_LOAD_H
 #define CORACLE_API_STATUS_LOAD_H
@@ -26,8 +26,13 @@
 /* The most periods that a query can cover. */
 #define LOAD_PERIODS_MAX 46u
 
-/* What the model adds for a write's log entry, besides its bytes and applying it. */
-#define LOAD_WRITE_WORK 6000u
+/* What the model adds on each member for a write's log entry, besides applying it, and for each of its bytes. */
+#define LOAD_WRITE_WORK 2000u
+#define LOAD_WRITE_BYTE_WORK 2u
+/* With its fsync and its commit, a write has about the overhead of this many read barriers. A large one is
+   sent and stored in pieces. */
+#define LOAD_WRITE_ROUNDS 6u
+#define LOAD_ROUND_BYTES 32768u
 
 struct load;
 
@@ -120,6 +125,14 @@ static inline void load_count_error(struct load_call *call, const char *name)
 {
     load_count(call, LOAD_ERRORS, 1);
     if (call != NULL) call->error = name;
+}
+
+/* Counts a log entry, which visits that many keys when it is applied. */
+static inline void load_count_write(struct load_call *call, uint64_t entry_bytes, uint64_t key_count)
+{
+    load_count(call, LOAD_ROUNDS, LOAD_WRITE_ROUNDS + entry_bytes / LOAD_ROUND_BYTES);
+    load_count(call, LOAD_APPLY_WORK,
+               LOAD_WRITE_WORK + entry_bytes * LOAD_WRITE_BYTE_WORK + key_count * WORK_KEY_VISIT);
 }
 
 /* Counts the keys that a transaction returns. */

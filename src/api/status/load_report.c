@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "api/rest/rest.h"
+#include "api/status/load_cost.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/sort.h"
@@ -13,9 +14,11 @@
 
 #define SINCE_DEFAULT_S 6
 #define LIMIT_DEFAULT 100
-/* The timeline has this many clients. It shows each in the periods in which it had 1/TIMELINE_SHARE of a member's work. */
+/* The timeline has this many clients. It shows each in the periods in which it may have had 1/TIMELINE_SHARE of a
+   member's work. */
 #define TIMELINE_CLIENTS_MAX 6u
 #define TIMELINE_SHARE 64u
+#define USAGE_FIELD_COUNT 4u /* of struct load_usage */
 #define HIDDEN "(hidden)"
 
 /* Returns NULL if the message is empty or malformed. */
@@ -36,18 +39,42 @@ static struct load_summary *new_summary(struct arena *arena)
 
 /* ---- one member's report ---- */
 
+static void encode_usage(struct load_usage usage, uint64_t seconds, uint64_t out[static USAGE_FIELD_COUNT])
+{
+    const uint64_t fields[USAGE_FIELD_COUNT] = {usage.work, usage.apply_work, usage.wakeup_count, usage.round_count};
+    for (size_t i = 0; i < USAGE_FIELD_COUNT; i++) out[i] = fields[i] / seconds;
+}
+
+/* Index 0 is the usage of all clients. A member that hasn't sent any is taken to have done only `work`. */
+static struct load_usage decode_usage(const Coracle__LoadReport__Period *period, size_t index, uint64_t work)
+{
+    if (index >= period->n_usage_per_s / USAGE_FIELD_COUNT) return (struct load_usage){.work = work};
+    const uint64_t *fields = period->usage_per_s + index * USAGE_FIELD_COUNT;
+    return (struct load_usage){fields[0], fields[1], fields[2], fields[3]};
+}
+
+/* The prices aren't known yet, so this tries the lowest and the highest. */
+static bool may_be_heavy(struct load_usage client, struct load_usage all)
+{
+    return client.work > all.work / TIMELINE_SHARE || load_cost_max(client) > load_cost_max(all) / TIMELINE_SHARE;
+}
+
 /* Appends a report with one period, which protobuf merges with what surrounds it. */
 static void append_period(const struct load_summary *summary, uint64_t seconds, const char *client, struct buffer *out)
 {
-    uint64_t ids[TIMELINE_SHARE], work_per_s[TIMELINE_SHARE], work = summary->totals[LOAD_WORK];
+    uint64_t ids[TIMELINE_SHARE], work_per_s[TIMELINE_SHARE], usage_per_s[1 + TIMELINE_SHARE][USAGE_FIELD_COUNT];
+    struct load_usage all = load_usage_of(summary->totals);
+    encode_usage(all, seconds, usage_per_s[0]);
+
     const struct load_table *clients = &summary->tables[LOAD_BY_CLIENT];
     size_t count = 0;
     for (const struct load_row *row = clients->rows; row < clients->rows + clients->count; row++) {
-        bool is_shown = client[0] != '\0' ? load_client_matches(&row->client, client)
-                                          : row->counts[LOAD_WORK] > work / TIMELINE_SHARE;
+        struct load_usage usage = load_usage_of(row->counts);
+        bool is_shown = client[0] != '\0' ? load_client_matches(&row->client, client) : may_be_heavy(usage, all);
         if (!is_shown || count == TIMELINE_SHARE) continue;
         ids[count] = row->client.id;
-        work_per_s[count++] = row->counts[LOAD_WORK] / seconds;
+        work_per_s[count++] = usage.work / seconds;
+        encode_usage(usage, seconds, usage_per_s[count]);
     }
 
     Coracle__LoadReport__Period period = CORACLE__LOAD_REPORT__PERIOD__INIT, *periods = &period;
@@ -55,6 +82,8 @@ static void append_period(const struct load_summary *summary, uint64_t seconds, 
     period.n_client_ids = period.n_client_work_per_s = count;
     period.client_ids = ids;
     period.client_work_per_s = work_per_s;
+    period.n_usage_per_s = (1 + count) * USAGE_FIELD_COUNT;
+    period.usage_per_s = (uint64_t *)usage_per_s;
     Coracle__LoadReport report = CORACLE__LOAD_REPORT__INIT;
     report.n_periods = 1;
     report.periods = &periods;
@@ -130,7 +159,7 @@ static void write_counts(const struct cluster_load *load, const uint64_t *counts
     json_append_format(load->out, ",'share':%.4g,'estimated':%hhd,'watches':%" PRIu64,
                        ratio(counts[LOAD_WORK], load_summary_all_work(load->summary)), is_estimate,
                        (counts[LOAD_WATCH_SECONDS] + load->seconds / 2) / MAX(load->seconds, 1));
-    for (int i = LOAD_REQUESTS; i < LOAD_COUNTER_COUNT; i++)
+    for (int i = LOAD_REQUESTS; i <= LOAD_ERRORS; i++)
         json_append_format(load->out, ",%s:%" PRIu64, names[i], counts[i]);
     json_append_format(load->out, "}");
 }
@@ -183,22 +212,38 @@ static uint32_t sort_rows(const struct cluster_load *load, const struct load_tab
     return MIN(count, load->query->limit);
 }
 
+/* Returns the CPU time per second in the period that is `age` from the end: that of one client, or the total if `client`
+   is NULL. */
+static uint64_t cost_in_period(const struct cluster_load *load, size_t age, const struct load_client *client)
+{
+    const Coracle__LoadReport__Period *periods[MEMBERS_MAX];
+    struct load_member members[MEMBERS_MAX] = {0};
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < load->report_count; i++) {
+        if (age > load->reports[i]->n_periods) continue;
+        const Coracle__LoadReport__Period *period = load->reports[i]->periods[load->reports[i]->n_periods - age];
+        members[count] = (struct load_member){decode_usage(period, 0, period->work_per_s), period->work_per_s, 1};
+        periods[count++] = period;
+    }
+
+    struct load_price prices[MEMBERS_MAX];
+    uint64_t all_ns = load_set_prices(members, count, prices), cost_ns = 0;
+    if (client == NULL) return all_ns;
+    for (uint32_t i = 0; i < count; i++) {
+        for (size_t j = 0; j < MIN(periods[i]->n_client_ids, periods[i]->n_client_work_per_s); j++) {
+            if (periods[i]->client_ids[j] != client->id) continue;
+            cost_ns += load_cost_of(decode_usage(periods[i], 1 + j, periods[i]->client_work_per_s[j]), prices[i]);
+        }
+    }
+    return cost_ns;
+}
+
 /* Writes the load in each period, in cores: that of one client, or the total if `client` is NULL. */
 static void write_series(const struct cluster_load *load, const struct load_client *client)
 {
     json_append_format(load->out, "[");
-    for (size_t age = MIN(load->reports[0]->n_periods, LOAD_PERIODS_MAX); age > 0; age--) {
-        uint64_t work_per_s = 0;
-        for (uint32_t i = 0; i < load->report_count; i++) {
-            if (age > load->reports[i]->n_periods) continue;
-            const Coracle__LoadReport__Period *period = load->reports[i]->periods[load->reports[i]->n_periods - age];
-            if (client == NULL) work_per_s += period->work_per_s;
-            for (size_t j = 0; client != NULL && j < MIN(period->n_client_ids, period->n_client_work_per_s); j++) {
-                if (period->client_ids[j] == client->id) work_per_s += period->client_work_per_s[j];
-            }
-        }
-        json_append_format(load->out, ",%.3g", ratio(work_per_s, TIME_NS_PER_S));
-    }
+    for (size_t age = MIN(load->reports[0]->n_periods, LOAD_PERIODS_MAX); age > 0; age--)
+        json_append_format(load->out, ",%.3g", ratio(cost_in_period(load, age, client), TIME_NS_PER_S));
     json_append_format(load->out, "]");
 }
 
@@ -331,12 +376,14 @@ static void write_slow_request(const struct cluster_load *load, const struct loa
     json_append_format(load->out, "}");
 }
 
-/* Merges the reports into load->summary, and writes a row for each member. */
+/* Merges the reports into load->summary, whose work is then the cost for the cluster. Writes a row for each member. */
 static void merge_members(struct cluster_load *load, const struct load_report *reports, uint32_t count)
 {
-    struct load_summary *summary = new_summary(&load->arena);
+    struct load_summary *summaries[MEMBERS_MAX];
+    struct load_member members[MEMBERS_MAX] = {0};
     json_append_format(load->out, ",'members':[");
     for (uint32_t i = 0; i < count; i++) {
+        struct load_summary *summary = new_summary(&load->arena);
         const Coracle__LoadReport *report =
             unpack_message(&coracle__load_report__descriptor, reports[i].encoded, &load->arena);
         bool has_responded = report != NULL && load_summary_decode(proto_bytes(report->summary), i, summary);
@@ -346,14 +393,23 @@ static void merge_members(struct cluster_load *load, const struct load_report *r
             uint64_t busy_ns = summary->cpu_ns > 0 ? summary->cpu_ns : summary->totals[LOAD_WORK];
             json_append_format(load->out, ",'seconds':%u,'busy':%.3g", report->seconds,
                                ratio(busy_ns, (uint64_t)report->seconds * TIME_NS_PER_S));
-            summary->cpu_ns = load_summary_all_work(summary);
-            load_summary_merge(load->summary, summary, "");
+            summaries[load->report_count] = summary;
+            members[load->report_count] =
+                (struct load_member){load_usage_of(summary->totals), summary->cpu_ns, report->seconds};
             load->seconds = MAX(load->seconds, report->seconds);
             load->reports[load->report_count++] = report;
         }
         json_append_format(load->out, "}");
     }
     json_append_format(load->out, "]");
+
+    struct load_price prices[MEMBERS_MAX];
+    uint64_t all_ns = load_set_prices(members, load->report_count, prices);
+    for (uint32_t i = 0; i < load->report_count; i++) {
+        load_apply_price(summaries[i], prices[i]);
+        load_summary_merge(load->summary, summaries[i], "");
+    }
+    load->summary->cpu_ns = all_ns;
 }
 
 void load_report_write_json(struct bytes encoded_query, const struct load_report *reports, uint32_t count,

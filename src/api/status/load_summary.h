@@ -61,6 +61,10 @@ enum load_counter {
     LOAD_EVENTS,
     LOAD_LEASES, /* grants and renewals */
     LOAD_ERRORS,
+    /* The rest is only for load_cost.h. */
+    LOAD_CONNECTIONS,
+    LOAD_ROUNDS,     /* exchanges with the other members; a write counts as LOAD_WRITE_ROUNDS */
+    LOAD_APPLY_WORK, /* the part of LOAD_WORK that every member does for a write */
     LOAD_COUNTER_COUNT
 };
 

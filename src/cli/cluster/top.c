@@ -322,9 +322,9 @@ const struct call top_calls[] = {
          "In a terminal, the display refreshes every 2 s, and its last line lists the keyboard shortcuts.\n"
          "Outside a terminal, the command prints VIEW once; without a VIEW, it prints the first rows of every\n"
          "view.\n\n"
-         "The column SHARE estimates how much of the members' CPU time a row accounts for. KEYS counts the\n"
-         "keys that the row's requests had to visit. If there are too many rows to track, small rows are\n"
-         "merged, and marked with a *. A ~ marks a number that may be too low.\n\n"
+         "The column SHARE estimates how much of the members' CPU time a row accounts for. A write counts for\n"
+         "every member. KEYS counts the keys that the row's requests had to visit. If there are too many rows\n"
+         "to track, small rows are merged, and marked with a *. A ~ marks a number that may be too low.\n\n"
          "With authentication, this command needs the role root. --json prints the response of GET /v1/load.\n",
      .examples = "  coracle top\n"
                  "  coracle top requests --client=10.0.0.5\n"

@@ -44,21 +44,44 @@ static void serve_get(struct watched *member, const char *host, const char *prog
     assert_null(load_call_end(&call, member->now, TIME_NS_NEVER));
 }
 
-static const json_t *look_back(struct watched *member, uint32_t since_s, uint32_t until_s)
+static void serve_puts(struct watched *member, const char *host, int count, uint64_t entry_bytes)
 {
-    struct buffer query = {0}, report = {0}, text = {0};
+    for (int i = 0; i < count; i++) {
+        struct load_call call = {0};
+        load_call_begin(&call, member->api.load, load_client_new(bytes_of_string(host), bytes_of(NULL, 0)),
+                        member->now);
+        load_describe(&call, LOAD_PUT, bytes_of_string("/written/key"), bytes_of(NULL, 0));
+        load_count_write(&call, entry_bytes, 1);
+        load_call_end(&call, member->now, TIME_NS_NEVER);
+    }
+}
+
+/* The response belongs to the first member. */
+static const json_t *ask_members(struct watched *members, uint32_t count, uint32_t since_s, uint32_t until_s)
+{
+    struct buffer query = {0}, encoded[MEMBERS_MAX] = {0}, text = {0};
+    struct load_report reports[MEMBERS_MAX];
     protobuf_append_number(&query, 1, since_s);
     protobuf_append_number(&query, 2, until_s);
     protobuf_append_number(&query, 4, 1000);
-    load_report_encode(&member->api, buffer_bytes(&query), &report);
-    assert_true(report.size <= PEER_QUESTION_REPLY_BYTES_MAX);
-    load_report_write_json(buffer_bytes(&query), &(struct load_report){"n1", buffer_bytes(&report)}, 1, &text);
-    const json_t *response = json_parse(buffer_bytes(&text), &member->arena, NULL);
+    for (uint32_t i = 0; i < count; i++) {
+        load_report_encode(&members[i].api, buffer_bytes(&query), &encoded[i]);
+        assert_true(encoded[i].size <= PEER_QUESTION_REPLY_BYTES_MAX);
+        reports[i] = (struct load_report){"node", buffer_bytes(&encoded[i])};
+    }
+    load_report_write_json(buffer_bytes(&query), reports, count, &text);
+    const json_t *response = json_parse(buffer_bytes(&text), &members[0].arena, NULL);
+
     buffer_free(&query);
-    buffer_free(&report);
+    for (uint32_t i = 0; i < count; i++) buffer_free(&encoded[i]);
     buffer_free(&text);
     assert_non_null(response);
     return response;
+}
+
+static const json_t *look_back(struct watched *member, uint32_t since_s, uint32_t until_s)
+{
+    return ask_members(member, 1, since_s, until_s);
 }
 
 static const json_t *row_at(const json_t *response, const char *view, size_t index)
@@ -230,6 +253,76 @@ TEST(work_that_nobody_counts_is_busy_and_blames_no_bystander)
     assert_string_equal(json_get_text(first, "mostly"), "password hashing");
     assert_int_equal(json_get_integer(first, "requests"), 0);
     end_member(&member);
+}
+
+static void begin_three(struct watched members[static 3])
+{
+    for (int i = 0; i < 3; i++) {
+        members[i] = begin_member();
+        members[i].cpu_time = TIME_NS_PER_S; /* the startup */
+        pass_seconds(&members[i], 2);
+    }
+}
+
+/* Ends a period in which each member has used that much CPU time, and returns the response for it. */
+static const json_t *end_period(struct watched members[static 3], const int cpu_ms[static 3])
+{
+    for (int i = 0; i < 3; i++) {
+        members[i].cpu_time += cpu_ms[i] * TIME_NS_PER_MS;
+        pass_seconds(&members[i], 2);
+    }
+    return ask_members(members, 3, 2, 0);
+}
+
+static void assert_client(const json_t *response, size_t rank, const char *host, double share)
+{
+    assert_string_equal(json_get_text(row_at(response, "clients", rank), "host"), host);
+    assert_float_equal(fraction_in(row_at(response, "clients", rank), "share"), share, 0.01);
+
+    const json_t *timeline = json_object_get(response, "timeline");
+    double charted = strtod(json_number_text(row_at(row_at(timeline, "clients", rank), "busy", 0)), NULL);
+    assert_float_equal(charted / strtod(json_number_text(row_at(timeline, "total", 0)), NULL), share, 0.01);
+}
+
+TEST(a_write_counts_for_all_members)
+{
+    struct watched members[3];
+    begin_three(members);
+
+    /* Small writes cost each member about 120 ms, most of which no model knows. The reader costs its member 40 ms. */
+    serve_puts(&members[0], "writer", 1000, 100);
+    serve_get(&members[1], "reader", "", "/a/b", 40 * TIME_NS_PER_MS);
+    const json_t *response = end_period(members, (int[]){120, 160, 120});
+    assert_client(response, 0, "writer", 0.875);
+    assert_client(response, 1, "reader", 0.1);
+    assert_string_equal(json_get_text(row_at(response, "prefixes", 0), "prefix"), "/written/");
+    assert_float_equal(fraction_in(row_at(response, "requests", 0), "share"), 0.875, 0.01);
+
+    /* Without any CPU time, the model alone counts large writes three times. */
+    serve_puts(&members[0], "writer", 10, 2 * TIME_NS_PER_MS / LOAD_WRITE_BYTE_WORK);
+    serve_get(&members[1], "reader", "", "/a/b", 40 * TIME_NS_PER_MS);
+    response = end_period(members, (int[]){0, 0, 0});
+    assert_client(response, 0, "writer", 0.6);
+    assert_client(response, 1, "reader", 0.4);
+    for (int i = 0; i < 3; i++) end_member(&members[i]);
+}
+
+TEST(a_light_writer_is_not_blamed_for_other_work)
+{
+    struct watched members[3];
+    begin_three(members);
+
+    /* All members are busy with snapshots. */
+    serve_puts(&members[0], "writer", 4, 100);
+    assert_client(end_period(members, (int[]){1500, 1500, 1500}), 0, "writer", 0);
+
+    /* Small reads that come one at a time cost their member far more than the model says. A wake-up takes 40 us. */
+    serve_puts(&members[0], "writer", 100, 100);
+    for (int i = 0; i < 20000; i++) serve_get(&members[1], "reader", "", "/a/b", 0);
+    const json_t *response = end_period(members, (int[]){36, 952, 32});
+    assert_client(response, 0, "reader", 0.9);
+    assert_client(response, 1, "writer", 0.075);
+    for (int i = 0; i < 3; i++) end_member(&members[i]);
 }
 
 TEST(a_slow_request_says_where_its_time_went)

@@ -82,6 +82,7 @@ if unit_tests
             'confinement',
             'console',
             'console_keys',
+            'console_live',
             'console_outages',
             'console_writes',
             'coordination',

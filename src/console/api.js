@@ -9,7 +9,15 @@ const TIMEOUT_MS = 30000;
 
 // Other sub-paths of this origin may lead to other clusters, which must not get this one's token.
 const SESSION = `coracle-session:${ROOT}`;
-let session = JSON.parse(sessionStorage.getItem(SESSION) ?? "null");
+// A session is {name, token}. After a login without a quorum it is {name, password}, which is never stored. `isExpired` is set when the
+// node rejects it. Even then it is sent, or the browser's certificate might silently make the user somebody else.
+const storedSession = () => JSON.parse(sessionStorage.getItem(SESSION) ?? "null");
+let session = storedSession();
+
+// Back may restore a page with its variables, although the user has signed out since.
+addEventListener("pageshow", ({ persisted }) => persisted && session && session.token !== storedSession()?.token && location.reload());
+
+const authorizationOf = ({ name, token, password }) => (token ? `Bearer ${token}` : `Basic ${toBase64(encode(`${name}:${password}`))}`);
 
 /** A request that failed. `status` is the HTTP status, or 0 if the node didn't respond. */
 export class Problem extends Error {
@@ -32,10 +40,11 @@ async function problemOf(response) {
   }
 }
 
-/** Returns what `read` makes of the response. Throws a Problem, or an AbortError if the caller has aborted the request. */
-async function send(path, options, read) {
+/** Returns what `read` makes of the response. Throws a Problem, or an AbortError if the caller has aborted the request. If the node wants
+ *  other credentials, the user is asked for them, unless the option `isQuiet` is set. */
+async function send(path, { login = session, isQuiet = false, ...options }, read) {
   const headers = { ...options.headers };
-  if (session) headers.Authorization = `Bearer ${session.token}`;
+  if (login) headers.Authorization = authorizationOf(login);
   let problem;
   try {
     const response = await fetch(ROOT + path.slice(1), { cache: "no-store", ...options, headers });
@@ -45,7 +54,10 @@ async function send(path, options, read) {
     if (options.signal?.reason?.name === "AbortError") throw error;
     throw new Problem(0, "unreachable", "this node isn't responding");
   }
-  if (problem.status === 401) dispatchEvent(new CustomEvent("credentials-needed", { detail: problem }));
+  if (problem.status === 401 && login === session) { // and not one that the user has replaced meanwhile
+    if (session) session.isExpired = true;
+    dispatchEvent(new CustomEvent("credentials-needed", { detail: { isQuiet } }));
+  }
   throw problem;
 }
 
@@ -102,11 +114,44 @@ export async function* pagesOf(path, options) {
 
 export const user = () => session?.name;
 
-export async function signIn(name, password) {
-  session = null;
-  const { token } = await call("auth/authenticate", { name, password });
-  session = { name, token };
-  sessionStorage.setItem(SESSION, JSON.stringify(session));
+export const isSessionExpired = () => Boolean(session?.isExpired);
+
+async function requestToken(name, password, signal) {
+  const { token } = await call("auth/authenticate", { name, password }, { login: null, isQuiet: true, signal });
+  return { name, token };
+}
+
+/** Only a quorum can issue a token. But a node without a leader checks the password of a status request by itself. */
+async function tryPassword(name, password, signal) {
+  const login = { name, password };
+  try {
+    await get("/v1/cluster", { login, signal });
+    return login;
+  } catch (error) {
+    if (error.code === "no_leader") error.message = "This node has no quorum, and doesn't know this user and password. If the password is new, try the previous one.";
+    throw error;
+  }
+}
+
+function beginSession(login) {
+  session = login;
+  if (login.token) sessionStorage.setItem(SESSION, JSON.stringify(login));
+  else sessionStorage.removeItem(SESSION);
+}
+
+/** If this fails, or `signal` is aborted, the previous session stays. */
+export async function signIn(name, password, signal) {
+  const login = await requestToken(name, password, signal).catch((error) => (error.status >= 500 ? tryPassword(name, password, signal) : Promise.reject(error)));
+  signal.throwIfAborted();
+  beginSession(login);
+}
+
+/** After a login without a quorum, gets a token, and forgets the password. */
+export async function replacePassword() {
+  const before = session;
+  if (before?.password === undefined || before.isExpired) return;
+  const login = await requestToken(before.name, before.password);
+  if (session === before) beginSession(login);
 }
 
 export function signOut() {

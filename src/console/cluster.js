@@ -1,15 +1,16 @@
 // The page "Cluster": health, diagnostics, the members, and charts of metrics that this page samples itself.
 
 import { get, getText, sleep } from "./api.js";
-import { bytes, duration, h, milliseconds, number, row, svg } from "./dom.js";
-import { consoleOf, isNodeServing, nodeState, poll, reachesMembers, readCluster } from "./freshness.js";
+import { bytes, commandView, duration, h, milliseconds, number, row, svg } from "./dom.js";
+import { isNodeServing, nodeState, poll } from "./freshness.js";
+import { consoleOf, reachesMembers, readCluster } from "./members.js";
 import { redraw } from "./redraw.js";
 
 const STATE_MS = 1000;
 const METRICS_MS = 5000;
-const SAMPLES = (15 * 60 * 1000) / METRICS_MS;
+const CHART_S = 15 * 60;
 
-const samples = []; // the oldest first; they stay while other pages are shown
+let samples = []; // the oldest first; they stay while other pages are shown
 let metrics = new Map();
 
 /** Reads Prometheus' text format: the value of each `name{labels}`. */
@@ -61,6 +62,7 @@ function addSample(text) {
   };
   const before = samples.at(-1);
   if (before && sample.requests >= before.requests) {
+    sample.since = before.time;
     sample.rate = (sample.requests - before.requests) / (sample.time - before.time);
     sample.latency = quantile(before.calls, sample.calls, 0.99);
     sample.sync = quantile(before.syncs, sample.syncs, 0.5);
@@ -69,23 +71,25 @@ function addSample(text) {
 }
 
 function keepSample(sample) {
-  samples.push(sample);
-  samples.splice(0, samples.length - SAMPLES);
+  samples = [...samples.filter(({ time }) => time > sample.time - CHART_S), sample];
 }
 
+/** A sample is drawn across the time that it covers, which is long if another page was shown meanwhile. Missing samples leave a gap. */
 function curve(name, field, format) {
-  const values = samples.map((sample) => sample[field] ?? null);
-  const highest = Math.max(...values.filter((value) => value != null), 1e-9);
-  const points = values.flatMap((value, i) => (value == null ? [] : [[100 - ((values.length - 1 - i) * 100) / (SAMPLES - 1), 28 - (24 * value) / highest]]));
-  const line = points.map(([x, y]) => `${x.toFixed(2)} ${y.toFixed(2)}`).join("L");
-  const paths = points.length > 1 && [svg("path", { d: `M${points[0][0]} 30L${line}L100 30z`, class: "area" }), svg("path", { d: `M${line}`, class: "line" })];
+  const known = samples.filter((sample) => sample[field] != null);
+  const highest = Math.max(...known.map((sample) => sample[field]), 1e-9);
+  const x = (time) => Math.max(0, 100 - (100 * (samples.at(-1).time - time)) / CHART_S).toFixed(2);
+  const y = (sample) => (28 - (24 * sample[field]) / highest).toFixed(2);
+  const line = known.map((sample, i) => `${known[i - 1]?.time === sample.since ? "L" : "M"}${x(sample.since)} ${y(sample)}H${x(sample.time)}`);
+  const area = known.map((sample) => `M${x(sample.since)} 30V${y(sample)}H${x(sample.time)}V30z`);
+  const paths = known.length > 0 && [svg("path", { d: area.join(""), class: "area" }), svg("path", { d: line.join(""), class: "line" })];
   const picture = svg("svg", { viewBox: "0 0 100 30", preserveAspectRatio: "none", "aria-hidden": "true" }, paths);
   const last = samples.at(-1)?.[field];
   return h("div", { class: "frame curve" }, h("strong", {}, last == null ? "–" : format(last)), " ", h("span", {}, name), picture);
 }
 
 function diagnosticView({ level, what, why, command }) {
-  return h("div", { class: `diagnostic ${level}` }, h("strong", {}, what), command && h("code", {}, command), h("p", {}, why));
+  return h("div", { class: `diagnostic ${level}` }, h("strong", {}, what), h("p", {}, why), command && commandView(command));
 }
 
 function memberRow(member, cluster, isOld) {
@@ -139,7 +143,7 @@ export function open(page) {
   const members = h("table", {});
   const state = h("div", {});
   const curves = h("div", { class: "curves" });
-  page.append(sentence, under, toDo, h("h2", {}, "Members"), h("div", { class: "frame" }, members), state, h("h2", {}, "This node, while the page is open"), curves);
+  page.append(sentence, under, toDo, h("h2", {}, "Members"), h("div", { class: "frame members" }, members), state, h("h2", {}, "This node, since you opened the console (at most 15 minutes)"), curves);
   let health = null;
   let cluster = null;
   let failure = null;
@@ -161,7 +165,7 @@ export function open(page) {
     try {
       health = await get("/v1/findings", { signal });
       // A node that isn't in a cluster yet can only say why.
-      cluster = await readCluster(signal).catch((error) => (health.obstacle && error.status === 503 ? cluster : Promise.reject(error)));
+      cluster = await readCluster({ signal }).catch((error) => (health.obstacle && error.status === 503 ? cluster : Promise.reject(error)));
       failure = null;
     } catch (error) {
       if (!signal.aborted) failure = error;
@@ -174,7 +178,7 @@ export function open(page) {
   async function sampleMetrics(signal) {
     while (!signal.aborted) {
       // An empty sample keeps the last numbers from looking current. The notice at the top says why they are missing.
-      await getText("/metrics", { signal }).then(addSample, () => signal.aborted || keepSample({}));
+      await getText("/metrics", { signal }).then(addSample, () => signal.aborted || keepSample({ time: Date.now() / 1000 }));
       redraw(curves,
         curve("requests/s", "rate", (value) => number(Math.round(value))),
         curve("p99 latency of gRPC", "latency", milliseconds),

@@ -35,6 +35,34 @@ export function button(text, action, properties) {
   return h("button", { type: "button", onclick: action, ...properties }, text);
 }
 
+/** Browsers have navigator.clipboard only for HTTPS and localhost. Elsewhere, a page may fill the clipboard in the event of a copy command. */
+async function copy(text) {
+  if (navigator.clipboard) return navigator.clipboard.writeText(text);
+  const provide = (event) => {
+    event.clipboardData.setData("text/plain", text);
+    event.preventDefault();
+  };
+  document.addEventListener("copy", provide);
+  const isCopied = document.execCommand("copy");
+  document.removeEventListener("copy", provide);
+  if (!isCopied) throw new Error("the browser denies access to the clipboard");
+}
+
+const COPIED_MS = 1500;
+
+/** Creates a button that copies what textOf() returns, and says for a moment whether that has worked. */
+export function copyButton(label, textOf, properties) {
+  const onclick = async ({ currentTarget }) => {
+    const outcome = await copy(textOf()).then(() => "Copied", () => "Can't copy");
+    currentTarget.textContent = outcome;
+    setTimeout(() => currentTarget.textContent === outcome && (currentTarget.textContent = label), COPIED_MS);
+  };
+  return button(label, onclick, { "aria-live": "polite", ...properties });
+}
+
+/** Shows a shell command, with a button that copies it. All pages show their commands with this. */
+export const commandView = (command) => h("div", { class: "copyable" }, h("code", { class: "command" }, command), copyButton("Copy", () => command));
+
 export const number = (value) => Number(value).toLocaleString("en");
 
 export const plural = (count, noun) => `${number(count)} ${noun}${Number(count) === 1 ? "" : "s"}`;

@@ -5,8 +5,9 @@
 //
 // Patience is counted from the start of a request, never from the last response. So the slow timers of a background tab raise no alarm.
 
-import { ROOT, get, sleep } from "./api.js";
+import { ROOT, sleep, user } from "./api.js";
 import { duration, formatTime, h } from "./dom.js";
+import { nodeName, otherMembersView } from "./members.js";
 import { redraw } from "./redraw.js";
 
 const PROBE_INTERVAL_MS = 1000;
@@ -14,56 +15,21 @@ const LATE_MS = 1000;
 const PATIENCE_MS = 3000; // together with the interval, less than the five seconds that the manual promises
 const PROBE_TIMEOUT_MS = 10000;
 
-/** The states are "current", "slow" (probes succeed, but late), "no-quorum" and "silent". */
+/** The states are "current", "slow" (probes succeed, but late), "no-quorum" and "silent". Without a quorum, `isOutside` says
+ *  that the node has another reason than a lack of peers, such as its removal. */
 let node = { state: "current" };
 let confirmedAt = null; // when the last successful probe was sent
-let cluster = null; // the last response of /v1/cluster
 let failedPoll = null; // {reason, shownAt}, while the page's own requests fail
+let awaitsLogin = false; // the page has shown nothing yet, so that is no failure
 let congestion = new AbortController();
 let usualMs = 0; // how long the last probe took, without any wait for a connection
 
 export const nodeState = () => node.state;
 export const isNodeServing = () => node.state === "current" || node.state === "slow";
-export const nodeName = () => cluster?.node_id;
 
 /** Returns a signal that is aborted while a probe is late. A browser has only six HTTP/1.1 connections to a node, for all its tabs. So a
  *  stream must close on this signal, or six tabs with a stream would starve every probe. */
 export const congestionSignal = () => congestion.signal;
-
-/** Reads /v1/cluster, and remembers the members, since they can't be asked for once the node is down. */
-export async function readCluster(signal) {
-  cluster = await get("/v1/cluster", { signal });
-  return cluster;
-}
-
-// ---- The other members ----
-
-const addressOf = (member) => member.api_address.split(",")[0];
-const isLoopback = (address) => /^(localhost|127(\.\d+){3}|\[::1\])(:\d+)?$/.test(address);
-
-/** Returns the URL of the present page on that member. */
-export const consoleOf = (member) => `${member.api_tls ? "https" : "http"}://${addressOf(member)}/console/${location.hash}`;
-
-/** Returns false behind a proxy or a forwarded port, where the browser may not reach the members' addresses. */
-export function reachesMembers() {
-  const self = cluster.members.find((member) => member.member_id === cluster.member_id);
-  const address = self ? addressOf(self) : "";
-  return ROOT === "/" && address.endsWith(`:${location.port}`) && isLoopback(location.host) === isLoopback(address);
-}
-
-function otherMembersView() {
-  const others = cluster?.members.filter((member) => member.member_id !== cluster.member_id && !member.witness && member.api_address) ?? [];
-  if (others.length === 0) return null;
-  // The loopback address of a remote machine would lead to the user's own computer.
-  const link = (member) => isLoopback(addressOf(member)) && !isLoopback(location.host)
-    ? `${member.node_id} (${addressOf(member)} on the node's machine)`
-    : h("a", { href: consoleOf(member), "data-id": member.member_id }, member.node_id);
-  return h("p", {},
-    "Try another member: ",
-    others.map((member, i) => [i > 0 && ", ", link(member)]),
-    reachesMembers() ? "." : ". These are the members' own addresses. If you can reach them only through a proxy or a forwarded port, point that at one of them.",
-  );
-}
 
 // ---- The notice ----
 
@@ -71,22 +37,29 @@ function otherMembersView() {
 export function outageText() {
   const name = nodeName() ?? "This node";
   if (node.state === "silent") return `${name} isn't responding.`;
-  if (node.state === "no-quorum") return `${name} can't reach a quorum.`;
+  if (node.state === "no-quorum") return node.isOutside ? `${name} doesn't take part in the cluster.` : `${name} can't reach a quorum.`;
   if (failedPoll) return "This page isn't being updated.";
   return node.state === "slow" ? `${name} responds slowly.` : "";
 }
 
-function announce() {
-  const isOld = !isNodeServing() || failedPoll !== null;
+const isOld = () => !isNodeServing() || failedPoll !== null;
+
+function drawNotice() {
   const since = failedPoll && isNodeServing() ? failedPoll.shownAt : confirmedAt;
   const reason = isNodeServing() ? failedPoll?.reason ?? node.reason : node.reason;
-  const age = isOld && (since ? `What you see is old: it was last current at ${formatTime(since)}.` : "What you see may be old.");
-  document.body.classList.toggle("old", isOld);
-  document.body.dataset.node = node.state;
+  const age = isOld() && (since ? `What you see is old: it was last current at ${formatTime(since)}.` : "What you see may be old.");
   redraw(document.getElementById("outage"), outageText() && [
     h("p", {}, h("strong", {}, outageText()), " ", [reason, age].filter(Boolean).join(" ")),
     node.state !== "current" && otherMembersView(),
-  ]);
+  ], awaitsLogin && h("p", {}, "Sign in to continue."));
+}
+
+addEventListener("members", drawNotice);
+
+function announce() {
+  document.body.classList.toggle("old", isOld());
+  document.body.dataset.node = node.state;
+  drawNotice();
   dispatchEvent(new Event("freshness"));
 }
 
@@ -107,7 +80,8 @@ async function runCheck(path, signal) {
     const text = await response.text();
     if (response.ok && text === "ok\n") return { state: "current" };
     const [, failure] = /^\[-\]\w+ failed: (.*)/.exec(text) ?? [];
-    if (failure) return { state: "no-quorum", reason: `It reports: ${failure}.` };
+    const [, code, obstacle] = /^reason: (\w+): (.*)/m.exec(text) ?? [];
+    if (failure) return { state: "no-quorum", isOutside: Boolean(code) && code !== "no_quorum", reason: `It reports: ${obstacle ?? failure}.` };
     return { state: "silent", reason: `A request for ${ROOT}${path} got status ${response.status}, but not the node's health check.` };
   } catch {
     return { state: "silent" };
@@ -172,13 +146,17 @@ export const pause = (ms, signal) => sleep(ms, signal ? AbortSignal.any([signal,
 
 /** Marks the page as old because of this error, or as current again if it is null. `shownAt` is when its data was read, if ever. */
 export function reportPoll(error, shownAt) {
-  if (!error && !failedPoll) return;
-  failedPoll = error && { reason: error.status === 401 ? "Sign in to continue." : `The reason: ${error.message}.`, shownAt };
+  if (!error && !failedPoll && !awaitsLogin) return;
+  // The content stays from one address of a page to the next, so a signed-in user may see some even without `shownAt`.
+  awaitsLogin = error?.status === 401 && !shownAt && !user();
+  failedPoll = error && !awaitsLogin ? { reason: error.status === 401 ? "Sign in to continue." : `The reason: ${error.message}.`, shownAt } : null;
   announce();
 }
 
+export const STOP = Symbol();
+
 /** Calls `update` repeatedly until `signal` is aborted, and marks the page as old while that fails or hangs. Stops if the user has to
- *  sign in. A hidden tab is updated when it is shown again. */
+ *  sign in, or if `update` returns STOP. A hidden tab is updated when it is shown again. */
 export async function poll(update, intervalMs, signal) {
   let shownAt = null;
   for (let isFirst = true; !signal.aborted; isFirst = false) {
@@ -188,9 +166,10 @@ export async function poll(update, intervalMs, signal) {
       const report = (error) => signal.aborted || reportPoll(error, shownAt);
       const patience = setTimeout(() => shownAt && node.state === "current" && report(new Error("a response is overdue")), PATIENCE_MS + PROBE_INTERVAL_MS);
       try {
-        await update();
+        const result = await update();
         shownAt = sentAt;
         report(null);
+        if (result === STOP) return;
       } catch (error) {
         report(error);
         if (error.status === 401) return;

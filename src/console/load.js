@@ -2,7 +2,7 @@
 
 import { get } from "./api.js";
 import { bytes, duration, formatTime, h, milliseconds, number, row, svg } from "./dom.js";
-import { poll } from "./freshness.js";
+import { STOP, poll } from "./freshness.js";
 import { redraw } from "./redraw.js";
 
 const REFRESH_MS = 2000;
@@ -138,9 +138,13 @@ export function open(page) {
       try {
         draw(await get(`/v1/load?since=${period}&limit=${ROWS}${client && `&client=${encodeURIComponent(client)}`}`, { signal }), period);
       } catch (error) {
-        if (error.status === 401 || error.status === 403) redraw(problem, "Sign in with the role root to see the load.");
-        if (error.status !== 403) throw error;
-        [about, content].forEach((part) => redraw(part));
+        const isDenied = error.status === 403;
+        if (isDenied || (error.status === 401 && !content.querySelector(".chart"))) {
+          [about, problem].forEach((part) => redraw(part));
+          redraw(content, h("p", { class: "frame line" }, "Sign in with the role root to see the load."));
+        }
+        if (isDenied) return STOP; // the node logs each denial
+        throw error;
       }
     };
     poll(update, REFRESH_MS, signal);

@@ -6,7 +6,8 @@
 
 import { loadAccount } from "./account.js";
 import { hasDraft, leaveDialogs } from "./dialog.js";
-import { isNodeServing, nodeName, probeForever, reportPoll } from "./freshness.js";
+import { probeForever, reportPoll } from "./freshness.js";
+import { readClusterForever } from "./members.js";
 import * as cluster from "./cluster.js";
 import * as keys from "./keys.js";
 import * as live from "./live.js";
@@ -48,8 +49,6 @@ addEventListener("signed-in", () => {
   showPage();
 });
 
-// The page may have been opened while its node couldn't name the members.
-addEventListener("freshness", () => isNodeServing() && !nodeName() && !document.body.matches(".old") && loadAccount());
-
 probeForever();
+readClusterForever();
 showPage();

@@ -3,6 +3,7 @@ console_sources = [files('console.c'), custom_target(
         '../../docs/openapi.yaml', # pack.py expects it first
         'account.js',
         'api.js',
+        'change_feed.js',
         'cluster.js',
         'console.css',
         'dialog.js',
@@ -16,6 +17,7 @@ console_sources = [files('console.c'), custom_target(
         'live.js',
         'load.js',
         'main.js',
+        'members.js',
         'permissions.js',
         'redraw.js',
         'undo.js',

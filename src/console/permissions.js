@@ -17,17 +17,19 @@ export const mayUseGateway = () => !isAuthEnabled || Boolean(user());
 const END = "\u0100";
 const asString = (key) => Array.from(key, (byte) => String.fromCharCode(byte)).join("");
 const asBound = (end) => (end === "\0" ? END : end);
+const endOf = (prefix) => asBound(asString(prefixEnd(prefix)));
 
 /** Reads whether authentication is on, and the user's roles. */
-export async function loadPermissions(signal) {
-  const { enabled = false } = await call("auth/status", {}, { signal });
+export async function loadPermissions() {
+  const options = { isQuiet: true };
+  const { enabled = false } = await call("auth/status", {}, options);
   isAuthEnabled = enabled;
-  const roles = enabled && user() ? (await call("auth/user/get", { name: user() }, { signal })).roles ?? [] : null;
+  const roles = enabled && user() ? (await call("auth/user/get", { name: user() }, options)).roles ?? [] : null;
   if (!roles || roles.includes("root")) {
     ranges = null;
     return;
   }
-  const responses = await Promise.all(roles.map((role) => call("auth/role/get", { role }, { signal }).catch(ignoreMissingRole)));
+  const responses = await Promise.all(roles.map((role) => call("auth/role/get", { role }, options).catch(ignoreMissingRole)));
   ranges = responses.flatMap(({ perm = [] }) => perm).map(({ permType = "READ", key = "", range_end }) => ({
     type: permType,
     key: fromBase64(key),
@@ -52,10 +54,11 @@ function covers(access, from, to) {
 const mayChange = (from, to) => covers("READ", from, to) && covers("WRITE", from, to);
 
 export const mayChangeKey = (key) => mayChange(asString(key), `${asString(key)}\0`);
-export const mayChangePrefix = (prefix) => mayChange(asString(prefix), asBound(asString(prefixEnd(prefix))));
+export const mayChangePrefix = (prefix) => mayChange(asString(prefix), endOf(prefix));
+export const mayReadPrefix = (prefix) => covers("READ", asString(prefix), endOf(prefix));
 
 /** Returns whether the user may write at least one key with this prefix. */
-export const mayWriteBelow = (prefix) => !ranges || rangesFor("WRITE").some(({ from, to }) => from < asBound(asString(prefixEnd(prefix))) && to > asString(prefix));
+export const mayWriteBelow = (prefix) => !ranges || rangesFor("WRITE").some(({ from, to }) => from < endOf(prefix) && to > asString(prefix));
 
 export const mayBeRoot = () => !ranges;
 

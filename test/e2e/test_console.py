@@ -1,21 +1,19 @@
 #!/usr/bin/env python3
-"""Uses the console's pages Cluster, Live and Load, and its login, in a real browser against real nodes."""
+"""Uses the console's pages Cluster and Load, and its login, in a real browser against real nodes."""
 
 # suite: nightly
 # needs: chromium chromium-driver libnss3-tools openssl
 
+import json
 import pathlib
 import tempfile
-import threading
 import unittest
 
 from support import cluster as e2e
 from support.browser import ESCAPE, Browser, isolate_network
 from support.calls import cause_load
-from support.console import TOP_DIALOG, Console, encode
+from support.console import PASSWORD, TOP_DIALOG, Console, WithAuthentication, WithCertificate, WithPassword, encode
 from support.witnesses import enable_authentication
-
-CHANGES_A_SECOND = 5000
 
 
 def setUpModule():
@@ -170,6 +168,147 @@ class Cluster(Console):
         self.browser.wait_for(f"{next_leader.name} leads")
 
 
+class Layout(Console):
+    def test_long_names_and_commands_fit(self):
+        cluster = self.cluster(3)
+        members = json.loads(cluster.config_file.read_text())
+        for node, member in zip(cluster.nodes, members, strict=True):
+            node.name = member["node_id"] = f"coracle_production_eu_west_{node.name[-1]}"
+        cluster.config_file.write_text(json.dumps(members))
+        cluster.start().wait_until_writable()
+        cluster.nodes[2].kill()
+        with Browser() as browser:
+            browser.open(f"http://localhost:{cluster.nodes[0].api_port}/console/")
+            browser.wait_for("is unreachable", ".advice")
+            for width in (390, 721, 800, 961):
+                with self.subTest(width=width):
+                    browser.set_viewport(width, 900)
+                    too_wide = "return [...document.querySelectorAll('html, .frame')].filter((e) => e.scrollWidth > e.clientWidth).map((e) => e.className)"
+                    self.assertEqual(browser.run(too_wide), [])
+                    self.assertGreater(browser.run("return document.querySelector('.diagnostic > p').offsetWidth"), 0.7 * width)
+
+    def test_time_on_another_page_keeps_its_width_in_the_charts(self):
+        self.open(self.begin(1).nodes[0])
+        self.browser.wait_for("requests/s")
+        self.browser.click("Live")
+        self.browser.wait_for("so far")
+        self.browser.run("const { now } = Date; Date.now = () => now() + 450000")  # half of a chart
+        self.browser.click("Cluster")
+        self.browser.wait_until("document.querySelector('.curve path')?.getBBox().width >= 50")
+
+
+class Jobs(Console):
+    """The pages Cluster and Load, with each kind of login."""
+
+    def test_watching_a_member_fail(self):
+        a, _, c = self.begin().nodes
+        self.open(a)
+        self.browser.wait_for("All 3 members serve.", "h1")
+        self.expire_token()
+        self.sign_in_again()
+        c.kill()
+        self.browser.wait_for("node-3 is unreachable")
+
+    def test_finding_the_cause_of_the_load(self):
+        a, b, _ = self.begin().nodes
+        self.open(a, "load/900")
+        self.browser.wait_for("busy: node-1")
+        self.expire_token()
+        self.sign_in_again()
+        cause_load(b)
+        self.browser.wait_for("mostly list of shop/orders/", "[aria-label=Clients]")
+
+    def test_the_diagnosis_without_a_quorum(self):
+        cluster = self.begin()
+        cluster.wait_until_equal()
+        a, b, c = cluster.nodes
+        b.kill()
+        c.kill()
+        self.open(a)
+        self.browser.wait_for("This node sees only 1 of 3 members up", "h1")
+        self.browser.wait_for("Try another member: node-2, node-3. This node can't tell which of them are up.", "#outage")
+        self.assertNotIn(PASSWORD, self.browser.run("return JSON.stringify([sessionStorage, localStorage])"))
+        b.start()
+        self.browser.wait_for("2 of 3 members serve.", "h1")
+        self.check_account()
+
+    def check_account(self):
+        self.browser.wait_until("document.querySelector('#who').innerText === 'node-1'")
+
+
+class JobsWithPassword(WithPassword, Jobs):
+    def check_account(self):
+        """The page has exchanged the password for a token, which outlasts a reload."""
+        self.browser.wait_until("sessionStorage.length === 1")
+        self.browser.open(self.browser.run("return location.href"))
+        self.browser.wait_for("root · node-1\nSign out", "#who")
+        self.browser.wait_for("2 of 3 members serve.", "h1")
+
+
+class JobsWithCertificate(WithCertificate, Jobs):
+    def check_account(self):
+        self.browser.wait_for("client certificate · node-1\nUse a password", "#who")
+
+
+class Sessions(WithAuthentication):
+    def begin_signed_in(self, size):
+        nodes = self.begin(size).nodes
+        self.open(nodes[0])
+        self.sign_in("root", PASSWORD)
+        self.browser.wait_for("root · node-1", "#who")
+        return nodes
+
+    def test_a_first_login_is_no_failure(self):
+        node = self.begin(1).nodes[0]
+        for page in ("cluster", "keys", "live", "load"):
+            with self.subTest(page=page):
+                self.open(node, page)
+                self.browser.wait_for("Password", "dialog")
+                self.browser.wait_for("Sign in to continue.", "#outage")
+                alarms = "return [...document.querySelectorAll('.old, #outage strong, .outage, .problem')].map((e) => e.innerText).join('')"
+                self.assertEqual(self.browser.run(alarms), "")
+
+    def test_a_cancelled_login_after_an_expired_one(self):
+        (node,) = self.begin_signed_in(1)
+        self.call(node, "auth/user/changepw", {"name": "root", "password": "new"})
+        self.browser.wait_for("Your login is no longer valid.", "dialog")
+        self.browser.click("Cancel")
+        self.wait_for_dialogs(0)
+        self.browser.wait_for("root (expired)", "#who")
+        self.browser.click("Sign in")
+        self.sign_in("root", "new")
+        self.browser.wait_for("The only member serves.", "h1")
+        self.browser.wait_for("root · node-1\nSign out", "#who")
+
+    def test_a_cancelled_login_does_not_complete(self):
+        node = self.begin(1).nodes[0]
+        self.open(node)
+        self.browser.wait_for("Password", "dialog")
+        node.pause()
+        self.sign_in("root", PASSWORD)
+        self.browser.click("Cancel")
+        self.wait_for_dialogs(0)
+        self.browser.wait_for("isn't responding.", "#outage")
+        node.resume()
+        self.browser.wait_until("!document.body.matches('.old')")
+        self.assertEqual((self.browser.run("return sessionStorage.length"), self.browser.text("#who")), (0, "Sign in"))
+
+    def test_a_wrong_password_without_a_quorum(self):
+        cluster = self.begin(2)
+        cluster.wait_until_equal()
+        cluster.nodes[1].kill()
+        self.open(cluster.nodes[0])
+        self.sign_in("root", "wrong")
+        self.browser.wait_for("doesn't know this user and password", "dialog .problem")
+        self.assertNotIn("root", self.browser.text("#who"))
+
+    def test_signing_out_says_what_it_covers(self):
+        self.begin_signed_in(2)
+        self.browser.click("Sign out")
+        self.browser.wait_for("This signs you out of node-1, in this tab.", "dialog")
+        self.browser.wait_for("you stay signed in there: in other tabs, and on the other members (node-2).", "dialog")
+
+
 class Proxied(Console):
     def test_below_a_sub_path(self):
         node = self.begin(1).nodes[0]
@@ -222,6 +361,26 @@ class Login(Console):
         self.browser.click("size")
         self.browser.wait_for("app/own/size", ".pane")
         self.assertEqual(self.buttons(), ["New key", "Delete folder", "Undo…", "Edit", "Copy", "Delete", "To the list"])
+
+    def test_live_opens_a_prefix_that_the_user_may_read(self):
+        self.node.user = "root:sesame"
+        self.open(self.node, "live")
+        self.sign_in("alice", "sesame")
+        self.browser.wait_until("location.hash === '#/live/app/'")
+        self.browser.wait_for("The list begins")
+        self.put(self.node, "app/color", "green")
+        self.browser.wait_for("green", "table")
+        self.assertNotIn("denied", self.node.log())
+
+        self.browser.run("location.hash = '#/live/secret'")
+        self.browser.wait_for("alice may watch:\napp/")
+        self.browser.wait_for("Not receiving changes")
+        self.assertEqual(self.browser.text("#outage"), "")
+        self.assertIn("denied", self.node.log())
+        self.call(self.node, "auth/user/grant", {"user": "alice", "role": "root"})
+        self.put(self.node, "secret", "meanwhile")
+        self.browser.click("Try again")
+        self.browser.wait_for("meanwhile", "table")
 
     def test_a_user_who_may_read_only_one_key(self):
         self.node.user = "root:sesame"
@@ -287,55 +446,6 @@ class Load(Console):
         self.browser.wait_for("Sign in with the role root")
         self.sign_in("root", "secret")
         self.browser.wait_for("busy: node-1")
-
-
-class Live(Console):
-    def test_many_changes(self):
-        cluster = self.begin(1)
-        node = cluster.nodes[0]
-        self.open(node, "live")
-        self.browser.wait_for("0 so far")
-        before = node.cluster()["revision"]
-        seconds = 5 if e2e.QUICK else 30
-        load = threading.Thread(
-            target=e2e.coracle,
-            args=("bench", "--grpc", "--quiet", "--keep", "--op=put", f"--rate={CHANGES_A_SECOND}", f"--duration={seconds}", f"--endpoints={node.endpoint()}"),
-        )
-        load.start()
-        self.browser.wait_for("changes per second")
-        load.join()
-        total = node.cluster()["revision"] - before
-        self.browser.wait_for(f"{total:,} so far")
-        self.assertLessEqual(self.browser.run("return document.querySelectorAll('.live tr').length"), 500)
-        self.browser.click("Pause")
-        self.put(node, "app/color", "blue")
-        self.browser.wait_for(f"{total + 1:,} so far · paused")
-        self.assertNotIn("app/color", self.browser.text())
-        self.browser.click("Resume")
-        self.browser.wait_for("app/color")
-
-    def test_a_prefix_and_a_filter(self):
-        node = self.begin(1).nodes[0]
-        self.open(node, "live/100%")
-        self.browser.wait_until("document.querySelector('input')?.value === '100%'")
-        self.browser.type("[aria-label=Prefix]", "app/")
-        self.browser.click_on("[aria-label=Filter]")
-        self.browser.wait_until("location.hash === '#/live/app/'")
-        self.browser.press("needle")
-        self.assertEqual(self.browser.run("return document.activeElement.value"), "needle")
-
-        def is_found():
-            for key, value in (("other", "needle"), ("app/short", "hay"), ("app/long", "hay " * 100 + "needle")):
-                self.put(node, key, value)
-            return "needle" in self.browser.text("table")
-
-        e2e.wait_until(is_found, "text at the end of a long value")
-        self.assertNotRegex(self.browser.text("table"), "other|short")
-
-    def test_one_change_is_singular(self):
-        node = self.begin(1).nodes[0]
-        self.open(node, "live")
-        e2e.wait_until(lambda: "1 change per second" in self.browser.text() or not self.put(node, "a", "1"), "a rate of 1", interval=0.8)
 
 
 if __name__ == "__main__":

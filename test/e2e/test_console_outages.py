@@ -4,7 +4,6 @@
 # suite: nightly
 # needs: chromium chromium-driver nginx
 
-import datetime
 import time
 import unittest
 
@@ -16,7 +15,7 @@ from support.console import Console
 from support.loopback_hosts import Hosts
 
 # Each page, with a text that shows that it has loaded.
-PAGES = {"cluster": "Log entries behind", "keys/app/?key=app/color": "blue", "live": "per second", "load": "busy: "}
+PAGES = {"cluster": "Log entries behind", "keys/app/?key=app/color": "blue", "live/app/": "per second", "load": "busy: "}
 
 
 def setUpModule():
@@ -35,7 +34,7 @@ class Outages(Console):
         self.browser.wait_until("document.querySelector('#outage').innerText === '' && !document.body.matches('.old')")
 
     def links(self):
-        return self.browser.run("return [...document.querySelectorAll('#outage a')].map((link) => link.href)")
+        return self.browser.run("return [...document.querySelectorAll('#outage a')].map((link) => link.href.split('?after=')[0])")
 
     def check_each_page(self, cluster, fail, recover, text):
         node, *others = cluster.nodes
@@ -49,7 +48,7 @@ class Outages(Console):
                 fail()
                 try:
                     self.wait_for_outage(text)
-                    self.assertEqual(self.links(), [f"http://{other.endpoint()}/console/#/{page}" for other in others])
+                    self.assertCountEqual(self.links(), [f"http://{other.endpoint()}/console/#/{page}" for other in others])
                 finally:
                     recover()
                 self.wait_for_recovery()
@@ -87,31 +86,24 @@ class Outages(Console):
         self.wait_for_outage("node-1 can't reach a quorum.")
         other.resume()
 
-    def test_missed_changes_have_their_own_time(self):
+    def test_a_member_that_was_down_is_offered_last(self):
         a, b, _ = self.begin().nodes
-        self.open(a, "live/app/")
-        e2e.wait_until(lambda: self.put(b, "app/first", "1") and "app/first" in self.browser.text(), "the watch")
+        self.open(a, "load")
+        self.browser.wait_for("node-1", "#who")
+        b.kill()
+        self.browser.wait_until("import('./members.js').then(({ lastCluster }) => lastCluster().members.some((member) => !member.reachable))")
         a.kill()
-        self.wait_for_outage("isn't responding.")
-        e2e.wait_until(lambda: self.put(b, "app/missed", "1") == 200, "a write")
-        written = datetime.datetime.fromisoformat(b.request("GET", "/v1/history?key=app/missed").json()["changes"][0]["time"])
-        e2e.wait_until(lambda: time.time() > written.timestamp() + 2, "a later second")
-        a.start()
-        self.browser.wait_for("app/missed", "tr")
-        self.assertRegex(self.browser.text("td"), written.astimezone().strftime("%H:%M:%S[+-]"))
+        self.browser.wait_for("Try another member: node-3, node-2 (was unreachable).", "#outage")
 
-    def test_changes_that_were_compacted_leave_a_visible_gap(self):
-        node = self.begin(1).nodes[0]
-        self.open(node, "live")
-        e2e.wait_until(lambda: self.put(node, "first", "1") and "first" in self.browser.text(), "the watch")
-        back = self.browser.new_window("tab")  # a hidden tab gives up its connection
-        e2e.wait_until(lambda: node.metrics()["etcd_debugging_mvcc_watcher_total"] == 0, "the end of the watch")
-        for _ in range(3):
-            revision = node.request("PUT", "/v1/data/lost", b"1").json()["revision"]
-        self.call(node, "kv/compaction", {"revision": revision})
-        back()
-        self.browser.wait_for("Changes are missing here")
-        e2e.wait_until(lambda: self.put(node, "later", "1") and "later" in self.browser.text(), "the new watch")
+    def test_a_removed_member_says_so(self):
+        cluster = self.begin()
+        leader, removed = cluster.wait_for_leader(), cluster.followers()[0]
+        self.open(removed)
+        self.browser.wait_for("All 3 members serve.", "h1")
+        e2e.wait_until(lambda: leader.request("DELETE", f"/v1/cluster/members/{removed.name}").status == 200, "the removal", interval=0.5)
+        self.browser.wait_for(f"{removed.name} doesn't take part in the cluster. It reports: this member was removed", "#outage")
+        self.assertEqual(len(self.links()), 2)
+        self.assertNotIn("retry", self.browser.text("body"))
 
     def test_behind_nginx(self):
         node, *others = self.begin().nodes
@@ -135,7 +127,7 @@ class Outages(Console):
             fail()
             self.wait_for_outage("node-1 isn't responding.")
             self.browser.wait_for("only through a proxy", "#outage")
-            self.assertEqual(self.links(), [f"http://{other.endpoint()}/console/#/live" for other in others])
+            self.assertCountEqual(self.links(), [f"http://{other.endpoint()}/console/#/live/" for other in others])
             recover()
             self.wait_for_recovery()
 

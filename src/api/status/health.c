@@ -121,6 +121,7 @@ static const char *check_problem(const struct api *api, enum check check, bool l
         if (log->diverged) return error_text(ERR_DIVERGED);
         return log->lacks_files ? obstacle_sentence(OBSTACLE_FILES_DELETED) : NULL;
     case CHECK_LINEARIZABLE_READ:
+        if (api->host->is_out_of_service) return api_out_of_service_text(api);
         if (replog_unavailable_error(api->replog) == ERR_NOT_READY) return "the node is too far behind the leader";
         if (read != ERR_OK) return error_text(read);
         return log->raft.leader == 0 ? error_text(ERR_NO_LEADER) : NULL;

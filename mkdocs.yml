@@ -86,9 +86,6 @@ nav:
           - guides/audit-log.md
       - Maintain:
           - guides/monitoring.md
-          - guides/doctor.md
-          - guides/load.md
-          - reference/console.md
           - guides/members.md
           - guides/storage.md
           - guides/upgrade.md

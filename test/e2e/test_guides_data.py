@@ -85,7 +85,7 @@ class Clients(e2e.TestCase):
         self.assertLess(history_bytes(), 1000)
 
     def test_load(self):
-        page = Page(self, "guides/load")
+        page = Page(self, "guides/monitoring", "Find out who causes the load")
         self.serve()
         culprit, clients, requests, slowest = page.remaining()
         request = "list of shop/orders/ in pages"

@@ -334,7 +334,7 @@ class Operator:
         self.computer.paste_until(page.block("archive list"), "passed")
 
     def observe(self):
-        page = Page(self.test, "guides/monitoring")
+        page = Page(self.test, "guides/monitoring", "Set up Prometheus")
         self.computer.paste_until(page.block("readyz"), r"etcd_server_has_leader 1")
         targets = json.loads(re.search(r"targets: (.*)", page.block("targets", "yaml"))[1])
         self.test.assertEqual(len(targets), 3)
@@ -344,12 +344,14 @@ class Operator:
                 self.test.assertIn(f"\n{name}", metrics)
         self.test.assertIn("last backup: none", self.computer.paste(page.block("--last-backup")))
 
-        page = Page(self.test, "guides/doctor")
+        page = Page(self.test, "guides/monitoring", "Ask the doctor")
         doctor = page.block("doctor\n").strip()
         self.computer.paste_until(f"{doctor} || [ $? = 1 ]", "All 3 members serve")  # it warns if the host's disk is slow
+        page = Page(self.test, "guides/monitoring", "Open the console")
         self.computer.paste(page.block("pkcs12"))
         console = re.search(r"https://[^`]*", page.text)[0]
         self.computer.paste_until(f"curl -fsS --compressed --cacert certs/ca.crt --cert-type P12 --cert root.p12: {console}", "<html")
+        page = Page(self.test, "guides/monitoring", "Collect a bug report")
         self.test.assertIn("findings.json", self.nodes[1].paste(page.block("--bundle")))
 
         page = Page(self.test, "guides/sizing")

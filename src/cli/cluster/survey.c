@@ -5,8 +5,8 @@
 #include "client/blocking/response_check.h"
 #include "replog/host/obstacle.h"
 
-#define SIDES_SECTION "'If the endpoints belong to different clusters' in docs/guides/doctor.md"
-#define ENDPOINT_SECTION "'If an endpoint needs attention' in docs/guides/doctor.md"
+#define SIDES_SECTION "'If the endpoints belong to different clusters' in docs/guides/monitoring.md"
+#define ENDPOINT_SECTION "'If an endpoint needs attention' in docs/guides/monitoring.md"
 
 /* Moves the text into the arena. */
 static const char *survey_keep_text(struct arena *arena, struct buffer *text)

@@ -50,8 +50,8 @@ function askToSignIn() {
 function askToSignOut() {
   const others = otherMemberLinks();
   const fields = [
-    h("p", {}, `This signs you out of ${nodeName() ?? "this node"}, in this tab. If you have signed in elsewhere, you stay signed in there: in other tabs`,
-      others.length > 0 ? [", and on the other members (", others, ")."] : "."),
+    h("p", {}, `This signs you out of ${nodeName() ?? "this node"}, in this tab. If you have signed in elsewhere, you stay signed in there. That applies to other tabs`,
+      others.length > 0 ? [", and to the other members: ", others, "."] : "."),
     h("p", { class: "small" }, "The browser forgets your auth token, but the cluster can't revoke a single token. A copy of it would work until it expires, " +
       "by default five minutes after its last use. If the browser has a client certificate, it keeps that user's permissions."),
   ];
@@ -59,7 +59,7 @@ function askToSignOut() {
     signOut();
     location.reload();
   };
-  ask("Sign out?", fields, { action: ["Sign out", submit] });
+  ask("Sign out?", fields, { action: ["Sign out", submit] }).querySelector("button.first").focus();
 }
 
 addEventListener("credentials-needed", ({ detail }) => {

@@ -121,7 +121,7 @@ export function open(page) {
   let colors = new Map();
 
   function draw(load, period) {
-    const busy = load.members.filter((member) => member.responded).map((member) => `${member.node_id} ${share(member.busy)}`);
+    const busy = load.members.filter((member) => member.responded).map((member) => `${member.node_id} at ${share(member.busy)}`);
     const missing = load.members.filter((member) => !member.responded).map((member) => member.node_id);
     redraw(about, `${rate(load.total.requests / Math.max(load.seconds, 1))} requests/s over ${duration(load.seconds)} · busy: ${busy.join(", ")}; ${share(load.total.share)} of that is counted for clients`);
     redraw(problem, missing.length > 0 && `No response, so not counted: ${missing.join(", ")}`);

@@ -6,6 +6,7 @@ import { h } from "./dom.js";
 const REFRESH_MS = 1000;
 
 let cluster = null; // the last response of /v1/cluster
+const addresses = new Map(); // {api_address, api_tls} by member id; a removed node forgets them
 let askedAt = -Infinity;
 let isRejected = false;
 let down = null; // the ids of the members that were unreachable when the node last reached a majority; null if that was never seen
@@ -30,6 +31,11 @@ export async function readCluster(options) {
     throw error;
   }
   isRejected = false;
+
+  for (const member of cluster.members) {
+    if (member.api_address) addresses.set(member.member_id, { api_address: member.api_address, api_tls: member.api_tls });
+    else Object.assign(member, addresses.get(member.member_id));
+  }
 
   // To a node that is cut off, all others look alike.
   const voters = cluster.members.filter((member) => !member.learner && !member.joining);
@@ -64,7 +70,7 @@ export const consoleOf = (member) => `${member.api_tls ? "https" : "http"}://${a
 
 /** Returns false behind a proxy or a forwarded port, where the browser may not reach the members' addresses. */
 export function reachesMembers() {
-  const self = cluster.members.find((member) => member.member_id === cluster.member_id);
+  const self = addresses.get(cluster.member_id);
   const address = self ? addressOf(self) : "";
   return ROOT === "/" && address.endsWith(`:${location.port}`) && isLoopback(location.host) === isLoopback(address);
 }

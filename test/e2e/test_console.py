@@ -306,7 +306,7 @@ class Sessions(WithAuthentication):
         self.begin_signed_in(2)
         self.browser.click("Sign out")
         self.browser.wait_for("This signs you out of node-1, in this tab.", "dialog")
-        self.browser.wait_for("you stay signed in there: in other tabs, and on the other members (node-2).", "dialog")
+        self.browser.wait_for("That applies to other tabs, and to the other members: node-2.", "dialog")
 
 
 class Proxied(Console):

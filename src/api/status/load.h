@@ -9,8 +9,9 @@
  *                          the last 10        the last 45          encoded; load_report.c merges them
  *
  * Work is in the units of base/work.h, about nanoseconds. For requests it is a model, since reading the CPU clock would
- * cost as much as a small request. Passwords, TLS handshakes and JWT signatures are measured, because their cost depends
- * on settings and keys. A request counts at the member that received it; load_cost.h adds what it costs the others.
+ * cost as much as a small request. Passwords, TLS handshakes and JWT signatures are measured, because their cost
+ * depends on settings and keys. A request counts at the member that received it; load_cost.h adds what it costs the
+ * others.
  *
  * Each period also has the process's CPU time, and shares are parts of that. So work that nobody counts, such as
  * snapshots, lowers all shares, and doesn't make a harmless client look like the cause.

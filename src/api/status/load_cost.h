@@ -8,8 +8,8 @@
  *   times the modeled work if requests come one at a time. They also differ twentyfold between machines. So this
  *   overhead is measured: it is the CPU time of a member that the modeled work doesn't explain.
  *
- * The overhead is divided equally among the member's wake-ups: those for its own requests and connections, those for the
- * rounds of all members, and those of an idle member, which count for nobody. The cost of a wake-up has a ceiling.
+ * The overhead is divided equally among the member's wake-ups: those for its own requests and connections, those for
+ * the rounds of all members, and those of an idle member, which count for nobody. The cost of a wake-up has a ceiling.
  * Otherwise, the only client of a member would be blamed for a snapshot or a compaction.
  *
  * All of this happens when a report is made, so it adds nothing to the cost of a request. Counts may come from other

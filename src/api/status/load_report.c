@@ -212,8 +212,8 @@ static uint32_t sort_rows(const struct cluster_load *load, const struct load_tab
     return MIN(count, load->query->limit);
 }
 
-/* Returns the CPU time per second in the period that is `age` from the end: that of one client, or the total if `client`
-   is NULL. */
+/* Returns the CPU time per second in the period that is `age` from the end: that of one client, or the total if
+   `client` is NULL. */
 static uint64_t cost_in_period(const struct cluster_load *load, size_t age, const struct load_client *client)
 {
     const Coracle__LoadReport__Period *periods[MEMBERS_MAX];

@@ -91,7 +91,9 @@ class Outages(Console):
         self.open(a, "load")
         self.browser.wait_for("node-1", "#who")
         b.kill()
-        self.browser.wait_until("import('./members.js').then(({ lastCluster }) => lastCluster().members.some((member) => !member.reachable))")
+        e2e.wait_until(lambda: [member["node_id"] for member in a.cluster()["members"] if not member["reachable"]] == [b.name], "node-1 to notice")
+        reads = "performance.getEntriesByType('resource').filter((entry) => entry.name.endsWith('/v1/cluster')).length"
+        self.browser.wait_until(f"{reads} > {self.browser.run(f'return {reads}') + 1}")
         a.kill()
         self.browser.wait_for("Try another member: node-3, node-2 (was unreachable).", "#outage")
 

@@ -192,7 +192,7 @@ class Layout(Console):
         self.browser.wait_for("requests/s")
         self.browser.click("Live")
         self.browser.wait_for("so far")
-        self.browser.run("const { now } = Date; Date.now = () => now() + 450000")  # half of a chart
+        self.browser.run("const { now } = Date; window.Date.now = () => now() + 450000")  # half of a chart
         self.browser.click("Cluster")
         self.browser.wait_until("document.querySelector('.curve path')?.getBBox().width >= 50")
 

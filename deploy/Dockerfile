@@ -4,7 +4,7 @@ FROM debian:12 AS build
 RUN apt-get update -qq \
     && apt-get install -y -qq --no-install-recommends gcc libc6-dev pkg-config meson ninja-build libuv1-dev liburing-dev \
         libseccomp-dev libyaml-dev libssl-dev libcrypt-dev libcurl4-openssl-dev libexpat1-dev libzstd-dev libnghttp2-dev libjansson-dev \
-        libisal-dev liblz4-dev zlib1g-dev libprotobuf-c-dev protobuf-c-compiler ca-certificates \
+        libisal-dev liblz4-dev zlib1g-dev libprotobuf-c-dev protobuf-c-compiler node-diff ca-certificates \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .

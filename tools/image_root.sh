@@ -44,7 +44,7 @@ if [[ $(readelf --program-headers "$binary") == *INTERP* ]]; then
     libraries=$(list_libraries)
     for library in $libraries; do install -D "$library" ".$library"; done
     # shellcheck disable=SC2086 # the paths have no spaces
-    packages+=" $(list_packages $libraries)"
+    packages+=" $(list_packages $libraries) node-diff" # the console embeds the latter
 fi
 
 # Vulnerability scanners read status.d and os-release, as in the distroless images.

@@ -41,6 +41,7 @@ PACKAGES = {
     "libxxhash-dev": (r"libxxhash\.a", "BSD-2-Clause"),
     "libyaml-dev": (r"libyaml\.a", "MIT"),
     "libzstd-dev": (r"libzstd\.a", "BSD-3-Clause"),
+    "node-diff": (r"index\.mjs", "BSD-3-Clause"),
     "zlib1g-dev": (r"libz\.a", "Zlib"),
 }
 
@@ -66,7 +67,7 @@ def sha256(path):
 
 def linked_packages(architecture):
     """Returns {package: one of its files}. Coracle's own files have relative paths in the map, or come from link-time optimization."""
-    found = {}
+    found = {"node-diff": STATIC / architecture / "sysroot/usr/share/nodejs/diff/lib/index.mjs"}  # the console embeds it, so the map lacks it
     for path in re.findall(r"^LOAD (/.*)(?<!\.ltrans\.o)(?<!\.debug\.temp\.o)$", (STATIC / architecture / "out/coracle.map").read_text(), re.MULTILINE):
         path = pathlib.Path(path).resolve()
         package = next((name for name, (pattern, _) in PACKAGES.items() if re.fullmatch(pattern, path.name)), None)
@@ -86,7 +87,7 @@ def describe(package, path, architecture):
         (download,) = STATIC.glob(f"downloads/{package}_*.dsc")
         owner, name, version = package, package, re.search(r"^Version: (.*)$", download.read_text(), re.MULTILINE)[1]
     else:
-        (download,) = STATIC.glob(f"downloads/{package}_*_{architecture}.deb")
+        (download,) = (deb for kind in (architecture, "all") for deb in STATIC.glob(f"downloads/{package}_*_{kind}.deb"))
         owner, (name, version) = package, output("dpkg-deb", "--show", fields, download).split()
     distro = "debian-13" if download else f"debian-{platform.freedesktop_os_release()['VERSION_ID']}"
     url = f"pkg:deb/debian/{name}@{urllib.parse.quote(version)}?arch=source&distro={distro}"

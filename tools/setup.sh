@@ -3,7 +3,7 @@
 
 readonly BUILD_PACKAGES=(gcc libc6-dev pkg-config meson ninja-build libuv1-dev liburing-dev libyaml-dev libssl-dev libcrypt-dev
     libcurl4-openssl-dev libexpat1-dev libisal-dev liblz4-dev libzstd-dev zlib1g-dev libnghttp2-dev libjansson-dev
-    libseccomp-dev libprotobuf-c-dev protobuf-c-compiler)
+    libseccomp-dev libprotobuf-c-dev protobuf-c-compiler node-diff)
 readonly TEST_PACKAGES=(libcmocka-dev binutils curl python3 iproute2 sanitizers xz-utils)
 readonly FUZZ_PACKAGES=(clang lld llvm libclang-rt-dev xz-utils)
 readonly CHAOS_PACKAGES=(libfuse3-dev python3 iproute2 util-linux)
@@ -59,6 +59,7 @@ lld                  lld                 command -v ld.lld
 llvm                 llvm                command -v llvm-symbolizer
 meson                meson               has_meson >= 1.0.0
 ninja-build          ninja-build         command -v ninja
+node-diff            nodejs-npm          has_jsdiff
 pkg-config           pkgconf-pkg-config  command -v pkg-config
 protobuf-c-compiler  protobuf-c-compiler command -v protoc-c
 python3              python3             command -v python3
@@ -121,6 +122,15 @@ has_meson() {
     version=$(meson --version) && printf '%s\n' "$2" "$version" | sort --check=quiet --version-sort
 }
 
+# These are the directories of src/console/meson.build.
+has_jsdiff() {
+    local directory
+    for directory in /usr/share/nodejs /usr/local/lib/node_modules /usr/lib/node_modules; do
+        [ ! -f $directory/diff/lib/index.mjs ] || return 0
+    done
+    return 1
+}
+
 has_python_module() {
     "$(system_python)" -c "import $1"
 }
@@ -145,6 +155,7 @@ check_without_apt() {
         case $check in
         'command -v '* | 'pkg-config '*) package=${check#command -v } package=${package#pkg-config } ;;
         has_compiler) package='a C compiler' ;;
+        has_jsdiff) package='jsdiff, which this installs: npm install --global diff@5' ;;
         has_meson*) package=${check#has_} ;;
         has_python_module*) package="Python's module ${check#* }" ;;
         has_headers*) package="one of the headers ${check#* }" ;;

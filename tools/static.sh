@@ -35,7 +35,7 @@ download() {
     local get=("$PWD/tools/release_apt.sh" "$apt" apt-get -qq)
     cd "$DOWNLOADS.new"
     for each in amd64 arm64; do "${get[@]}" download "${LIBRARIES[@]/%/:$each}" "${TEST_LIBRARIES[@]/%/:$each}"; done
-    "${get[@]}" download linux-libc-dev # one package for all architectures
+    "${get[@]}" download linux-libc-dev node-diff # each is one package for all architectures
     "${get[@]}" source --download-only curl libisal
     cd "$OLDPWD"
     rm -r "$apt"

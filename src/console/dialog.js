@@ -47,9 +47,12 @@ export const reportingFailure = (action) => () => action().catch((error) => erro
 /**
  * Opens a dialog, and returns its element.
  *
- * `action` is the [text, function] of the main button. The function gets {signal, progress}: the signal is aborted when the dialog closes,
- * and progress(text) shows what it is doing. If it returns false or throws, the dialog stays open, and shows the error. `leave` is the text
- * of the button that closes the dialog. `isDraft` returns whether closing would discard something that the user has typed.
+ * `action` is the [text, function, outcome] of the main button. The function gets {signal, progress}: the signal is aborted when the dialog
+ * closes, and progress(text) shows what it is doing. If it returns false or throws, the dialog stays open, and shows the error. If it returns
+ * a function, that is called after the dialog has closed. A write can't be taken back once it is sent. So if the action succeeds although the
+ * user has left, a message with the title `outcome` says so.
+ *
+ * `leave` is the text of the button that closes the dialog. `isDraft` returns whether closing would discard something that the user has typed.
  */
 export function ask(title, fields, { action, leave = "Cancel", isDraft = () => false }) {
   const status = h("p", { class: "progress small", role: "status" });
@@ -57,25 +60,36 @@ export function ask(title, fields, { action, leave = "Cancel", isDraft = () => f
   const main = action && h("button", { type: "submit", class: "first" }, action[0]);
   const closed = new AbortController();
 
+  // Whatever is typed during the action would be lost when that closes the dialog.
+  const setBusy = (isBusy) => {
+    main.ariaDisabled = isBusy ? "true" : null;
+    for (const field of form.querySelectorAll("input, textarea")) field.readOnly = isBusy;
+  };
   const onsubmit = async (event) => {
     event.preventDefault();
     if (!main || main.ariaDisabled) return; // the action is in progress; "disabled" would take the focus away
-    main.ariaDisabled = "true";
+    setBusy(true);
     problem.textContent = "";
     try {
-      if ((await action[1]({ signal: closed.signal, progress: (text) => (status.textContent = text) })) !== false) closeDialog(dialog);
+      const result = await action[1]({ signal: closed.signal, progress: (text) => (status.textContent = text) });
+      const wasLeft = !dialog.open;
+      if (result !== false) closeDialog(dialog);
+      if (typeof result === "function") result();
+      if (result !== false && wasLeft && action[2]) tell(action[2], h("p", {}, "The request had already been sent when you left the dialog."));
     } catch (error) {
       if (dialog.open) problem.textContent = error.message;
       else if (error.name !== "AbortError") tell(title, h("p", { class: "problem" }, error.message));
     }
-    main.ariaDisabled = null;
+    setBusy(false);
     status.textContent = "";
   };
   const tryToLeave = async () => {
     if (!isDraft() || (await confirmDiscard())) closeDialog(dialog);
   };
-  // Browsers let a page prevent only the first "cancel" of a series, but each key press.
   const onkeydown = (event) => {
+    // The Enter that has opened this dialog may still be held.
+    if (event.key === "Enter" && event.repeat && !event.target.matches("textarea")) event.preventDefault();
+    // Browsers let a page prevent only the first "cancel" of a series, but each key press.
     if (event.key !== "Escape" || event.isComposing) return;
     event.preventDefault();
     if (!event.repeat) tryToLeave();

@@ -115,19 +115,40 @@ export function datesOfLocal(text) {
   return [...offsets].map((west) => new Date(wall + west * 60000)).filter((date) => date - wall === date.getTimezoneOffset() * 60000);
 }
 
-function escape(character) {
-  const code = character.charCodeAt(0);
-  return code < 32 ? String.fromCharCode(0x2400 + code) : code === 127 ? "␡" : `⟨U+${code.toString(16).toUpperCase()}⟩`;
+// In a key's text, a byte that isn't UTF-8 is this plus its value: a lone surrogate, which no valid text has.
+const RAW_BYTE = 0xdc00;
+const UTF8_SEQUENCE = /[^\x80-\xff]+|[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[^]/g;
+const TITLE_CHARACTERS = 48;
+
+function decodeLeniently(key) {
+  const characters = (data, base) => Array.from(data, (byte) => String.fromCharCode(base + byte)).join("");
+  return characters(key, 0).replace(UTF8_SEQUENCE, (sequence, at) => {
+    const data = key.subarray(at, at + sequence.length);
+    return decode(data) ?? characters(data, RAW_BYTE);
+  });
 }
 
-/** Escapes invisible characters and bidirectional controls. */
-export const visible = (text) => text.replace(/(?![\t\n])\p{Cc}|[\u200b-\u200f\u202a-\u202e\u2066-\u2069\ufeff]/gu, escape);
+function escape(character) {
+  const code = character.codePointAt(0);
+  const digits = (value) => value.toString(16).toUpperCase();
+  if (code >= RAW_BYTE + 0x80 && code <= RAW_BYTE + 0xff) return `⟨0x${digits(code - RAW_BYTE)}⟩`;
+  return code < 32 ? String.fromCharCode(0x2400 + code) : code === 127 ? "␡" : `⟨U+${digits(code)}⟩`;
+}
 
-/** Formats a key, given as bytes or as a string. White space that is easy to overlook is spelled out, so that different keys look different. */
+/** Escapes invisible characters and bidirectional controls. The selector that gives an emoji its colors stays. */
+export const visible = (text) => text.replace(/(?![\t\n]|(?<=\p{Extended_Pictographic})\ufe0f)[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/gu, escape);
+
+/** Formats a key, given as bytes or as a string, so that different keys look different. It spells out white space that is easy to overlook,
+ *  bytes that aren't UTF-8, and the signs with which it spells. */
 export function keyText(key) {
-  const text = typeof key === "string" ? key : decode(key);
-  if (text == null) return `0x${Array.from(key, (byte) => byte.toString(16).padStart(2, "0")).join("")}`;
-  return visible(text)
-    .replace(/[^\S ]/g, escape)
+  const text = typeof key === "string" ? key : decode(key) ?? decodeLeniently(key);
+  return visible(text.replace(/[^\S ]|[\p{Cs}⟨␀-␣]/gu, escape))
     .replace(/ {2,}|(?<=^|\/) | (?=$|\/)/g, (spaces) => "␣".repeat(spaces.length));
+}
+
+/** Like keyText(), but leaves out the middle of a long key. */
+export function keyTitle(key) {
+  const characters = [...keyText(key)];
+  if (characters.length > TITLE_CHARACTERS) characters.splice(TITLE_CHARACTERS / 2, characters.length - TITLE_CHARACTERS, "…");
+  return characters.join("");
 }

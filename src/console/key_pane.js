@@ -1,16 +1,19 @@
 // The selected key of the page "Keys": its value, what the user may do with it, and its history.
 
-import { decode, get, toAddress } from "./api.js";
+import { decode, get, toAddress, toBase64 } from "./api.js";
 import { reportingFailure, tell } from "./dialog.js";
-import { button, bytes, duration, formatTime, h, keyText, number, visible } from "./dom.js";
+import { difference } from "./difference.js";
+import { button, bytes, copyButton, duration, formatTime, h, keyText, number, visible } from "./dom.js";
 import { deleteKey, editKey, revertKey, whyNotEditable } from "./key_dialogs.js";
 import { mayChangeKey } from "./permissions.js";
 import { redraw } from "./redraw.js";
 import { undo } from "./undo.js";
-import { SHOWN_BYTES, difference, drawValue, hex, valueView } from "./values.js";
+import { SHOWN_BYTES, drawValue, valueView } from "./values.js";
 import { leaseSeconds, readKey, readVersion } from "./writes.js";
 
 const HISTORY_PAGE = 10;
+const CATCH_UP_ROWS = 100;
+const KEPT_ROWS = 1000;
 const PREVIEW_CHARACTERS = 60;
 
 const fact = (name, value, kind) => h("div", { "data-id": name }, h("dt", {}, name), h("dd", { class: kind }, value));
@@ -25,6 +28,7 @@ export function openKey(pane, key, signal, toList) {
 
   let seen = null;
   let history = null; // the last page that was read, with the changes of all pages
+  let hasOlder = false; // whether the user has loaded older versions
   const previews = new Map(); // by revision
 
   const versionAt = (change) => readVersion(key, Math.max(change.revision, history.oldest_revision), signal);
@@ -49,8 +53,9 @@ export function openKey(pane, key, signal, toList) {
     const now = seen.version;
     const compare = async () => {
       const { data } = await versionAt(change);
-      const texts = [decode(data), now ? decode(now.data) : null];
-      tell(`Revision ${number(change.revision)}${now ? " and the current value" : ""}`, texts.includes(null) ? valueView(data) : difference(...texts));
+      const view = now ? await difference(data, now.data) : valueView(data);
+      signal.throwIfAborted();
+      tell(`Revision ${number(change.revision)}${now ? " and the current value" : ""}`, view);
     };
     const revert = async () => revertKey(seen, await versionAt(change), signal);
     return line(
@@ -61,11 +66,22 @@ export function openKey(pane, key, signal, toList) {
   }
 
   async function addOlderVersions() {
-    const before = history;
-    const page = await get(before.next, { signal });
-    if (history !== before) return;
-    history = { ...page, changes: [...before.changes, ...page.changes] };
+    const { next } = history;
+    const page = await get(next, { signal });
+    if (history.next !== next) return;
+    history = { ...page, changes: [...history.changes, ...page.changes] };
+    hasOlder = true;
     drawHistory();
+  }
+
+  /** Reads the newest changes. The older versions that the user has loaded stay, unless there would be a gap or too many rows. */
+  async function addNewerVersions(revision) {
+    const limit = hasOlder ? Math.min(Math.max(history.changes.length, CATCH_UP_ROWS), KEPT_ROWS) : HISTORY_PAGE;
+    const page = await get(`/v1/history?key=${toAddress(key)}&limit=${limit}&revision=${revision}`, { signal });
+    const newerCount = page.changes.findIndex((change) => change.revision === history?.changes[0]?.revision);
+    const continues = newerCount === 0 || (hasOlder && newerCount > 0 && history.changes.length < KEPT_ROWS);
+    const isIntact = continues && page.oldest_revision === history.oldest_revision;
+    history = isIntact ? { ...history, changes: [...page.changes.slice(0, newerCount), ...history.changes] } : page;
   }
 
   function historyEnd() {
@@ -85,12 +101,12 @@ export function openKey(pane, key, signal, toList) {
     const { version } = seen;
     const mayChange = mayChangeKey(key);
     const obstacle = version && (mayChange ? whyNotEditable(version.data) : "You may read this key, but not change it.");
-    const action = (text, onclick) => button(text, onclick, { "data-id": text });
+    const text = version && decode(version.data);
+    const action = (label, onclick) => button(label, onclick, { "data-id": label });
     redraw(actions,
       !version && h("span", {}, `Key ${keyText(key)} not found.`),
       version && !obstacle && action("Edit", () => editKey(seen)),
-      // Browsers have a clipboard only for HTTPS and localhost.
-      version && navigator.clipboard && action("Copy", reportingFailure(() => navigator.clipboard.writeText(decode(version.data) ?? hex(version.data)))),
+      version && copyButton(text === null ? "Copy as base64" : "Copy", () => text ?? toBase64(version.data), { "data-id": "copy" }),
       version && mayChange && action("Delete", () => deleteKey(seen)),
       !version && mayChange && history.changes.length > 0 && action("Undo…", reportingFailure(() => undo({ name: key, isKey: true }, signal))),
       button("To the list", toList, { class: "link next", "data-id": "list" }),
@@ -113,8 +129,7 @@ export function openKey(pane, key, signal, toList) {
   return async () => {
     const now = await readKey(key, { known: seen, signal });
     if (!now.version || now.version !== seen?.version) { // a missing key may have come and gone
-      const page = await get(`/v1/history?key=${toAddress(key)}&limit=${HISTORY_PAGE}&revision=${now.seenAt}`, { signal });
-      if (!history || page.changes[0]?.revision !== history.changes[0]?.revision) history = page;
+      await addNewerVersions(now.seenAt);
       seen = now;
       if (seen.version) drawValue(value, seen.version.data);
       else redraw(value);

@@ -1,6 +1,6 @@
 // Shows what takes the space in a folder, from a response of /v1/usage.
 
-import { bytes, duration, h, number, plural, row } from "./dom.js";
+import { bytes, duration, formatTime, h, number, plural, row } from "./dom.js";
 
 const LARGEST_ROWS = 10;
 
@@ -33,6 +33,9 @@ export function usageView(usage, link) {
       top.map((item) => row([h("div", {}, link(item), share(item), quotaView(item)), ...stats(item)])),
       row([h("div", {}, `Total${more}`, quotaView(usage)), ...stats(usage)], { class: "total" }),
     ),
-    h("p", { class: "line small wide" }, `Sizes include the keys' names. Changes are counted over the last ${duration(usage.changes_seconds)}.`),
+    h("p", { class: "line small" }, h("span", {},
+      `As of ${formatTime(usage.time)}. Sizes include the keys' names. `,
+      h("span", { class: "wide" }, `Changes are counted over the last ${duration(usage.changes_seconds)}.`),
+    )),
   ];
 }

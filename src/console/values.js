@@ -1,18 +1,20 @@
-// Shows values, and the difference between two of them.
+// Shows a value as JSON, text or bytes.
 
 import { decode } from "./api.js";
 import { button, bytes, h, visible } from "./dom.js";
 import { redraw } from "./redraw.js";
 
 export const SHOWN_BYTES = 65536;
+const WIDE_PIXELS = 1100; // from here on, 16 bytes fit into a row of the page's pane
 
 export function hex(data) {
+  const rowBytes = innerWidth >= WIDE_PIXELS ? 16 : 8;
   const lines = [];
-  for (let i = 0; i < data.length; i += 16) {
-    const part = Array.from(data.subarray(i, i + 16));
+  for (let i = 0; i < data.length; i += rowBytes) {
+    const part = Array.from(data.subarray(i, i + rowBytes));
     const digits = part.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
     const characters = part.map((byte) => (byte > 31 && byte < 127 ? String.fromCharCode(byte) : "·")).join("");
-    lines.push(`${i.toString(16).padStart(6, "0")}  ${digits.padEnd(47)}  ${characters}`);
+    lines.push(`${i.toString(16).padStart(6, "0")}  ${digits.padEnd(3 * rowBytes - 1)}  ${characters}`);
   }
   return lines.join("\n");
 }
@@ -47,20 +49,8 @@ export function drawValue(box, data, limit = SHOWN_BYTES) {
   const isComplete = data.length <= limit;
   const shown = text == null ? hex(data.subarray(0, limit)) : visible((isComplete && indented(text)) || text.slice(0, limit)) || " ";
   const more = !isComplete && h("div", { class: "line" }, button(`Show all ${bytes(data.length)}`, () => drawValue(box, data, Infinity)));
-  redraw(box, h("pre", { tabindex: 0, "aria-label": "Value" }, shown), more);
+  redraw(box, h("pre", { class: text == null && "hex", tabindex: 0, "aria-label": "Value" }, shown), more);
   return box;
 }
 
 export const valueView = (data) => drawValue(h("div", {}), data);
-
-/** Shows which lines differ: those between the first and the last difference. */
-export function difference(before, after) {
-  const [a, b] = [before.split("\n"), after.split("\n")];
-  let from = 0;
-  while (from < a.length && from < b.length && a[from] === b[from]) from++;
-  let end = 0;
-  while (end < a.length - from && end < b.length - from && a.at(-1 - end) === b.at(-1 - end)) end++;
-  const lines = (all, kind, sign) => all.slice(from, all.length - end).map((line) => h("div", { class: kind }, `${sign} ${visible(line)}`));
-  const around = from > 0 ? [h("div", {}, `  ${visible(a[from - 1])}`)] : [];
-  return h("pre", { class: "difference" }, around, lines(a, "del", "−"), lines(b, "put", "+"));
-}

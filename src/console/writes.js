@@ -1,4 +1,4 @@
-// All of the console's writes. Each is a transaction that applies only to the state that the user has confirmed.
+// All of the console's writes. Except for deleteAllKeys(), each is a transaction that applies only to the state that the user has confirmed.
 //
 // If a response is lost, the write may have been applied, or may still be. Its condition makes it safe to send again: once the cluster has
 // responded to a repetition, the original can't be applied any more. What is left is to find out whether it has been.
@@ -8,6 +8,7 @@
 // `task` is the {signal, progress} of a dialog's action.
 
 import { call, dataOf, get, keyOf, pagesOf, post, prefixRange, sleep, toAddress, toBase64 } from "./api.js";
+import { recordStep } from "./deletions.js";
 import { number, plural } from "./dom.js";
 import { refresh } from "./freshness.js";
 import { mayUseGateway } from "./permissions.js";
@@ -84,8 +85,9 @@ export async function leaseSeconds(lease, signal) {
   }
 }
 
-/** The transactions whose outcome is unknown, as JSON, each with a revision before its first attempt. They outlive their dialog. */
-const inDoubt = new Map();
+/** The attempts whose outcome is unknown, each as the JSON of its transaction and of the revision at which the user saw the keys. The same
+ *  transaction after a newer look is another write: the key may have been created and deleted in between. */
+const inDoubt = new Set();
 
 let appliedCount = 0;
 
@@ -93,24 +95,28 @@ let appliedCount = 0;
 export const writeCount = () => appliedCount;
 
 const isTransient = (error) => error.status === 0 || (error.status >= 500 && error.status !== 507); // 507 is a full store or quota
+const wasRejected = (error) => !isTransient(error) || error.message.startsWith("no leader");
 
-/** Returns whether the transaction, in REST's form or the gateway's, was applied. wasApplied(revision) finds that out for an attempt that
- *  was made after that revision. */
+/** Commits a transaction, in REST's form or the gateway's. Returns the last revision that is known to precede it, or null if its conditions
+ *  have failed. wasApplied(revision) finds out whether an attempt that was made after that revision has been applied. */
 async function commit(txn, seenAt, wasApplied, { signal, progress }) {
-  const id = JSON.stringify(txn);
+  const id = JSON.stringify([txn, seenAt]);
   const path = txn.compare ? "/v3/kv/txn" : "/v1/txn";
-  const wasAppliedBefore = async () => inDoubt.has(id) && wasApplied(inDoubt.get(id));
+  const earlierAttempt = async () => (inDoubt.has(id) && (await wasApplied(seenAt)) ? seenAt : null);
+  const newAttempt = async () => {
+    const { succeeded, header, revision = header.revision } = await post(path, txn, { timeoutMs: WRITE_TIMEOUT_MS });
+    return succeeded ? Math.max(seenAt, revision - 1) : null;
+  };
   for (;;) {
     try {
       // Looking first keeps a key from being created twice, if another client has deleted it in between.
-      const applied = (await wasAppliedBefore()) || (await post(path, txn, { timeoutMs: WRITE_TIMEOUT_MS })).succeeded || (await wasAppliedBefore());
+      const before = (await earlierAttempt()) ?? (await newAttempt()) ?? (await earlierAttempt());
       inDoubt.delete(id);
-      if (applied) appliedCount++;
-      return applied;
+      if (before !== null) appliedCount++;
+      return before;
     } catch (error) {
-      const wasRejected = !isTransient(error) || error.message.startsWith("no leader");
-      if (wasRejected && !inDoubt.has(id)) throw error;
-      if (!inDoubt.has(id)) inDoubt.set(id, seenAt);
+      if (wasRejected(error) && !inDoubt.has(id)) throw error;
+      inDoubt.add(id);
       if (isTransient(error)) {
         progress(`The response was lost (${error.message}). Finding out whether the change was made…`);
         await sleep(RETRY_MS, signal);
@@ -157,20 +163,20 @@ export async function writeKey(seen, data, task) {
   const txn = data && lease && mayUseGateway()
     ? { compare: [{ key, target: "MOD", result: "EQUAL", mod_revision: revision }], success: [{ request_put: { key, value: toBase64(data), lease } }] }
     : { if: [{ k_base64: key, revision }], then: [data ? { op: "put", k_base64: key, v_base64: toBase64(data), lease } : { op: "delete", k_base64: key }] };
-  const applied = await commit(txn, seen.seenAt, (since) => isFirstChange(seen.key, since, data), task).finally(refresh);
-  if (!applied) throw await conflictOf(seen);
+  const before = await commit(txn, seen.seenAt, (since) => isFirstChange(seen.key, since, data), task).finally(refresh);
+  if (before === null) throw await conflictOf(seen);
 }
 
 // ---- A folder ----
 
-/** Deletes a range through the gateway, unless one of its keys was written after `seenAt`. Returns whether it has. */
+/** Deletes a range through the gateway, unless one of its keys was written after `seenAt`. Returns what commit() does. */
 function deleteRange(range, seenAt, task) {
   const txn = { compare: [{ ...range, target: "MOD", result: "LESS", mod_revision: seenAt + 1 }], success: [{ request_delete_range: range }] };
   const wasApplied = async () => !(await call("kv/range", { ...range, max_create_revision: seenAt, keys_only: true, limit: 1 })).kvs;
   return commit(txn, seenAt, wasApplied, task);
 }
 
-/** Deletes the keys of one page of a list, unless one of them has changed. Returns whether it has. */
+/** Deletes the keys of one page of a list, unless one of them has changed. Returns what commit() does. */
 function deleteBatch(records, seenAt, task) {
   if (mayUseGateway()) {
     return deleteRange({ key: toBase64(keyOf(records[0])), range_end: toBase64(Uint8Array.from([...keyOf(records.at(-1)), 0])) }, seenAt, task);
@@ -182,23 +188,27 @@ function deleteBatch(records, seenAt, task) {
 
 const isTooLarge = (error) => error.status === 413 || /request is too large|max-txn-ops/.test(error.message);
 
-/** Like deleteRange() for a prefix, in several transactions. Adds the deleted keys to tally.count. */
-async function deleteInBatches({ prefix, seenAt, count }, tally, task) {
+/** Deletes a prefix in several transactions. Returns false when it meets a key that was written after `seenAt`. */
+async function deleteInBatches({ prefix, seenAt, count }, deletion, task) {
   if ((await countKeys(prefix, task.signal)).changedAt > seenAt) return false;
+  const total = deletion.count + count;
   const limitMax = mayUseGateway() ? LIST_PAGE : REST_BATCH_KEYS;
   for (let after = "", limit = limitMax; ; ) {
-    task.progress(`Deleted ${number(tally.count)} of ${plural(count, "key")}…`);
+    task.progress(`Deleted ${number(deletion.count)} of ${plural(total, "key")}…`);
     const { data, next } = await get(`/v1/data?prefix=${toAddress(prefix)}&keys_only=true&limit=${limit}${after}`);
     if (task.signal.aborted) throw new Error("You have canceled the deletion.");
     if (data.some((record) => record.revision > seenAt)) return false;
     try {
-      if (data.length > 0 && !(await deleteBatch(data, seenAt, task))) continue;
+      if (data.length > 0) {
+        const before = await deleteBatch(data, seenAt, task);
+        if (before === null) continue;
+        recordStep(deletion, before, data.length);
+      }
     } catch (error) {
       if (!isTooLarge(error) || data.length === 1) throw error;
       limit = Math.ceil(data.length / 2);
       continue;
     }
-    tally.count += data.length;
     limit = Math.min(2 * limit, limitMax);
     // After the last page, the folder is listed from its beginning again, to be sure that it is empty.
     if (!next && !after) return true;
@@ -206,18 +216,36 @@ async function deleteInBatches({ prefix, seenAt, count }, tally, task) {
   }
 }
 
-/** Deletes the keys that countKeys() has counted. Never deletes a key that was written since, but throws a Conflict. */
-export async function deleteKeys(seen, task) {
-  const tally = { count: 0 };
-  const outcome = () => (tally.count > 0 ? `${plural(tally.count, "key")} had been deleted by then.` : "Nothing was deleted.");
-  const inBatches = () => deleteInBatches(seen, tally, task);
+/** Deletes the keys that countKeys() has counted. Never deletes a key that was written since, but throws a Conflict. Records its steps in
+ *  `deletion` (deletions.js), which may have those of earlier attempts. */
+export async function deleteKeys(seen, deletion, task) {
+  const outcome = () => (deletion.count > 0 ? `${plural(deletion.count, "key")} had been deleted by then. The folder's Undo brings them back.` : "Nothing was deleted.");
+  const inBatches = () => deleteInBatches(seen, deletion, task);
+  const inOneStep = async () => {
+    const before = await deleteRange(prefixRange(seen.prefix), seen.seenAt, task);
+    if (before !== null) recordStep(deletion, before, seen.count);
+    return before !== null;
+  };
   // Deleted keys count as visits until they are compacted, so a folder can be too large with few keys.
-  const atOnce = () => deleteRange(prefixRange(seen.prefix), seen.seenAt, task).catch((error) => (isTooLarge(error) ? inBatches() : Promise.reject(error)));
+  const atOnce = () => inOneStep().catch((error) => (isTooLarge(error) ? inBatches() : Promise.reject(error)));
   try {
     if (await (mayUseGateway() && seen.count <= ATOMIC_KEYS_MAX ? atOnce() : inBatches())) return;
     throw new Conflict(`Keys in this folder were written after they were counted. ${outcome()}`, await countKeys(seen.prefix));
   } catch (error) {
-    throw error instanceof Conflict || tally.count === 0 ? error : new Error(`${error.message.replace(/\.?$/, ".")} ${outcome()}`);
+    throw error instanceof Conflict || deletion.count === 0 ? error : new Error(`${error.message.replace(/\.?$/, ".")} ${outcome()}`);
+  } finally {
+    refresh();
+  }
+}
+
+/** Deletes whatever keys the folder has when the request arrives. Without a condition, that isn't safe to send again. */
+export async function deleteAllKeys(deletion) {
+  try {
+    const { results: [{ count }], revision } = await post("/v1/txn", { then: [{ op: "delete", prefix_base64: toBase64(deletion.prefix) }] });
+    appliedCount++;
+    if (count > 0) recordStep(deletion, revision - 1, count);
+  } catch (error) {
+    throw wasRejected(error) ? error : new Error(`The response was lost (${error.message}), so the keys may or may not have been deleted.`);
   } finally {
     refresh();
   }

@@ -2,14 +2,15 @@
 """Finds and reads keys in the console, in a real browser against real nodes."""
 
 # suite: nightly
-# needs: chromium chromium-driver
+# needs: chromium chromium-driver libnss3-tools openssl
 
+import shlex
 import time
 import unittest
 
 from support import cluster as e2e
-from support.browser import ENTER, TAB, isolate_network
-from support.console import Console, encode
+from support.browser import DOWN, END, ENTER, OTHER_HOST, TAB, isolate_network
+from support.console import TOP_DIALOG, Console, WithCertificate, WithPassword, encode
 
 KEYS = 20_000 if e2e.QUICK else 1_000_000
 FIELD = ".finder input"
@@ -44,7 +45,7 @@ class Keys(Console):
         self.open(node, "keys")
         self.browser.wait_for("<img src=x onerror=alert(1)>")
         self.browser.wait_for("controls ␁␛[31m ⟨U+202E⟩")
-        shown = {"<img": markup, "controls": "␀␇␛[2J", "0xfffe": "000000  00 01 02", "large": "Show all 1.0 MB"}
+        shown = {"<img": markup, "controls": "␀␇␛[2J", "⟨0xFF⟩⟨0xFE⟩": "000000  00 01 02", "large": "Show all 1.0 MB"}
         for name, text in shown.items():
             self.browser.click(name)
             self.browser.wait_for(text)
@@ -98,6 +99,9 @@ class Keys(Console):
         self.put(node, "app/color", "blue")
         self.open(node, "keys/app/?key=app/color")
         self.browser.wait_for("Edit")
+        self.expire_token()
+        self.sign_in_again()
+        self.browser.wait_until("document.activeElement.matches('.pane')")
         self.browser.run("document.querySelector('[data-id=Edit]').focus()")
         self.put(node, "app/new", "1")
         self.put(node, "app/color", "green")
@@ -124,14 +128,42 @@ class Keys(Console):
         self.browser.press(TAB * 3 + ENTER)  # To the list
         self.assertIn("00000", self.browser.run("return document.activeElement.innerText"))
 
-    def test_names_that_differ_in_spaces_look_different(self):
+    def test_the_list_is_one_stop_for_tab(self):
         node = self.begin(1).nodes[0]
-        for key in ("a b", "a  b", "a b ", "a\tb", "a\nb", "a\xa0b"):
-            self.call(node, "kv/put", {"key": encode(b"app/" + key.encode())})
+        self.put_many(node, 101)
         self.open(node, "keys/app/")
-        self.browser.wait_for("6 keys")
+        self.browser.wait_for("101 keys")
+        self.browser.run("document.querySelector('.items a').focus()")
+        for key, text in ((DOWN, "00001"), (END, "00099"), (TAB, "Next page")):
+            self.browser.press(key)
+            self.assertIn(text, self.browser.run("return document.activeElement.innerText"))
+
+    def test_back_leads_to_the_page_before_a_search(self):
+        node = self.begin(1).nodes[0]
+        for key in ("app/color", "shop/cart"):
+            self.put(node, key, f"the value of {key}")
+        self.open(node, "keys/app/?key=app/color")
+        self.browser.wait_for("the value of app/color")
+        self.browser.type(FIELD, "sh")
+        self.browser.wait_for("shop/", ".items")
+        self.browser.press("op/c")
+        self.browser.wait_for("cart", ".items")
+        self.browser.press(ENTER)
+        self.browser.wait_for("the value of shop/cart")
+        self.browser.run("history.back()")
+        self.browser.wait_for("the value of app/color")
+
+    def test_different_names_look_different(self):
+        node = self.begin(1).nodes[0]
+        shown = {"a b": "a b", "a  b": "a␣␣b", "a b ": "a b␣", "a\tb": "a␉b", "a\nb": "a␊b", "a\xa0b": "a⟨U+A0⟩b", "a\xadb": "a⟨U+AD⟩b"}
+        shown |= {"a\u2060b": "a⟨U+2060⟩b", "a\U000e0041": "a⟨U+E0041⟩", "a␊b": "a⟨U+240A⟩b", "0xff": "0xff", "⟨0xFF⟩": "⟨U+27E8⟩0xFF⟩"}
+        shown = {key.encode(): text for key, text in shown.items()} | {b"\xff": "⟨0xFF⟩", b"caf\xe9 \xc3\xa9": "caf⟨0xE9⟩ é"}
+        for key in shown:
+            self.call(node, "kv/put", {"key": encode(b"app/" + key)})
+        self.open(node, "keys/app/")
+        self.browser.wait_for(f"{len(shown)} keys")
         names = self.browser.run("return [...document.querySelectorAll('.items a')].map((link) => link.firstChild.data)")
-        self.assertEqual(names, ["a␉b", "a␊b", "a␣␣b", "a b", "a b␣", "a⟨U+A0⟩b"])
+        self.assertEqual(names, [shown[key] for key in sorted(shown)])
 
     def test_old_versions_of_keys_that_a_url_path_would_change(self):
         node = self.begin(1).nodes[0]
@@ -149,6 +181,32 @@ class Keys(Console):
             self.open(node, f"keys/{key}")
             self.browser.wait_for(reason)
             self.assertNotIn("Edit", self.browser.text())
+
+
+class Clipboard(Console):
+    def test_values_and_commands_are_copied_also_without_https(self):
+        node = self.begin(1, **{"host-whitelist": f"{OTHER_HOST},localhost,127.0.0.1"}).nodes[0]
+        node.request("PUT", "/v1/quotas?prefix=app/&keys=1")
+        node.request("PUT", "/v1/data/app/binary", b"\xff\x00")
+        for host in ("localhost", OTHER_HOST):
+            with self.subTest(host=host):
+                console = f"http://{host}:{node.api_port}/console/#/"
+                self.visit(console + "keys/app/binary")
+                self.assertEqual(self.browser.run("return isSecureContext"), host == "localhost")
+                self.browser.click("Copy as base64")
+                self.assertEqual(self.browser.clipboard(), "/wA=")
+                self.visit(console + "keys/app/")
+                self.browser.click("Undo…")
+                self.browser.click("Show what would change")
+                self.browser.click_on("dialog .copyable button")
+                self.browser.wait_for("Copied", TOP_DIALOG)
+                self.assertEqual(self.browser.clipboard(), self.browser.text(".command"))
+                self.visit(console + "cluster")
+                self.browser.click_on(".diagnostic .copyable button")
+                self.assertEqual(self.browser.clipboard(), self.browser.text(".diagnostic .command"))
+
+    def test_the_diff_library_comes_with_its_license(self):
+        self.assertIn(b"Redistribution and use", self.begin(1).nodes[0].request("GET", "/console/jsdiff.js").body)
 
 
 class Narrow(Console):
@@ -182,6 +240,15 @@ class Narrow(Console):
             self.wait_for_dialogs(1)
             self.assert_fits()
             self.browser.click("Cancel")
+
+    def test_a_binary_value_with_a_long_name(self):
+        self.node.request("PUT", f"/v1/data/{self.FOLDER}binary", bytes(range(128, 192)))
+        self.open(self.node, f"keys/{self.FOLDER}binary")
+        self.browser.wait_for("000008  88", ".pane pre")
+        self.assert_fits()
+        self.browser.click_on("[data-id=Delete]")
+        self.browser.wait_for("f/binary?", "dialog h2")
+        self.assertLess(len(self.browser.text("dialog h2")), 60)
 
     def test_a_long_key_leaves_space_for_values(self):
         self.open(self.node, "live")
@@ -242,7 +309,7 @@ class History(Console):
         self.browser.click("app/")
         self.browser.wait_for("This folder is empty.")
         self.browser.click("Undo…")
-        self.browser.wait_for("100 keys or more deleted", "dialog")
+        self.browser.wait_for("303 keys deleted", "dialog")
         self.call(self.node, "kv/put", {"key": encode(b"app/held"), "value": encode(b"new"), "lease": 2})
         self.browser.click("Show what would change")
         self.browser.wait_for(f"lease expired  app/{markup}", "dialog:last-of-type")
@@ -250,6 +317,75 @@ class History(Console):
         self.run_command()
         del before[f"app/{markup}"], before["app/released"]
         self.assertEqual(self.contents("app/"), {**before, "app/held": "new"})
+
+    def test_a_link_to_a_deleted_key_shows_its_history(self):
+        for key in ("app/color", "app/colors"):
+            self.put(self.node, key, "blue")
+        self.node.request("DELETE", "/v1/data/app/color")
+        self.open(self.node, "keys/app/color")
+        self.browser.wait_for("blue", ".history")
+
+    def test_older_versions_stay_when_the_key_changes(self):
+        for i in range(50):
+            self.put(self.node, "app/color", f"shade {i}")
+        self.open(self.node, "keys/app/color")
+        rows = "document.querySelectorAll('.history time').length === %d"
+        for count in (19, 29):
+            self.browser.click("Older versions")
+            self.browser.wait_until(rows % count)
+        self.put(self.node, "app/color", "newer")
+        self.browser.wait_until(rows % 30)
+        self.browser.click("Older versions")
+        self.browser.wait_for("shade 10", ".history")
+        self.browser.wait_until(rows % 40)
+
+    def delete_folder(self, count):
+        self.put_many(self.node, count)
+        self.open(self.node, "keys/app/")
+        self.browser.click("Delete folder")
+        self.browser.type("dialog input", "app/")
+        self.browser.click(f"Delete {count:,} keys")
+        self.browser.wait_for(f"You deleted {count:,} keys")
+
+    def test_a_deletion_is_undone_right_away_and_the_page_follows(self):
+        self.delete_folder(1000)
+        self.browser.wait_for("deleted", ".items")
+        self.run_in_shell(self.browser.text(".command"))
+        self.assertEqual(self.count(self.node, "app/"), 1000)
+        self.browser.wait_for("1,000 keys ·")
+        self.assertNotIn("deleted", self.browser.text())
+
+    def test_a_deletion_is_undone_after_other_writes_and_a_reload(self):
+        self.delete_folder(1000)
+        for i in range(6):
+            self.put(self.node, f"app/new{i}", "new")
+        self.open(self.node, "keys")
+        self.browser.click("Undo…")
+        self.browser.wait_for("you deleted 1,000 keys in app/", "dialog")
+        self.browser.click("Older changes")
+        self.browser.wait_for("125 keys created", "dialog")
+        self.assertNotIn("keys deleted", self.browser.text("dialog"))
+        self.browser.click("Show what would change")
+        self.browser.wait_for("app/00999", TOP_DIALOG)
+        self.run_command()
+        self.assertEqual(self.count(self.node, "app/"), 1006)
+
+    def test_another_client_has_deleted_in_several_steps(self):
+        self.put_many(self.node, 80)
+        for tens in range(8):
+            self.node.request("DELETE", f"/v1/data?prefix=app/000{tens}")
+        self.open(self.node, "keys/app/")
+        self.browser.click("Undo…")
+        self.browser.click("Show what would change")
+        self.browser.wait_for("only a part of a deletion", TOP_DIALOG)
+        self.browser.click("Back")
+        self.browser.click("Older changes")
+        self.browser.click_on("[name=to][value='7']")
+        self.browser.click("Show what would change")
+        self.browser.wait_for("app/00000", TOP_DIALOG)
+        self.assertNotIn("only a part", self.browser.text(TOP_DIALOG))
+        self.run_command()
+        self.assertEqual(self.count(self.node, "app/"), 80)
 
     def test_the_command_of_an_undo_is_quoted_for_the_shell(self):
         for folder in (b"it's $(echo a) \\ \"*\"!/", b"--all/", b"~/", "é\n'a/".encode(), b"\xffab/"):
@@ -324,8 +460,10 @@ class History(Console):
     def run_command(self):
         """Checks that the dialog can only be left, and runs the command that it shows in a shell."""
         self.assertEqual(self.browser.text("dialog:last-of-type .buttons"), "Back")
-        command = self.browser.text("dialog:last-of-type .command")
-        program = f'coracle() {{ "$0" "$1" --yes --endpoints={self.node.endpoint()} "${{@:2}}" >/dev/null; }}'
+        self.run_in_shell(self.browser.text("dialog:last-of-type .command"))
+
+    def run_in_shell(self, command):
+        program = f'coracle() {{ "$0" "$1" --yes {shlex.join(self.connection_flags(self.node))} "${{@:2}}" >/dev/null; }}'
         e2e.run("bash", "-c", f"{program}; {command}", e2e.BINARY)
 
     def test_a_large_folder_is_left_to_the_command(self):
@@ -341,6 +479,22 @@ class History(Console):
         self.browser.wait_for("too large for a preview", "dialog:last-of-type")
         self.run_command()
         self.assertEqual(self.node.request("GET", "/v1/usage?prefix=app/").json()["keys"], 10_001)
+
+
+class KeysWithPassword(WithPassword, Keys):
+    pass
+
+
+class KeysWithCertificate(WithCertificate, Keys):
+    pass
+
+
+class HistoryWithPassword(WithPassword, History):
+    pass
+
+
+class HistoryWithCertificate(WithCertificate, History):
+    pass
 
 
 if __name__ == "__main__":

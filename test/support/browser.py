@@ -19,7 +19,8 @@ from support import cluster as e2e
 
 SHOWN_CHARACTERS = 500
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"  # WebDriver §12, 'web element identifier'
-TAB, ENTER, ESCAPE = "\ue004", "\ue007", "\ue00c"  # WebDriver §17.4.2
+TAB, ENTER, ESCAPE, CONTROL, END, DOWN = "\ue004", "\ue007", "\ue00c", "\ue009", "\ue010", "\ue015"  # WebDriver §17.4.2
+OTHER_HOST = "coracle.test"  # leads to 127.0.0.1, but the browser treats its pages as those of another machine
 CLONE_NEWNET = 0x40000000  # unshare(2)
 GUARD_CLICK = """
     const [target] = arguments;
@@ -164,6 +165,17 @@ class WebDriver:
         actions = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
         self._call("POST", "/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": actions}]})
 
+    def clipboard(self):
+        """Returns what Ctrl+V pastes."""
+        self.run("""
+            const field = (document.querySelector("dialog:last-of-type") ?? document.body).appendChild(document.createElement("textarea"));
+            window.pasted = new Promise((resolve) => field.addEventListener("paste", (event) => resolve(event.clipboardData.getData("text/plain"))));
+            window.pasted.then(() => setTimeout(() => field.remove()));
+            field.focus();""")
+        actions = [{"type": kind, "value": key} for kind, key in (("keyDown", CONTROL), ("keyDown", "v"), ("keyUp", "v"), ("keyUp", CONTROL))]
+        self._call("POST", "/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": actions}]})
+        return self.run("return window.pasted")
+
     def new_window(self, kind):
         """Opens a "tab" or a "window", and switches to it. Returns a function that closes it, and switches back."""
         before = self._call("GET", "/window")
@@ -185,6 +197,7 @@ class Chromium(WebDriver):
         if certificate:
             self._import_certificate(certificate, self.home / ".pki/nssdb")
         arguments = ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--window-size=%d,%d" % self.size]
+        arguments.append(f"--host-resolver-rules=MAP {OTHER_HOST} 127.0.0.1")
         # This chooses the certificate, as a person would in the browser's dialog.
         preferences = {"profile.content_settings.exceptions.auto_select_certificate": {"https://localhost:*,*": {"setting": {"filters": [{}]}}}}
         options = {"args": arguments, "binary": "/usr/bin/chromium", "prefs": preferences}
@@ -211,7 +224,7 @@ class Firefox(WebDriver):
         if certificate:
             self._import_certificate(certificate, profile)
         arguments = ["-headless", "-profile", str(profile), "-width", str(self.size[0]), "-height", str(self.size[1])]
-        preferences = {"security.default_personal_cert": "Select Automatically"}
+        preferences = {"security.default_personal_cert": "Select Automatically", "network.dns.localDomains": OTHER_HOST}
         options = {"binary": shutil.which("firefox-esr") or shutil.which("firefox"), "args": arguments, "prefs": preferences}
         driver = shutil.which("geckodriver") or str(e2e.REPOSITORY / "build/geckodriver/bin/geckodriver")
         return [driver, "--allow-system-access", f"--websocket-port={e2e.free_ports(1)[0]}"], {"moz:firefoxOptions": options}

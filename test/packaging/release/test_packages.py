@@ -47,7 +47,7 @@ class FilesTest(e2e.TestCase):
             versions = {each["name"]: each["version"].partition("-")[0] for each in sbom["components"]}
             self.assertIn(f"OpenSSL {versions['openssl']} ".encode(), program.read_bytes())
             notices = (program.parent / "NOTICES").read_text()
-            for name in [*versions, "expat", "lz4", "libzstd", "glibc", "jansson", "libisal", "libseccomp", "nghttp2", "LGPL-2.1", "GPL-3"]:
+            for name in [*versions, "expat", "lz4", "libzstd", "glibc", "jansson", "libisal", "libseccomp", "nghttp2", "node-diff", "LGPL-2.1", "GPL-3"]:
                 self.assertIn(f"== {name} ==", notices)
 
 

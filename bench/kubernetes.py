@@ -159,7 +159,7 @@ class Run:
 
 # ---- the mix, beside etcd ----
 
-STEADY_RATE = 1000  # writes of pods a second, which both stores can take
+STEADY_RATE = 500  # writes of pods a second, which both stores can take
 
 MIX_ROWS = {
     "peak_mb": "peak resident memory of a member, MB",

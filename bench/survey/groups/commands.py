@@ -38,6 +38,18 @@ def cli(survey: Survey) -> None:
             survey.beside_etcdctl(both, "cli.value.get", size, ["get", "big", "-w", "json"], ["get", "big", "--json"], times=5)
 
 
+def follow_one_change(survey: Survey, ours: Store, prefix: str, target: Path, flags: list[str]) -> Measurement:
+    """Measures an export's first version, and the next one, which has a further key."""
+    current, unwritten = target / "current", [prefix + target.name]
+
+    def has_followed() -> bool:
+        if unwritten and current.exists():
+            ours.call("kv/put", {"key": to_base64(unwritten.pop())})
+        return (current / target.name).exists()
+
+    return survey.coracle([ours], ["export", prefix, target, "--watch", *flags, ours.endpoints], until=has_followed)
+
+
 def config_rows(survey: Survey, ours: Store, n: int, directory: Path) -> None:
     """The floors are `coracle get` of the same keys, a fill where the command writes them, and `cp` or `tar` for their files."""
     def measure(name: str, words: list[object], floor: Measurement, stdout: Path | None = None, writes: bool = False) -> None:
@@ -70,16 +82,7 @@ def config_rows(survey: Survey, ours: Store, n: int, directory: Path) -> None:
         measure(f"import.expand.{extension}", ["import", settings, f"/{extension}{prefix}", "--expand", *confirmed], plus(get, filled), writes=True)
 
     for name, flags in ("export.watch", []), ("export.watch.leased", ["--leased", "--check-command=true"]):
-        key, current = f"{prefix}{name}", directory / name / "current"
-
-        def has_followed(key: str = key, current: Path = current, name: str = name) -> bool:
-            """Changes a key once the first version is there."""
-            if current.exists() and not ours.has(key):
-                ours.call("kv/put", {"key": to_base64(key)})
-            return (current / name).exists()
-
-        used = survey.coracle([ours], ["export", prefix, current.parent, "--watch", *flags, ours.endpoints], survey.profile(f"config.{name}", n),
-                              until=has_followed)
+        used = follow_one_change(survey, ours, prefix, directory / name, flags)
         survey.record(f"config.{name}", n, used, plus(get, write_files, write_files), "floor")
 
 

@@ -13,6 +13,7 @@ from bench.survey.meter import measure_command, running
 from bench.survey.session import Pair, Survey
 
 USERS_MAX = 20_000  # with short keys in their permissions, so many fit into the limit on the size of all users and roles
+PROVISIONED_MAX = 1000
 
 
 def make_certificates(survey: Survey) -> Path:
@@ -89,12 +90,12 @@ def users(survey: Survey) -> None:
                 survey.record("users.roles.first-read", n, roles["first-read"], sorted_list, "own sort")
 
     access = survey.directory / "access.json"
-    for n in survey.sizes(10, USERS_MAX) if survey.wants("users.provision") else ():
-        with survey.attempt("users.provision"), survey.started(survey.new_store(True), survey.new_store(True)) as (ours, floor):
-            declared = [{"name": f"user{i}", "no_password": True, "permissions": [{"prefix": f"/{i}/", "access": "read"}]} for i in range(n)]
-            access.write_text(json.dumps({"users": declared}))
-            provisioned = survey.coracle([ours], ["provision", access, ours.endpoints], survey.profile("users.provision", n), writes=True)
-            survey.record("users.provision", n, provisioned, survey.load(floor, "users", n=n, prefix="/"), "own API")
+    for n in survey.sizes(3, PROVISIONED_MAX) if survey.wants("users.provision") else ():
+        declared = [{"name": f"user{i}", "no_password": True, "permissions": [{"prefix": f"/{i}/", "access": "read"}]} for i in range(n)]
+        access.write_text(json.dumps({"users": declared}))
+        with survey.attempt("users.provision"), survey.pair(1) as both:
+            on_coracle, on_etcd = (survey.coracle([store], ["provision", access, store.endpoints], writes=True) for store in both)
+            survey.record("users.provision", n, on_coracle, on_etcd)
 
 
 def tls(survey: Survey) -> None:

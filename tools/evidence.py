@@ -54,6 +54,7 @@ ROW = re.compile(r"^\| ([a-z0-9-]+) \| `([^`]+)` \| (.*?) \| (.*?) ?\|$", re.MUL
 LEFT_OUT = (r"^\S+ left out \d+$", r"\g<0>")
 OPTIONAL = [LEFT_OUT]
 ETCD = (r"^etcd Version: (\S+)", r"with etcd \1")
+MEASURED = "measured"  # the figures belong on docs/design/performance.md
 RESULTS = {
     "test": [(r"^\d+ passed, \d+ failed$(?![\s\S]*^\d+ passed, )", r"\g<0>"), LEFT_OUT],
     "sim": [(r"^(\d+ seeds?, \d+ simulated s) in \S+ s \((\d+) times as fast", r"clean: \1, \2 times as fast as real time")],
@@ -62,18 +63,18 @@ RESULTS = {
     "fuzz": [(r"^Ok: +(\d+)", r"nothing found in \1 targets")],
     "mutants": [(r"^\d+ of \d+ mutants are caught$", r"\g<0>")],
     "chaos": [(r"^clean: .*", r"\g<0>"), (r"^\d+ operations", r"\g<0>")],
-    "grpc": [(r"^\| (put|linearizable range), (1|64|1,000) \| \S+ × \| \S+ \| (1/\S+) \|$", r"\1, \2 in flight: \3"), ETCD],
+    "grpc": [(r"^\| (put|linearizable range), (1|64|1,000) \| \S+ × \| \S+ \| (1/\S+) \|$", MEASURED), ETCD],
     "charts": [(r"^drew \d+ charts.*", r"\g<0>"), ETCD],
     "faults": [(r"^coracle .* reaches (\d+ of \d+) goals", r"\1 goals are reached")],
     "fleet": [(r"^([\w-]+): [\d,]+ ", r"\1: no goal missed")],
-    "instructions": [(r"^current: +(.*)", r"\1")],
-    "resident": [(r"^resident with \S+ keys: (.*etcd.*)", r"\1"), ETCD],
-    "restart": [(r"^\| (all members|one follower) \| ([^|]+) \|", r"\1: \2 s")],
-    "failover": [(r"^(SIG\w+) of the leader, (\d+ times).*(median \d+ ms).*(worst \d+ ms)", r"\1, \2: \3, \4")],
-    "kubernetes": [(r"^\| ((?:peak resident memory of|written|CPU|restart)[^|]*) \| (\S+) \| (\S+) \| \S+ \|$", r"\1: \2 and \3"), ETCD],
-    "kubernetes-reads": [(r"^\| (list|get) \| 3 \| (\w+) \| (\S+) \|", r"\1 on \2: \3 ms"), ETCD],
-    "kubernetes-30g": [(r"^\| (\w+)[^|]* \| ([\d.]+) \| [\d.]+ \| ([\d,]+) \|", r"\1 \2 s, \3 MB")],
-    "witness": [(r"^the witness of \S+ keys, (.*): resident at most (\S+ MB)", r"\2 \1")],
+    "instructions": [(r"^current: +(.*)", MEASURED)],
+    "resident": [(r"^resident with \S+ keys: (.*etcd.*)", MEASURED), ETCD],
+    "restart": [(r"^\| (all members|one follower) \| ([^|]+) \|", MEASURED)],
+    "failover": [(r"^(SIG\w+) of the leader, (\d+ times).*(median \d+ ms).*(worst \d+ ms)", MEASURED)],
+    "kubernetes": [(r"^\| ((?:peak resident memory of|written|CPU|restart)[^|]*) \| (\S+) \| (\S+) \| \S+ \|$", MEASURED), ETCD],
+    "kubernetes-reads": [(r"^\| (list|get) \| 3 \| (\w+) \| (\S+) \|", MEASURED), ETCD],
+    "kubernetes-30g": [(r"^\| (\w+)[^|]* \| ([\d.]+) \| [\d.]+ \| ([\d,]+) \|", MEASURED)],
+    "witness": [(r"^the witness of \S+ keys, (.*): resident at most (\S+ MB)", MEASURED)],
 }
 FAILURE = (
     r"^(?:seed \d+ (?:violated|stuck|crashed)|FAILED \(\w+\) in round|# A rule is broken|# Given up|not caught: |chaos can't run"
@@ -102,7 +103,7 @@ def result_of(command, code, output):
         (pattern, form): [line.expand(form) for line in re.finditer(pattern, output, re.MULTILINE)]
         for pattern, form in patterns_of(command)
     }
-    parts = [part for lines in found.values() for part in lines]
+    parts = list(dict.fromkeys(part for lines in found.values() for part in lines))
     passed = code == 0 and all(lines or pattern in OPTIONAL for pattern, lines in found.items())
     if not passed:
         reasons = re.findall(FAILURE, output, re.MULTILINE) + re.findall(FAILED_TEST, output, re.MULTILINE)

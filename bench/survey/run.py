@@ -7,6 +7,7 @@
 
 A ROW is a group, or the beginning of a row's name. A row shows the CPU time that all members and the command need for one unit of
 work, and the ratio of the reference to Coracle: above 1, Coracle is faster. See docs/design/performance.md for the goals.
+A complete run with the default sizes writes its summary to bench/survey/RESULTS.md.
 The exit code is 1 if a row couldn't be measured. A missed goal doesn't count.
 """
 
@@ -14,6 +15,7 @@ import argparse
 import os
 import resource
 import signal
+import subprocess
 import sys
 import tempfile
 import time
@@ -28,6 +30,7 @@ from bench.survey.session import Programs, Survey
 from bench.survey.summary import summarize
 
 BUILD = Path(ROOT) / "build"
+PAGE = Path(ROOT) / "bench/survey/RESULTS.md"
 GROUPS = {group.__name__: group for group in (
     keys.kv, keys.txn, coordination.lease, coordination.lock, keys.watch, data.data, data.history, security.auth, security.users,
     security.tls, commands.cli, commands.config, commands.mirror, backups.backup, members.cluster,
@@ -85,6 +88,24 @@ def measure(options: argparse.Namespace, programs: Programs, results: Path) -> l
     return survey.failures
 
 
+def is_standard(options: argparse.Namespace) -> bool:
+    standard = parse([f"--binary={options.binary}"])
+    return all(getattr(options, name) == getattr(standard, name) for name in ("rows", "seed", "scale", "steps", "prefix_bytes", "value_bytes", "profile"))
+
+
+def write_page(summary: str, programs: Programs) -> None:
+    def first_line(*words: str) -> str:
+        return subprocess.run(words, check=True, capture_output=True, text=True, cwd=ROOT).stdout.partition("\n")[0]
+
+    processor = next(line.partition(": ")[2] for line in Path("/proc/cpuinfo").read_text().splitlines() if line.startswith(("model name", "CPU part")))
+    PAGE.write_text(
+        "# Results of the survey\n\n"
+        "`./dev bench survey` writes this file. [Performance](../../docs/design/performance.md#every-feature) explains the rows and their goals.\n\n"
+        f"This run is from {time.strftime('%Y-%m-%d')}, at commit {first_line('git', 'rev-parse', '--short=8', 'HEAD')}, "
+        f"beside etcd {first_line(programs.etcd, '--version').rpartition(' ')[2]}, on {os.cpu_count()} cores ({processor}).\n\n{summary}\n"
+    )
+
+
 def main() -> int:
     options = parse(sys.argv[1:])
     if options.summarize:
@@ -105,7 +126,10 @@ def main() -> int:
     results.touch()
 
     failures = [name for _ in range(options.runs) for name in measure(options, programs, results)]
-    print(f"\n{summarize(rows.read(results), options.last)}\n\nThe rows are in {results}.")
+    summary = summarize(rows.read(results), options.last)
+    print(f"\n{summary}\n\nThe rows are in {results}.")
+    if is_standard(options) and not failures:
+        write_page(summary, programs)
     if failures:
         print(f"These failed, so rows are missing: {', '.join(failures)}", file=sys.stderr)
     return 1 if failures else 0

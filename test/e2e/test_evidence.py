@@ -26,7 +26,7 @@ def in_one_line(text):
 
 class PageTest(unittest.TestCase):
     page, readme = read(CLAIMS_PAGE), in_one_line(read("README.md"))
-    runs_tables = read(evidence.PAGE).partition("\n## Instructions")[0]
+    runs_tables = read(evidence.PAGE)
     rows = evidence.rows_of(runs_tables)
     claims_table = page.partition("\n## Claims\n")[2].partition("\n## ")[0]
     claims, short_tests, longer_runs = zip(*re.findall(r"^\| (?!claim |--- )(.*?)\|(.*?)\|(.*?)\|$", claims_table, re.MULTILINE), strict=True)

@@ -15,8 +15,8 @@ subdir('client')
 subdir('node')
 subdir('client/blocking')
 subdir('backup')
+subdir('plan')
 subdir('dump')
-subdir('undo')
 subdir('cli')
 
 # The sources of each library, its third-party dependencies, and the libraries of ours that it may use. test/unit/layers checks that.
@@ -37,9 +37,9 @@ libraries = {
     'blocking': [blocking_sources, [], ['client', 'os', 'kv', 'base']],
     'backup': [backup_sources, backup_dependencies, ['blocking', 'node', 'api', 'etcd_files', 'kv', 'replog', 'os', 'base']],
     'sim': [sim_sources, [], ['backup', 'server', 'client', 'http', 'base']],
-    'dump': [dump_sources, [], ['backup', 'blocking', 'os', 'codec', 'base']],
-    'undo': [undo_sources, undo_dependencies, ['dump', 'backup', 'blocking', 'codec', 'store', 'base']],
-    'cli': [cli_sources, cli_dependencies, ['undo', 'dump', 'backup', 'blocking', 'node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base']],
+    'plan': [plan_sources, plan_dependencies, ['blocking', 'codec', 'store', 'base']],
+    'dump': [dump_sources, [], ['plan', 'blocking', 'os', 'codec', 'base']],
+    'cli': [cli_sources, cli_dependencies, ['dump', 'plan', 'backup', 'blocking', 'node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base']],
     'simulator': [simulator_sources, [], ['cli', 'sim', 'os', 'codec', 'base']],
 }
 
@@ -55,7 +55,7 @@ foreach name, row : libraries
         include_directories: include_roots,
         dependencies: dependencies,
         gnu_symbol_visibility: 'hidden',
-        override_options: name in ['node', 'blocking', 'backup', 'dump', 'undo', 'cli', 'simulator'] ? unoptimized : [],
+        override_options: name in ['node', 'blocking', 'backup', 'plan', 'dump', 'cli', 'simulator'] ? unoptimized : [],
     )
     set_variable(name + '_library', archive)
     set_variable(name + '_dep', declare_dependency(include_directories: include_roots, link_with: archive, dependencies: dependencies))

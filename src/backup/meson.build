@@ -21,7 +21,6 @@ backup_sources = files(
     'etcd_import/etcd_members.c',
     'etcd_import/etcd_replay.c',
     'etcd_import/etcd_rules.c',
-    'key_pages.c',
     'mirror/batch.c',
     'mirror/mirror.c',
     'mirror/position.c',

@@ -4,7 +4,7 @@
 #ifndef CORACLE_BACKUP_SNAPSHOT_DOWNLOAD_H
 #define CORACLE_BACKUP_SNAPSHOT_DOWNLOAD_H
 
-#include "backup/observer.h"
+#include "client/blocking/observer.h"
 #include "client/blocking/session.h"
 
 #define SNAPSHOT_VERSION_BYTES 32u

@@ -9,9 +9,9 @@
 #ifndef CORACLE_CLI_PROGRESS_H
 #define CORACLE_CLI_PROGRESS_H
 
-#include "backup/observer.h"
 #include "base/bytes.h"
 #include "base/types.h"
+#include "client/blocking/observer.h"
 
 #define PROGRESS_DELAY (300 * TIME_NS_PER_MS)
 #define PROGRESS_REDRAW_INTERVAL (200 * TIME_NS_PER_MS)

@@ -6,12 +6,12 @@
 #ifndef CORACLE_DUMP_EXPORT_READER_H
 #define CORACLE_DUMP_EXPORT_READER_H
 
-#include "backup/key_pages.h"
+#include "client/blocking/key_pages.h"
 
 /* All pointers are borrowed. */
 struct export_source {
     struct session *session;
-    struct archive_state *archived; /* if not NULL, it is read instead of the cluster */
+    struct archived_keys *archived; /* if not NULL, it is read instead of the cluster */
     struct bytes prefix;
     bool includes_leased;            /* otherwise keys with a lease are left out */
     store_revision revision;         /* 0 for the cluster's current one */

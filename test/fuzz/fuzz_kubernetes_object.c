@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/types.h"
-#include "undo/kubernetes_object.h"
+#include "plan/kubernetes_object.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

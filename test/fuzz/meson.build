@@ -22,7 +22,7 @@ fuzz_targets = {
     'http2': [http_dep],
     'json_body': [api_dep, jansson],
     'key_paths': [dump_dep],
-    'kubernetes_object': [undo_dep],
+    'kubernetes_object': [plan_dep],
     'kv_requests': [api_dep],
     'kv_responses': [backup_dep],
     'log': [cli_dep],

@@ -17,7 +17,7 @@ unit_folders = [
     'client',
     'node',
     'backup',
-    'undo',
+    'plan',
     'dump',
     'cli',
     'sim',
@@ -36,7 +36,7 @@ subdir('os')
 subdir('client')
 subdir('node')
 subdir('backup')
-subdir('undo')
+subdir('plan')
 subdir('dump')
 subdir('cli')
 subdir('sim')

@@ -13,7 +13,7 @@
 #define CORACLE_BACKUP_ARCHIVE_ARCHIVE_H
 
 #include "backup/archive/change_file.h"
-#include "backup/observer.h"
+#include "client/blocking/observer.h"
 
 /* Limits for a restore by time. If the archiver had no contact with the cluster just before the requested time, changes
    from that gap may be missing. A gap of up to ARCHIVE_EXACT_MS is ignored. A gap of up to ARCHIVE_UNOBSERVED_MS_MAX,

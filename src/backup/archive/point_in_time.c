@@ -23,6 +23,7 @@
 #define ATTEMPTS_MAX 3u
 
 struct archive_state {
+    struct archived_keys keys;
     struct snapshot_header header;
     uint64_t cluster_id, timeline, newest_timeline;
     uint64_t highest_revision; /* in the entire archive */
@@ -710,6 +711,24 @@ struct archive_point archive_state_point(const struct archive_state *state)
 bool archive_state_has_values(const struct archive_state *state, struct bytes prefix)
 {
     return bytes_has_prefix(prefix, buffer_bytes(&state->value_prefix));
+}
+
+static const Etcdserverpb__RangeResponse *range_of_keys(struct archived_keys *keys,
+                                                        const Etcdserverpb__RangeRequest *request)
+{
+    return archive_state_range(CONTAINER_OF(keys, struct archive_state, keys), request);
+}
+
+static bool keys_have_values(const struct archived_keys *keys, struct bytes prefix)
+{
+    return archive_state_has_values(CONTAINER_OF(keys, struct archive_state, keys), prefix);
+}
+
+struct archived_keys *archive_state_keys(struct archive_state *state)
+{
+    if (state == NULL) return NULL;
+    state->keys = (struct archived_keys){.range = range_of_keys, .has_values = keys_have_values};
+    return &state->keys;
 }
 
 const struct store *archive_state_store(const struct archive_state *state)

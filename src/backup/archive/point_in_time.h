@@ -10,6 +10,7 @@
 
 #include "backup/archive/archive.h"
 #include "backup/restore/snapshot_file.h"
+#include "client/blocking/key_pages.h"
 #include "client/methods.h"
 
 /* The point to restore: a revision, or a Unix time in seconds (backup/timestamp.h). If neither is set, the newest state
@@ -63,6 +64,8 @@ const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *sta
                                                        const Etcdserverpb__RangeRequest *request);
 /* Returns true if the state has the values of all keys with this prefix. */
 bool archive_state_has_values(const struct archive_state *state, struct bytes prefix);
+/* Returns these two functions, for code that reads either a cluster or an archive. Borrowed from the state; NULL for NULL. */
+struct archived_keys *archive_state_keys(struct archive_state *state);
 /* Returns the state's store, borrowed. That of a snapshot also has the revisions after the recovery target. Outside of the
    target's value_prefix, its values are empty. */
 const struct store *archive_state_store(const struct archive_state *state);

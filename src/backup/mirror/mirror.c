@@ -3,9 +3,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "backup/key_pages.h"
 #include "backup/mirror/batch.h"
 #include "backup/mirror/position.h"
+#include "client/blocking/key_pages.h"
 
 /* ---- verifying the source's history ---- */
 

@@ -17,8 +17,8 @@
 #ifndef CORACLE_BACKUP_MIRROR_MIRROR_H
 #define CORACLE_BACKUP_MIRROR_MIRROR_H
 
-#include "backup/observer.h"
 #include "base/logger.h"
+#include "client/blocking/observer.h"
 #include "client/blocking/session.h"
 
 #define MIRROR_ACCEPT_TOKEN_BYTES 17u

@@ -20,12 +20,12 @@
 
 #include "backup/archive/archive.h"
 #include "backup/archive/scratch_file.h"
-#include "backup/key_pages.h"
 #include "backup/restore/drill_budget.h"
 #include "backup/restore/restore.h"
 #include "backup/salvage/node_data.h"
 #include "backup/storage/target.h"
 #include "base/mem.h"
+#include "client/blocking/key_pages.h"
 #include "kv/kv_snapshot.h"
 #include "node/config.h"
 #include "node/join.h"

@@ -14,7 +14,7 @@
 #ifndef CORACLE_BACKUP_RESTORE_DRILL_H
 #define CORACLE_BACKUP_RESTORE_DRILL_H
 
-#include "backup/observer.h"
+#include "client/blocking/observer.h"
 #include "client/blocking/session.h"
 
 /* The drill fails if the archive is behind the cluster, and its newest state is older than the archiver's --interval

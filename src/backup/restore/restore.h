@@ -9,7 +9,7 @@
 #define CORACLE_BACKUP_RESTORE_RESTORE_H
 
 #include "backup/archive/point_in_time.h"
-#include "backup/observer.h"
+#include "client/blocking/observer.h"
 #include "node/config.h"
 #include "replog/configuration/configuration.h"
 

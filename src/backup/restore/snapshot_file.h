@@ -5,7 +5,7 @@
 #ifndef CORACLE_BACKUP_RESTORE_SNAPSHOT_FILE_H
 #define CORACLE_BACKUP_RESTORE_SNAPSHOT_FILE_H
 
-#include "backup/observer.h"
+#include "client/blocking/observer.h"
 #include "port/disk.h"
 #include "replog/files/snapshot_format.h"
 #include "store/store_snapshot.h"

@@ -5,7 +5,7 @@
 #ifndef CORACLE_BACKUP_SALVAGE_FOUND_SNAPSHOT_H
 #define CORACLE_BACKUP_SALVAGE_FOUND_SNAPSHOT_H
 
-#include "backup/observer.h"
+#include "client/blocking/observer.h"
 #include "port/disk.h"
 #include "replog/core/replog.h"
 

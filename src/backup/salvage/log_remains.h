@@ -13,9 +13,9 @@
 #ifndef CORACLE_BACKUP_SALVAGE_LOG_REMAINS_H
 #define CORACLE_BACKUP_SALVAGE_LOG_REMAINS_H
 
-#include "backup/observer.h"
 #include "backup/offline_log.h"
 #include "backup/salvage/salvage_report.h"
+#include "client/blocking/observer.h"
 #include "replog/recovery/inspection.h"
 
 /* Opens `log`, which the caller closes, and fills it. `identity` is all zero if it is unknown. Sets the report's indexes,

@@ -12,9 +12,9 @@
 #ifndef CORACLE_BACKUP_SALVAGE_SALVAGE_H
 #define CORACLE_BACKUP_SALVAGE_SALVAGE_H
 
-#include "backup/observer.h"
 #include "backup/offline_log.h"
 #include "backup/salvage/salvage_report.h"
+#include "client/blocking/observer.h"
 #include "replog/recovery/inspection.h"
 
 /*

@@ -22,10 +22,10 @@
 #include <stdint.h>
 
 #include "api/status/backup_status.h"
-#include "backup/observer.h"
 #include "backup/storage/storage.h"
 #include "base/bytes.h"
 #include "base/error.h"
+#include "client/blocking/observer.h"
 
 /* A paragraph for --help. */
 #define TARGET_HELP                                                                                                    \

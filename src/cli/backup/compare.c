@@ -14,11 +14,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "backup/key_pages.h"
 #include "backup/mirror/position.h"
 #include "base/sort.h"
 #include "base/types.h"
 #include "cli/progress.h"
+#include "client/blocking/key_pages.h"
 #include "codec/json.h"
 #include "kv/users.h"
 #include "os/loop.h"

@@ -4,10 +4,10 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "backup/key_pages.h"
 #include "base/mem.h"
 #include "base/shell_word.h"
 #include "base/utf8.h"
+#include "client/blocking/key_pages.h"
 #include "os/text_file.h"
 
 /* Linux's limits for one NAME=VALUE with its NUL, and for all arguments and variables together (execve(2)). */

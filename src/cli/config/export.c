@@ -75,13 +75,14 @@ static void check_export_flags(struct call_run *run, const char *prefix, const c
 }
 
 /* Sets the source's archive and revision from the flags. On failure, prints the error and returns false. */
-static bool choose_export_state(struct call_run *run, struct export_source *source)
+static bool choose_export_state(struct call_run *run, struct export_source *source, struct archive_state **state)
 {
     source->revision = (store_revision)revision;
     if (archive.location != NULL) {
-        source->archived = history_load_archive(run, &archive, at_time, source->revision, source->prefix);
-        if (source->archived == NULL) return false;
-        source->revision = archive_state_point(source->archived).revision;
+        *state = history_load_archive(run, &archive, at_time, source->revision, source->prefix);
+        if (*state == NULL) return false;
+        source->archived = archive_state_keys(*state);
+        source->revision = archive_state_point(*state).revision;
         os_loop_catch_signals(session_loop(run->session)); /* no request will run the loop */
     } else if (at_time != NULL) {
         const Coracle__HistoryPage *page =
@@ -122,7 +123,8 @@ static int run_export(struct call_run *run)
                                    .includes_leased = includes_leased,
                                    .observer = cli_observer()};
     if (watches) return export_watch_run(run, &source, &watch_options);
-    if (!choose_export_state(run, &source)) return run->exit_code;
+    struct archive_state *state = NULL;
+    if (!choose_export_state(run, &source, &state)) return run->exit_code;
 
     struct export_result result = {0};
     enum export_outcome outcome = directory != NULL ? new_directory_export(directory, file_mode, &source, &result)
@@ -137,7 +139,7 @@ static int run_export(struct call_run *run)
                 cli_plural(result.leased_count));
     }
     buffer_free(&result.problem);
-    archive_state_free(source.archived);
+    archive_state_free(state);
     return exit_code;
 }
 

@@ -12,11 +12,11 @@
 #include "cli/keys/undo_quota.h"
 #include "cli/progress.h"
 #include "dump/ignored_keys.h"
+#include "dump/import_since.h"
+#include "dump/import_write.h"
 #include "dump/settings.h"
+#include "plan/kubernetes_keys.h"
 #include "store/store_record.h"
-#include "undo/import_since.h"
-#include "undo/import_write.h"
-#include "undo/kubernetes_keys.h"
 
 #define UNCHANGED "nothing was changed"
 /* With --in-batches, a larger change isn't tried as one request. This is the default of --max-request-bytes. */
@@ -104,7 +104,7 @@ static int import_read_source(struct import_command *import)
 
 static int import_check_values(const struct import_command *import)
 {
-    const struct undo_step *unfit = import_plan_find_unfit_step(&import->plan, import->run->session);
+    const struct key_step *unfit = import_plan_find_unfit_step(&import->plan, import->run->session);
     if (unfit == NULL) return CLI_OK;
     if (unfit->key.size > STORE_KEY_BYTES_MAX)
         return import_reject_key(import, ERR_KEY_TOO_LARGE, "the key ", unfit->key, " is longer than 64 KiB");
@@ -145,22 +145,22 @@ static void import_print_result(struct import_command *import)
         import_print_outcome(&import->plan);
         return;
     }
-    undo_plan_sort_by_key(&import->plan.changes);
+    key_plan_sort_by_key(&import->plan.changes);
     import_print_json(&import->plan, import->shows_values);
 }
 
 static int import_write_batches(struct import_command *import)
 {
     struct call_run *run = import->run;
-    struct undo_plan *changes = &import->plan.changes;
-    undo_plan_sort_for_writing(changes);
-    bool is_permitted = undo_plan_run(changes, run->session, true);
-    bool good = is_permitted && undo_plan_run(changes, run->session, false);
+    struct key_plan *changes = &import->plan.changes;
+    key_plan_sort_for_writing(changes);
+    bool is_permitted = key_plan_run(changes, run->session, true);
+    bool good = is_permitted && key_plan_run(changes, run->session, false);
     if (good || (is_permitted && !run->remote.json)) import_print_result(import);
 
     if (!good && changes->stop == UNDO_STOP_OTHER_CLUSTER) return import_fail_other_cluster(import);
     if (!good) return remote_fail(run->session, is_permitted ? "the import isn't finished; run it again" : UNCHANGED);
-    if (undo_plan_change_count(changes) == changes->count) return CLI_OK;
+    if (key_plan_change_count(changes) == changes->count) return CLI_OK;
     return cli_fail(changes->has_conflict ? CLI_CONFLICT : CLI_FAILED,
                     "some keys were skipped, so they differ from the source");
 }
@@ -255,7 +255,7 @@ static int import_check_keys(const struct import_command *import)
 
 static int import_check_ignored_files(const struct import_command *import)
 {
-    const struct undo_plan *changes = &import->plan.changes;
+    const struct key_plan *changes = &import->plan.changes;
     struct dump deleted = {0};
     for (size_t i = 0; i < changes->count && import->source.omission_count > 0; i++) {
         if (changes->steps[i].action == UNDO_DELETE) dump_add(&deleted, changes->steps[i].key, bytes_of(NULL, 0));

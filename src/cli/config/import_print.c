@@ -73,7 +73,7 @@ static void print_if_long(struct buffer *out)
     buffer_clear(out);
 }
 
-static bool is_text_change(const struct undo_step *step)
+static bool is_text_change(const struct key_step *step)
 {
     return text_diff_is_text(step->present_value) && text_diff_is_text(step->value);
 }
@@ -86,7 +86,7 @@ static void append_diff_header(const char *marker, struct bytes key, bool exists
 }
 
 /* Appends nothing for a binary or empty value, or without `diff`. */
-static void append_diff(const struct undo_step *step, struct buffer *out)
+static void append_diff(const struct key_step *step, struct buffer *out)
 {
     if (!is_text_change(step) || step->present_value.size + step->value.size == 0) return;
 
@@ -96,7 +96,7 @@ static void append_diff(const struct undo_step *step, struct buffer *out)
     if (!text_diff_append(step->present_value, step->value, out)) buffer_truncate(out, begin);
 }
 
-static void append_step(const struct undo_step *step, bool shows_values, struct buffer *out)
+static void append_step(const struct key_step *step, bool shows_values, struct buffer *out)
 {
     buffer_append_string(out, step->action == UNDO_RECREATE ? "create    "
                               : step->action == UNDO_DELETE ? "delete    "
@@ -130,7 +130,7 @@ static void append_omissions(const struct dump *source, struct buffer *out)
 
 void import_print_plan(const struct import_plan *plan, bool shows_values)
 {
-    const struct undo_plan *changes = &plan->changes;
+    const struct key_plan *changes = &plan->changes;
     struct buffer out = {0};
     for (size_t i = 0; i < changes->count; i++) {
         append_step(&changes->steps[i], shows_values, &out);
@@ -157,11 +157,11 @@ void import_print_plan(const struct import_plan *plan, bool shows_values)
 
 void import_print_outcome(const struct import_plan *plan)
 {
-    const struct undo_plan *changes = &plan->changes;
+    const struct key_plan *changes = &plan->changes;
     struct buffer out = {0}, name = {0};
     for (size_t i = 0; i < changes->count; i++) {
-        struct undo_step step = changes->steps[i];
-        if (undo_step_writes(&step)) continue;
+        struct key_step step = changes->steps[i];
+        if (key_step_writes(&step)) continue;
 
         buffer_clear(&name);
         append_plan_name(&name, step.key);
@@ -195,12 +195,12 @@ static void append_omissions_as_json(const struct dump *source, struct buffer *o
 
 void import_print_json(const struct import_plan *plan, bool shows_values)
 {
-    const struct undo_plan *changes = &plan->changes;
+    const struct key_plan *changes = &plan->changes;
     struct buffer out = {0}, diff = {0};
     json_append_format(&out, "{'from_revision':%ld", changes->now);
     if (plan->written_revision != 0) json_append_format(&out, ",'revision':%ld", plan->written_revision);
     json_append_format(&out, ",'done':%hhd,'unchanged':%lu,'kept':%lu,'leased':%lu,'leased_in_source':%lu",
-                       (bool)(changes->done == changes->count && undo_plan_change_count(changes) == changes->count),
+                       (bool)(changes->done == changes->count && key_plan_change_count(changes) == changes->count),
                        changes->unchanged_count, plan->kept_count, plan->leased_count,
                        plan->source->leased_count + plan->source->lock_count);
     json_append_format(&out, ",'dropped_folders':%lu,'dropped_flags':%lu", plan->source->folder_count,
@@ -209,7 +209,7 @@ void import_print_json(const struct import_plan *plan, bool shows_values)
     json_append_format(&out, ",'keys':[");
 
     for (size_t i = 0; i < changes->count; i++) {
-        const struct undo_step *step = &changes->steps[i];
+        const struct key_step *step = &changes->steps[i];
         print_if_long(&out);
         buffer_append_string(&out, i > 0 ? ",{" : "{");
         json_append_data(&out, "k", step->key);
@@ -218,7 +218,7 @@ void import_print_json(const struct import_plan *plan, bool shows_values)
         if (step->revision != 0) json_append_format(&out, ",'revision':%ld", step->revision);
 
         buffer_clear(&diff);
-        if (shows_values && undo_step_writes(step)) append_diff(step, &diff);
+        if (shows_values && key_step_writes(step)) append_diff(step, &diff);
         if (diff.size > 0) json_append_data(&out, "diff", buffer_bytes(&diff));
         buffer_append_byte(&out, '}');
     }

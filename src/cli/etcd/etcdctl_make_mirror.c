@@ -11,10 +11,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "backup/key_pages.h"
 #include "backup/mirror/batch.h"
 #include "cli/cli.h"
 #include "cli/keys/watch.h"
+#include "client/blocking/key_pages.h"
 #include "store/store_request.h"
 
 #define ATTEMPTS_MAX 5u

@@ -4,13 +4,13 @@
 #include <unistd.h>
 
 #include "api/etcd/kv_codec.h"
-#include "backup/key_pages.h"
 #include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/keys/history_query.h"
 #include "cli/keys/key_hint.h"
 #include "cli/keys/key_requests.h"
 #include "cli/terminal.h"
+#include "client/blocking/key_pages.h"
 #include "codec/json.h"
 #include "store/prefix_usage.h"
 #include "store/store_request.h"
@@ -80,7 +80,7 @@ static void print_formatted_page(struct call_run *run, Etcdserverpb__RangeRespon
 static void get_pages(struct call_run *run, const struct key_style *style, const Etcdserverpb__RangeRequest *request)
 {
     struct key_pages pages = key_pages_of_request(run->session, request, PAGE_KEYS, PAGE_BYTES);
-    pages.archived = archived;
+    pages.archived = archive_state_keys(archived);
     int64_t count = 0;
     for (bool is_first = true; run->exit_code == CLI_OK && key_pages_needs_page(&pages); is_first = false) {
         const Etcdserverpb__RangeResponse *page = key_pages_take_page(&pages);

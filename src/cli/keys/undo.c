@@ -22,7 +22,7 @@ static struct undo_flags flags;
 
 /* ---- applying the plan ---- */
 
-static void undo_append_way_back(const struct call_run *run, const struct undo_plan *plan, struct buffer *out)
+static void undo_append_way_back(const struct call_run *run, const struct key_plan *plan, struct buffer *out)
 {
     /* For Kubernetes, the command would also revert all that the controllers have done since. */
     if (plan->api_prefix.size > 0) return;
@@ -39,7 +39,7 @@ static void undo_append_way_back(const struct call_run *run, const struct undo_p
 }
 
 /* Says this before the first change, since the process may be killed, or lose its terminal. */
-static void undo_print_ways_out(const struct call_run *run, const struct undo_plan *plan)
+static void undo_print_ways_out(const struct call_run *run, const struct key_plan *plan)
 {
     struct buffer out = {0};
     buffer_append_format(&out, "To finish after an interruption, " UNDO_FINISH_ADVICE, plan->then);
@@ -47,7 +47,7 @@ static void undo_print_ways_out(const struct call_run *run, const struct undo_pl
     cli_print_and_free(&out);
 }
 
-static void undo_print_outcome(const struct call_run *run, const struct undo_plan *plan)
+static void undo_print_outcome(const struct call_run *run, const struct key_plan *plan)
 {
     struct buffer out = {0};
     bool is_finished = plan->done == plan->count;
@@ -67,7 +67,7 @@ static void undo_print_outcome(const struct call_run *run, const struct undo_pla
 static void undo_print_json(struct undo_command *undo)
 {
     struct buffer out = {0};
-    undo_plan_sort_by_key(&undo->plan);
+    key_plan_sort_by_key(&undo->plan);
     undo_append_json(&undo->plan, &undo->verdict, undo->protection.changed_count, &out);
     cli_print_and_free(&out);
 }
@@ -82,7 +82,7 @@ static int undo_confirm(const struct undo_command *undo)
 static int undo_explain_stop(const struct undo_command *undo)
 {
     const struct call_run *run = undo->run;
-    const struct undo_plan *plan = &undo->plan;
+    const struct key_plan *plan = &undo->plan;
     char state[128];
     snprintf(state, sizeof state, "%s", undo_unchanged_text(undo));
     if (!plan->rehearses) snprintf(state, sizeof state, "the undo to revision %" PRId64 " isn't finished", plan->then);
@@ -109,16 +109,16 @@ static int undo_explain_stop(const struct undo_command *undo)
 static int undo_execute(struct undo_command *undo)
 {
     struct call_run *run = undo->run;
-    struct undo_plan *plan = &undo->plan;
+    struct key_plan *plan = &undo->plan;
     uint8_t *planned = arena_alloc(&plan->arena, plan->count);
-    undo_plan_sort_for_writing(plan);
+    key_plan_sort_for_writing(plan);
     for (size_t i = 0; i < plan->count; i++) planned[i] = (uint8_t)plan->steps[i].action;
-    if (!undo_plan_run(plan, run->session, true)) return undo_explain_stop(undo);
+    if (!key_plan_run(plan, run->session, true)) return undo_explain_stop(undo);
 
-    bool takes_several_txns = plan->api_prefix.size > 0 ? undo_plan_change_count(plan) > 1 : plan->txn_count > 1;
+    bool takes_several_txns = plan->api_prefix.size > 0 ? key_plan_change_count(plan) > 1 : plan->txn_count > 1;
     if (takes_several_txns && !run->remote.json) undo_print_ways_out(run, plan);
     cli_flush();
-    bool good = undo_plan_run(plan, run->session, false);
+    bool good = key_plan_run(plan, run->session, false);
 
     struct buffer skipped = {0};
     for (size_t i = 0; i < plan->count; i++) {
@@ -142,7 +142,7 @@ static int undo_execute(struct undo_command *undo)
 static int undo_present_and_execute(struct undo_command *undo)
 {
     struct call_run *run = undo->run;
-    struct undo_plan *plan = &undo->plan;
+    struct key_plan *plan = &undo->plan;
     if (!run->remote.json) {
         struct buffer out = {0};
         char time[CALENDAR_TEXT_BYTES];
@@ -156,7 +156,7 @@ static int undo_present_and_execute(struct undo_command *undo)
         cli_print_and_free(&out);
         remote_print_cluster(&run->remote);
     }
-    if (undo_plan_change_count(plan) == 0) plan->done = plan->count;
+    if (key_plan_change_count(plan) == 0) plan->done = plan->count;
 
     int exit_code = undo_obey_rejections(undo);
     if (exit_code == CLI_OK && (exit_code = undo_check_quotas(run, plan, undo_unchanged_text(undo))) != CLI_OK)
@@ -174,9 +174,9 @@ static int undo_present_and_execute(struct undo_command *undo)
    timeline of the archive). The user can override this with --timeline. */
 static int undo_check_archive(const struct undo_command *undo)
 {
-    const struct undo_plan *plan = &undo->plan;
+    const struct key_plan *plan = &undo->plan;
     if (plan->archived == NULL || flags.archive.timeline != 0) return CLI_OK;
-    struct archive_point point = archive_state_point(plan->archived);
+    struct archive_point point = archive_state_point(undo->archive);
     char contents[160];
     if (point.cluster_id != plan->cluster_id && point.cluster_id != 0) {
         snprintf(contents, sizeof contents,
@@ -199,7 +199,7 @@ static int undo_check_archive(const struct undo_command *undo)
 
 static int undo_check_exact_key(const struct undo_command *undo)
 {
-    const struct undo_plan *plan = &undo->plan;
+    const struct key_plan *plan = &undo->plan;
     bool is_listed = false;
     for (size_t i = 0; i < plan->count; i++) is_listed = is_listed || bytes_equal(plan->steps[i].key, plan->prefix);
     if (is_listed || plan->unchanged_count > 0) return CLI_OK;
@@ -216,7 +216,7 @@ static int undo_check_exact_key(const struct undo_command *undo)
 /* Without this error, an undo of a misspelled prefix would pass for a success. */
 static int undo_check_prefix(const struct undo_command *undo)
 {
-    const struct undo_plan *plan = &undo->plan;
+    const struct key_plan *plan = &undo->plan;
     /* For Kubernetes, a plan also leaves out the objects that an undo never writes. */
     if (flags.all || plan->api_prefix.size > 0 || plan->count > 0 || plan->unchanged_count > 0) return CLI_OK;
     return undo_reject(undo, ERR_NOT_FOUND,
@@ -230,25 +230,26 @@ static int undo_check_prefix(const struct undo_command *undo)
    error. */
 static bool undo_load_archive(struct undo_command *undo)
 {
-    struct undo_plan *plan = &undo->plan;
+    struct key_plan *plan = &undo->plan;
     char absolute[CALENDAR_TEXT_BYTES];
     const char *at = flags.to != NULL ? calendar_format(undo->to_s, absolute) : NULL;
-    archive_state_free(plan->archived);
-    plan->archived = history_load_archive(undo->run, &flags.archive, at, (store_revision)flags.revision,
-                                          undo_kubernetes_read_prefix(plan));
-    if (plan->archived != NULL) plan->then = archive_state_point(plan->archived).revision;
+    archive_state_free(undo->archive);
+    undo->archive = history_load_archive(undo->run, &flags.archive, at, (store_revision)flags.revision,
+                                         undo_kubernetes_read_prefix(plan));
+    plan->archived = archive_state_keys(undo->archive);
+    if (plan->archived != NULL) plan->then = archive_state_point(undo->archive).revision;
     return plan->archived != NULL;
 }
 
-static bool undo_lacks_archived_values(const struct undo_plan *plan)
+static bool undo_lacks_archived_values(const struct key_plan *plan)
 {
-    return plan->archived != NULL && !archive_state_has_values(plan->archived, undo_kubernetes_read_prefix(plan));
+    return plan->archived != NULL && !plan->archived->has_values(plan->archived, undo_kubernetes_read_prefix(plan));
 }
 
 static int undo_build_plan(struct undo_command *undo)
 {
     struct call_run *run = undo->run;
-    struct undo_plan *plan = &undo->plan;
+    struct key_plan *plan = &undo->plan;
     if (!undo_kubernetes_find(plan, run->session, plan->then)) return undo_fail_to_plan(run);
 
     /* If the cluster has lost Kubernetes' keys, only the archive has shown that the plan may need more than PREFIX. */
@@ -257,7 +258,7 @@ static int undo_build_plan(struct undo_command *undo)
         plan->api_prefix = bytes_of(NULL, 0);
         if (!undo_kubernetes_find(plan, run->session, plan->then)) return undo_fail_to_plan(run);
     }
-    if (plan->api_prefix.size == 0 && !undo_plan_build(plan, run->session)) return undo_fail_to_plan(run);
+    if (plan->api_prefix.size == 0 && !key_plan_build(plan, run->session)) return undo_fail_to_plan(run);
     /* Only the plan notices an API server's prefix that has more segments than the search tries. */
     if (undo_lacks_archived_values(plan) && !undo_load_archive(undo)) return run->exit_code;
 
@@ -307,7 +308,7 @@ static bool undo_connect_and_protect(struct undo_command *undo)
 static bool undo_find_target(struct undo_command *undo)
 {
     struct call_run *run = undo->run;
-    struct undo_plan *plan = &undo->plan;
+    struct key_plan *plan = &undo->plan;
     if (flags.archive.location != NULL) return undo_load_archive(undo);
     if (flags.to != NULL) {
         undo->page = history_query_at(run, flags.all ? bytes_of("", 1) : plan->prefix, flags.to);
@@ -342,8 +343,8 @@ static int run_undo(struct call_run *run)
 
     undo_verdict_free(&undo.verdict);
     object_table_free(&undo.table);
-    archive_state_free(undo.plan.archived);
-    undo_plan_free(&undo.plan);
+    archive_state_free(undo.archive);
+    key_plan_free(&undo.plan);
     return run->exit_code;
 }
 

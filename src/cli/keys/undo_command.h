@@ -9,8 +9,8 @@
 
 #include "cli/keys/history_query.h"
 #include "kv/retention.h"
-#include "undo/kubernetes_undo.h"
-#include "undo/volume_protection.h"
+#include "plan/kubernetes_undo.h"
+#include "plan/volume_protection.h"
 
 struct undo_flags {
     const char *to, *namespace_name;
@@ -22,7 +22,8 @@ struct undo_flags {
 struct undo_command {
     struct call_run *run;
     const struct undo_flags *flags;
-    struct undo_plan plan;
+    struct key_plan plan;
+    struct archive_state *archive;    /* owns plan.archived */
     int64_t to_s;                     /* --to, as a Unix time */
     const Coracle__HistoryPage *page; /* from history_query_at, or NULL */
 

@@ -24,7 +24,7 @@ static FILE *undo_text_stream(const struct undo_command *undo)
 
 static bool may_harm_volumes(const struct undo_command *undo)
 {
-    const struct undo_plan *plan = &undo->plan;
+    const struct key_plan *plan = &undo->plan;
     struct kubernetes_path path = undo_kubernetes_path(plan, plan->prefix);
     bool is_harmless = kubernetes_has_kind(&path, "secrets/") || kubernetes_has_kind(&path, "configmaps/");
     return plan->api_prefix.size > 0 && !(plan->is_exact && is_harmless);
@@ -73,7 +73,7 @@ int undo_protect_volumes(struct undo_command *undo)
 
 static int undo_check_namespace(const struct undo_command *undo, const struct undo_kubernetes_facts *facts)
 {
-    const struct undo_plan *plan = &undo->plan;
+    const struct key_plan *plan = &undo->plan;
     if (facts->namespace_state == NAMESPACE_EXISTED) return CLI_OK;
     if (facts->namespace_state == NAMESPACE_DID_NOT_EXIST) {
         return undo_reject(undo, ERR_NOT_FOUND,
@@ -103,7 +103,7 @@ static int undo_check_namespace(const struct undo_command *undo, const struct un
 /* Rejects what needs no plan to be recognized, so that nobody waits for the pause in vain. */
 static int undo_check_kubernetes(struct undo_command *undo)
 {
-    struct undo_plan *plan = &undo->plan;
+    struct key_plan *plan = &undo->plan;
     struct undo_kubernetes_facts facts;
     if (!undo_kubernetes_inspect(plan, undo->run->session, &facts)) return undo_fail_to_plan(undo->run);
 
@@ -152,7 +152,7 @@ static int undo_check_kubernetes(struct undo_command *undo)
 static int undo_await_pause(struct undo_command *undo)
 {
     struct call_run *run = undo->run;
-    struct undo_plan *plan = &undo->plan;
+    struct key_plan *plan = &undo->plan;
     enum undo_pause pause = UNDO_PAUSE_UNKNOWN;
     if (undo->flags->dry_run) return CLI_OK;
     if (!undo->flags->exact && !undo_kubernetes_await_pause(plan, run->session, &pause)) return undo_fail_to_plan(run);

@@ -1,5 +1,5 @@
 /*
- * undo_kubernetes.h - the steps of `coracle undo` for Kubernetes' keys (undo/kubernetes_undo.h), with their messages. Each
+ * undo_kubernetes.h - the steps of `coracle undo` for Kubernetes' keys (plan/kubernetes_undo.h), with their messages. Each
  * function that returns an int prints its error, and returns an exit code. Without plan.api_prefix, they do nothing.
  */
 #ifndef CORACLE_CLI_KEYS_UNDO_KUBERNETES_H

@@ -6,7 +6,7 @@
 #include "cli/keys/undo_problems.h"
 #include "cli/terminal.h"
 #include "codec/json.h"
-#include "undo/kubernetes_undo.h"
+#include "plan/kubernetes_undo.h"
 
 /* A list has at most this many of the keys that will be re-created, or that Kubernetes' undo can't bring back. Steps
    that discard data or skip a key are always listed. */
@@ -40,7 +40,7 @@ const char *undo_action_name(enum undo_action action)
     return actions[action].json;
 }
 
-void undo_count_actions(const struct undo_plan *plan, size_t end, uint64_t counts[static UNDO_ACTION_COUNT])
+void undo_count_actions(const struct key_plan *plan, size_t end, uint64_t counts[static UNDO_ACTION_COUNT])
 {
     memset(counts, 0, UNDO_ACTION_COUNT * sizeof *counts);
     for (size_t i = 0; i < end; i++) counts[plan->steps[i].action]++;
@@ -51,7 +51,7 @@ const char *undo_format_name(enum kubernetes_format format)
     return format == KUBERNETES_ENCRYPTED ? "encrypted" : format == KUBERNETES_CBOR ? "CBOR" : "in an unknown format";
 }
 
-void undo_append_step(const struct undo_step *step, struct buffer *out)
+void undo_append_step(const struct key_step *step, struct buffer *out)
 {
     buffer_append_format(out, "%-10s", actions[step->action].word);
     terminal_append_name(out, step->key);
@@ -81,7 +81,7 @@ void undo_append_step(const struct undo_step *step, struct buffer *out)
     buffer_append_byte(out, '\n');
 }
 
-static void undo_append_steps(const struct undo_plan *plan, struct buffer *out)
+static void undo_append_steps(const struct key_plan *plan, struct buffer *out)
 {
     uint64_t recreated = 0;
     for (size_t i = 0; i < plan->count; i++) {
@@ -117,13 +117,13 @@ static const struct {
      "Lost objects outside the chosen keys. An undo of the whole prefix includes them, except Nodes and volumes:"},
 };
 
-static bool is_in_group(const struct undo_step *step, const struct undo_step *model)
+static bool is_in_group(const struct key_step *step, const struct key_step *model)
 {
     return step->action == model->action && step->cancels_deletion == model->cancels_deletion;
 }
 
 /* Returns the index after the steps that have the same kind as the one at `first`. A key without a kind stands alone. */
-static size_t end_of_kind(const struct undo_plan *plan, size_t first)
+static size_t end_of_kind(const struct key_plan *plan, size_t first)
 {
     struct bytes kind = undo_kubernetes_path(plan, plan->steps[first].key).kind;
     size_t end = first + 1;
@@ -134,7 +134,7 @@ static size_t end_of_kind(const struct undo_plan *plan, size_t first)
 }
 
 /* Appends the objects of one kind and group, as "2 in shop, 1 in staging". Objects without a namespace are named. */
-static void append_group_members(const struct undo_plan *plan, size_t first, size_t end, struct buffer *out)
+static void append_group_members(const struct key_plan *plan, size_t first, size_t end, struct buffer *out)
 {
     size_t name_count = 0, unnamed_count = 0;
     for (size_t i = first, next; i < end; i = next) {
@@ -158,13 +158,13 @@ static void append_group_members(const struct undo_plan *plan, size_t first, siz
 }
 
 /* Appends one line for the steps from `first` to `end` that are in the group of `model`, if there are any. */
-static void append_group(const struct undo_plan *plan, size_t first, size_t end, const struct undo_step *model,
+static void append_group(const struct key_plan *plan, size_t first, size_t end, const struct key_step *model,
                          struct buffer *out)
 {
     while (first < end && !is_in_group(&plan->steps[first], model)) first++;
     if (first == end) return;
 
-    const struct undo_step *step = &plan->steps[first];
+    const struct key_step *step = &plan->steps[first];
     struct bytes kind = undo_kubernetes_path(plan, step->key).kind;
     if (kind.size == 0) {
         undo_append_step(step, out);
@@ -181,16 +181,16 @@ static void append_group(const struct undo_plan *plan, size_t first, size_t end,
 }
 
 /* Appends one line for each kind of object that returns or is left out, and one for each other change. */
-static void append_kinds(const struct undo_plan *plan, struct buffer *out)
+static void append_kinds(const struct key_plan *plan, struct buffer *out)
 {
     for (size_t first = 0, end; first < plan->count; first = end) {
         end = end_of_kind(plan, first);
-        append_group(plan, first, end, &(struct undo_step){.action = UNDO_RECREATE}, out);
-        append_group(plan, first, end, &(struct undo_step){.action = UNDO_OVERWRITE, .cancels_deletion = true}, out);
-        append_group(plan, first, end, &(struct undo_step){.action = UNDO_LEFT_OUT}, out);
+        append_group(plan, first, end, &(struct key_step){.action = UNDO_RECREATE}, out);
+        append_group(plan, first, end, &(struct key_step){.action = UNDO_OVERWRITE, .cancels_deletion = true}, out);
+        append_group(plan, first, end, &(struct key_step){.action = UNDO_LEFT_OUT}, out);
 
         for (size_t i = first; i < end; i++) {
-            const struct undo_step *step = &plan->steps[i];
+            const struct key_step *step = &plan->steps[i];
             bool is_grouped =
                 step->action == UNDO_RECREATE || (step->action == UNDO_OVERWRITE && step->cancels_deletion);
             if (!is_grouped && step->action < UNDO_LEFT_OUT) undo_append_step(step, out);
@@ -199,11 +199,11 @@ static void append_kinds(const struct undo_plan *plan, struct buffer *out)
 }
 
 /* Lists keys one by one. */
-static void append_keys_with_action(const struct undo_plan *plan, enum undo_action action, struct buffer *out)
+static void append_keys_with_action(const struct key_plan *plan, enum undo_action action, struct buffer *out)
 {
     size_t listed_count = 0, unlisted_count = 0;
     for (size_t i = 0; i < plan->count; i++) {
-        const struct undo_step *step = &plan->steps[i];
+        const struct key_step *step = &plan->steps[i];
         if (step->action != action) continue;
         if (listed_count < LISTED_KEYS_MAX) {
             undo_append_step(step, out);
@@ -223,14 +223,14 @@ static uint64_t count_shortfalls(const uint64_t counts[static UNDO_ACTION_COUNT]
     return count;
 }
 
-static void append_shortfalls(const struct undo_plan *plan, const uint64_t counts[static UNDO_ACTION_COUNT],
+static void append_shortfalls(const struct key_plan *plan, const uint64_t counts[static UNDO_ACTION_COUNT],
                               struct buffer *out)
 {
     if (count_shortfalls(counts) == 0) return;
     buffer_append_format(out, "%sThis undo doesn't bring back:\n", out->size > 0 ? "\n" : "");
 
     for (size_t i = 0; i < ARRAY_COUNT(shortfalls); i++) {
-        struct undo_step model = {.action = shortfalls[i].action};
+        struct key_step model = {.action = shortfalls[i].action};
         if (counts[model.action] == 0) continue;
         buffer_append_format(out, "\n%s\n", shortfalls[i].heading);
         if (!shortfalls[i].is_grouped) append_keys_with_action(plan, model.action, out);
@@ -243,12 +243,12 @@ static void append_shortfalls(const struct undo_plan *plan, const uint64_t count
 }
 
 /* Lists the objects that return although the judge couldn't read them. */
-static void append_unchecked(const struct undo_plan *plan, struct buffer *out)
+static void append_unchecked(const struct key_plan *plan, struct buffer *out)
 {
     size_t count = 0;
     for (size_t i = 0; i < plan->count; i++) {
-        const struct undo_step *step = &plan->steps[i];
-        if (!step->is_unchecked || !undo_step_writes(step) || ++count > LISTED_KEYS_MAX) continue;
+        const struct key_step *step = &plan->steps[i];
+        if (!step->is_unchecked || !key_step_writes(step) || ++count > LISTED_KEYS_MAX) continue;
         if (count == 1)
             buffer_append_string(
                 out, "\nThese objects return unchecked, since they can't be read. Their owners may be missing:\n");
@@ -260,8 +260,7 @@ static void append_unchecked(const struct undo_plan *plan, struct buffer *out)
         buffer_append_format(out, "  %zu more; --dry-run --json lists all\n", count - LISTED_KEYS_MAX);
 }
 
-static void append_released_volumes(const struct undo_plan *plan, const struct undo_verdict *verdict,
-                                    struct buffer *out)
+static void append_released_volumes(const struct key_plan *plan, const struct undo_verdict *verdict, struct buffer *out)
 {
     if (!undo_verdict_has(verdict, PROBLEM_NOTE)) return;
     buffer_append_string(
@@ -271,13 +270,13 @@ static void append_released_volumes(const struct undo_plan *plan, const struct u
     undo_append_problems(plan, verdict, PROBLEM_NOTE, out);
 }
 
-static void append_kubernetes_warnings(const struct undo_plan *plan, struct buffer *out)
+static void append_kubernetes_warnings(const struct key_plan *plan, struct buffer *out)
 {
-    const struct undo_step *encrypted = NULL;
+    const struct key_step *encrypted = NULL;
     size_t encrypted_count = 0;
     for (size_t i = 0; i < plan->count; i++) {
-        const struct undo_step *step = &plan->steps[i];
-        if (!undo_step_writes(step)) continue;
+        const struct key_step *step = &plan->steps[i];
+        if (!key_step_writes(step)) continue;
         if (step->has_unknown_encryption_key && encrypted_count++ == 0) encrypted = step;
     }
 
@@ -296,7 +295,7 @@ static void append_kubernetes_warnings(const struct undo_plan *plan, struct buff
                                   "configuration first.\nOne object that it can't decrypt makes every list of that "
                                   "kind fail.\n");
     }
-    if (undo_plan_change_count(plan) > 0) {
+    if (key_plan_change_count(plan) > 0) {
         buffer_append_string(
             out,
             "These writes bypass Kubernetes' admission control and its audit log. Follow " UNDO_KUBERNETES_GUIDE ".\n");
@@ -306,7 +305,7 @@ static void append_kubernetes_warnings(const struct undo_plan *plan, struct buff
 
 /* ---- the whole plan ---- */
 
-void undo_append_plan(const struct undo_plan *plan, const struct undo_verdict *verdict, const char *time,
+void undo_append_plan(const struct key_plan *plan, const struct undo_verdict *verdict, const char *time,
                       struct buffer *out)
 {
     uint64_t counts[UNDO_ACTION_COUNT];
@@ -343,7 +342,7 @@ void undo_append_plan(const struct undo_plan *plan, const struct undo_verdict *v
     if (is_kubernetes) append_kubernetes_warnings(plan, out);
 }
 
-void undo_append_outcome(const struct undo_plan *plan, struct buffer *out)
+void undo_append_outcome(const struct key_plan *plan, struct buffer *out)
 {
     uint64_t counts[UNDO_ACTION_COUNT];
     undo_count_actions(plan, plan->done, counts);
@@ -359,13 +358,13 @@ void undo_append_outcome(const struct undo_plan *plan, struct buffer *out)
     buffer_append_string(out, ".\n");
 }
 
-void undo_append_json(const struct undo_plan *plan, const struct undo_verdict *verdict, uint64_t protected_count,
+void undo_append_json(const struct key_plan *plan, const struct undo_verdict *verdict, uint64_t protected_count,
                       struct buffer *out)
 {
     json_append_format(out, "{'to_revision':%ld,'from_revision':%ld,'done':%hhd,'unchanged':%lu,'keys':[", plan->then,
                        plan->now, (bool)(plan->done == plan->count), plan->unchanged_count);
     for (size_t i = 0; i < plan->count; i++) {
-        const struct undo_step *step = &plan->steps[i];
+        const struct key_step *step = &plan->steps[i];
         json_append_format(out, ",{");
         json_append_data(out, "k", step->key);
         json_append_format(out, ",'action':%s", actions[step->action].json);

@@ -4,7 +4,7 @@
 
 #include "cli/terminal.h"
 #include "codec/json.h"
-#include "undo/kubernetes_undo.h"
+#include "plan/kubernetes_undo.h"
 
 #define SEE_GUIDE "see 'What doesn't return' in " UNDO_KUBERNETES_GUIDE
 
@@ -145,7 +145,7 @@ static void append_lost_volume(const struct undo_problem *problem, struct buffer
     buffer_append_string(out, "Otherwise its contents need another backup");
 }
 
-static void append_unreadable(const struct undo_plan *plan, const struct undo_object *object, struct buffer *out)
+static void append_unreadable(const struct key_plan *plan, const struct undo_object *object, struct buffer *out)
 {
     if (!kubernetes_has_kind(&object->path, KUBERNETES_VOLUMES)) {
         buffer_append_string(out,
@@ -162,7 +162,7 @@ static void append_unreadable(const struct undo_plan *plan, const struct undo_ob
     }
 }
 
-void undo_append_problem(const struct undo_plan *plan, const struct undo_problem *problem, struct buffer *out)
+void undo_append_problem(const struct key_plan *plan, const struct undo_problem *problem, struct buffer *out)
 {
     const struct undo_object *subject = problem->subject;
     if (subject != NULL) terminal_append_name(out, subject->key);
@@ -234,7 +234,7 @@ void undo_append_problem(const struct undo_plan *plan, const struct undo_problem
     }
 }
 
-void undo_append_problems(const struct undo_plan *plan, const struct undo_verdict *verdict, enum problem_weight weight,
+void undo_append_problems(const struct key_plan *plan, const struct undo_verdict *verdict, enum problem_weight weight,
                           struct buffer *out)
 {
     size_t count = 0;
@@ -248,7 +248,7 @@ void undo_append_problems(const struct undo_plan *plan, const struct undo_verdic
         buffer_append_format(out, "  %zu more; --dry-run --json lists all\n", count - UNDO_ADVISED_PROBLEMS_MAX);
 }
 
-void undo_append_problems_json(const struct undo_plan *plan, const struct undo_verdict *verdict, struct buffer *out)
+void undo_append_problems_json(const struct key_plan *plan, const struct undo_verdict *verdict, struct buffer *out)
 {
     json_append_format(out, ",'problems':[");
     for (size_t i = 0; i < verdict->count; i++) {

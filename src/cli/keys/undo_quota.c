@@ -16,12 +16,12 @@ struct undo_growth {
 };
 
 /* Sums up the steps from *index on while their keys have the prefix, and advances *index past them. */
-static struct undo_growth undo_growth_below(const struct undo_plan *plan, struct bytes prefix, size_t *index)
+static struct undo_growth undo_growth_below(const struct key_plan *plan, struct bytes prefix, size_t *index)
 {
     struct undo_growth growth = {0};
     for (; *index < plan->count && bytes_has_prefix(plan->steps[*index].key, prefix); ++*index) {
-        const struct undo_step *step = &plan->steps[*index];
-        if (!undo_step_writes(step)) continue;
+        const struct key_step *step = &plan->steps[*index];
+        if (!key_step_writes(step)) continue;
         growth.keys += (step->action == UNDO_RECREATE) - (step->action == UNDO_DELETE);
         growth.bytes += step->growth_bytes;
         growth.creates |= step->action == UNDO_RECREATE;
@@ -60,7 +60,7 @@ static bool would_exceed(const json_t *usage, const char *name, int64_t change, 
 }
 
 /* Checks each prefix that `pattern` stands for, and that the plan adds to. Returns an exit code. */
-static int undo_check_pattern(struct call_run *run, const struct undo_plan *plan, const char *state,
+static int undo_check_pattern(struct call_run *run, const struct key_plan *plan, const char *state,
                               struct bytes pattern)
 {
     bool is_wildcard = pattern.size >= 2 && memcmp(pattern.data + pattern.size - 2, "*/", 2) == 0;
@@ -123,12 +123,12 @@ static enum store_kind identify_store(struct call_run *run)
 
 /* An etcd that exceeds its quota rejects the writes of all clients, until an operator clears the alarm. So this check
    errs on the safe side. Every put counts in full, since etcd keeps the old versions. Returns an exit code. */
-static int undo_check_etcd_quota(const struct call_run *run, const struct undo_plan *plan, const char *state,
+static int undo_check_etcd_quota(const struct call_run *run, const struct key_plan *plan, const char *state,
                                  const Etcdserverpb__StatusResponse *status)
 {
     int64_t written_bytes = 0;
     for (size_t i = 0; i < plan->count; i++) {
-        const struct undo_step *step = &plan->steps[i];
+        const struct key_step *step = &plan->steps[i];
         if (step->action == UNDO_RECREATE || step->action == UNDO_OVERWRITE)
             written_bytes += (int64_t)(step->key.size + step->value.size) + ETCD_VERSION_OVERHEAD_BYTES;
     }
@@ -157,9 +157,9 @@ static int undo_check_etcd_quota(const struct call_run *run, const struct undo_p
     return CLI_OK;
 }
 
-int undo_check_quotas(struct call_run *run, const struct undo_plan *plan, const char *state)
+int undo_check_quotas(struct call_run *run, const struct key_plan *plan, const char *state)
 {
-    if (undo_plan_change_count(plan) == 0) return CLI_OK;
+    if (key_plan_change_count(plan) == 0) return CLI_OK;
     enum store_kind store = identify_store(run);
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
     const Etcdserverpb__StatusResponse *status =

@@ -1,4 +1,5 @@
 blocking_sources = files(
+    'key_pages.c',
     'rejection.c',
     'response_check.c',
     'session.c',

@@ -24,9 +24,9 @@ MAY_INCLUDE = {
     "node": {"server", "replog", "os", "codec", "port", "base"},
     "blocking": {"client", "os", "codec", "kv", "store", "port", "base"},
     "backup": {"blocking", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
-    "dump": {"backup", "blocking", "os", "codec", "base"},
-    "undo": {"dump", "backup", "blocking", "codec", "store", "base"},
-    "cli": {"undo", "dump", "backup", "blocking", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
+    "plan": {"blocking", "codec", "store", "base"},
+    "dump": {"plan", "blocking", "os", "codec", "base"},
+    "cli": {"dump", "plan", "backup", "blocking", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
     "simulator": {"sim", "cli", "os", "codec", "base"},
     "sim": {"backup", "server", "client", "http", "port", "base"},
 }
@@ -96,7 +96,7 @@ LIBRARY_HEADERS = {
     re.compile(r"^curl/"): {"backup"},
     re.compile(r"^expat\.h$"): {"backup"},
     re.compile(r"^lz4\.h$"): {"replog", "store"},
-    re.compile(r"^zlib\.h$"): {"console", "http", "undo"},
+    re.compile(r"^zlib\.h$"): {"console", "http", "plan"},
     re.compile(r"^zstd(_errors)?\.h$"): {"backup"},
     re.compile(r"^openssl/(core_names|crypto)\.h$"): {"base", "os"},
     re.compile(r"^openssl/evp\.h$"): {"base", "codec", "os"},
@@ -108,8 +108,8 @@ LIBRARY_HEADERS = {
 GENERATED_HEADERS = {
     re.compile(r"^proto/peer\.pb-c\.h$"): {"replog", "sim"},  # the simulator's attacker forges messages
     re.compile(r"^proto/etcd_files\.pb-c\.h$"): {"etcd_files", "backup"},
-    re.compile(r"^proto/kubernetes\.pb-c\.h$"): {"undo"},
-    re.compile(r"^proto/binary\.h$"): {"codec", "api", "etcd_files", "client", "backup", "undo"},
+    re.compile(r"^proto/kubernetes\.pb-c\.h$"): {"plan"},
+    re.compile(r"^proto/binary\.h$"): {"codec", "api", "etcd_files", "client", "backup", "plan"},
     re.compile(r"^proto/(?!peer).*\.pb-c\.h$"): {"codec", "api", "client"},
 }
 # The libraries of the generated code, with the pure directories that may link them.

@@ -1,2 +1,0 @@
-undo_tests = ['combinations', 'judge', 'keys', 'object', 'rules']
-test_support += files('fake_cluster.c', 'fake_object.c')

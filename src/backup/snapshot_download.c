@@ -40,12 +40,6 @@ static const Etcdserverpb__SnapshotResponse *next_piece(struct session *session,
     }
 }
 
-/* A node of release 0.10 sends etcd's format without users, instead of denying the request. */
-static bool lacks_root(const struct snapshot_fetch *download)
-{
-    return download->as_etcd && download->omits_users;
-}
-
 enum error snapshot_download(struct session *session, struct snapshot_fetch *download)
 {
     Etcdserverpb__SnapshotRequest request = ETCDSERVERPB__SNAPSHOT_REQUEST__INIT;
@@ -60,8 +54,7 @@ enum error snapshot_download(struct session *session, struct snapshot_fetch *dow
     bool written = true;
     uint64_t size_bytes = 0;
     download->total_bytes = 0;
-    download->omits_users = false;
-    while (written && !lacks_root(download) &&
+    while (written &&
            (response = next_piece(session, stream, download->observer, size_bytes, download->total_bytes)) != NULL) {
         struct bytes piece = proto_bytes(response->blob);
         digest_check_add(&check, piece);
@@ -71,7 +64,6 @@ enum error snapshot_download(struct session *session, struct snapshot_fetch *dow
         if (response->version[0] != '\0') snprintf(download->version, SNAPSHOT_VERSION_BYTES, "%s", response->version);
         download->omitted_quota_count = response->omitted_quota_count;
         download->is_stale = response->is_stale;
-        download->omits_users = response->omits_users;
     }
     observer_progress_end(download->observer);
     bool ended = session_stream_ended(stream);
@@ -81,7 +73,7 @@ enum error snapshot_download(struct session *session, struct snapshot_fetch *dow
        read transaction open, behind which a defragmentation blocks all writes. */
     if (!ended) session_wait(session, session_now(session) + PROGRESS_INTERVAL);
 
-    if (lacks_root(download) || (download->as_etcd && ended && session_error(session) == ERR_DENIED)) {
+    if (download->as_etcd && ended && session_error(session) == ERR_DENIED) {
         return error_format(download->text, ERR_DENIED,
                             "permission denied: a snapshot in etcd's format requires the root role. With the "
                             "permission to read all keys, `coracle backup` can save Coracle's format");

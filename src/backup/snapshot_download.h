@@ -20,7 +20,6 @@ struct snapshot_fetch {
     /* Results. */
     uint64_t total_bytes;                 /* the size that the node has announced; updated before each `write` */
     bool is_stale;                        /* the node has no quorum */
-    bool omits_users;                     /* the client lacks the root role */
     uint32_t omitted_quota_count;         /* the prefix quotas that etcd's format can't hold */
     char version[SNAPSHOT_VERSION_BYTES]; /* of the server; "" if it sent none */
     char text[SESSION_EXPLANATION_BYTES]; /* why the download failed; "" if `write` or a signal aborted it */

@@ -76,9 +76,8 @@ def rewrite_json(value, change, name=None):
 class Proxy:
     """Forwards HTTP/2, and rewrites the DATA frames that hold complete gRPC messages, a page of history, or a complete JSON text."""
 
-    def __init__(self, node, protobuf=lambda path, value: value, rest=lambda name, value: value, history=None):
-        """With the query `history`, a page of history is replaced with that query's JSON, as a node of an earlier release responds."""
-        self.node, self.protobuf, self.rest, self.history = node, protobuf, rest, history
+    def __init__(self, node, protobuf=lambda path, value: value, rest=lambda name, value: value):
+        self.node, self.protobuf, self.rest = node, protobuf, rest
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.endpoint = f"127.0.0.1:{self.listener.getsockname()[1]}"
         threading.Thread(target=self.accept, daemon=True).start()
@@ -111,9 +110,7 @@ class Proxy:
 
     def rewrite(self, payload):
         if payload.startswith(HISTORY_PAGE_START) and fields_of(payload):
-            if self.history is None:
-                return rewrite_protobuf(payload, self.protobuf)
-            payload = json.dumps(self.node.request("GET", f"/v1/history?{self.history}").json())
+            return rewrite_protobuf(payload, self.protobuf)
         with contextlib.suppress(ValueError):
             return json.dumps(rewrite_json(json.loads(payload), self.rest)).encode()
         out, rest = b"", payload
@@ -186,7 +183,7 @@ FOLLOWING_COMMANDS = [
     *("watch app/ --prefix --rev=2", "lease keepalive 7", "mirror {other}", "archive {unique}"),
     *("etcdctl watch app/ --prefix --rev=2", "etcdctl make-mirror {other} --prefix=app/ --rev=2"),
 ]
-REST_COMMANDS = ["status", "doctor", "member list", "usage", "history app/ --prefix", "member remove nobody"]
+REST_COMMANDS = ["status", "doctor", "member list", "usage", "member remove nobody"]
 
 
 class HostileServerTest(e2e.TestCase):
@@ -242,7 +239,7 @@ class HostileServerTest(e2e.TestCase):
     def test_no_rest_response_crashes_a_command_or_reaches_the_terminal(self):
         for (name, lie), command in itertools.product(REST_LIES.items(), REST_COMMANDS):
             with self.subTest(lie=name, command=command):
-                self.assert_harmless(self.run_through(command, rest=lie, history="prefix=app/")[1])
+                self.assert_harmless(self.run_through(command, rest=lie)[1])
 
     def test_no_page_of_history_crashes_the_command_or_reaches_the_terminal(self):
         for (name, lie), flags in itertools.product(PROTOBUF_LIES.items(), ("", "--json")):
@@ -251,13 +248,13 @@ class HostileServerTest(e2e.TestCase):
                 self.assert_harmless(text)
                 self.assertEqual("touch RAN" in text, name == "hostile texts", text)
 
-    def test_history_prints_the_same_if_the_node_responds_with_json(self):
+    def test_history_prints_the_changes_that_rest_lists(self):
         for key in "app/%00", "app/%FF", "app/%0A%7F%C2%9B", "app/%C3%A9?lease=7", "app/a":
             self.assertEqual(self.node.request("PUT", f"/v1/data/{key}", b"other").status, 200)
         self.assertEqual(self.node.request("DELETE", "/v1/data/app/d").status, 200)
         for command in "history app/ --prefix", "history app/ --prefix --json":
             code, text = self.run_through(command)
-            self.assertEqual((code, text), self.run_through(command, history="prefix=app/"))
+            self.assertEqual(code, 0, text)
             self.assert_harmless(text)
         changes = self.node.request("GET", "/v1/history?prefix=app/").json()["changes"]
         self.assertEqual(([json.loads(line) for line in text.splitlines()], len(changes)), (changes, 9))

@@ -354,7 +354,6 @@ static void send_piece(struct snapshot_call *call, const struct api_snapshot_chu
     response.version = (char *)ETCD_STORAGE_VERSION;
     if (call->client_reports) response.omitted_quota_count = chunk->omitted_quota_count;
     response.is_stale = call->client_reports && call->is_stale;
-    response.omits_users = call->client_reports && !call->kind.has_users;
     protobuf_pack(&response.base, etcd_stream_begin(&call->stream));
     etcd_stream_sent(&call->stream);
 }

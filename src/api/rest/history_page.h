@@ -2,8 +2,8 @@
  * history_page.h - the two forms of a page of GET /v1/history, for the node and for `coracle history`.
  *
  * A page is JSON, unless the request accepts exactly HISTORY_PAGE_PROTOBUF. The command asks for protobuf, because
- * parsing a long history as JSON costs several times as much as producing it. A node of an earlier release ignores that
- * header, so the command reads both forms.
+ * parsing a long history as JSON costs several times as much as producing it. The command uses the JSON form only for
+ * the pages that it builds from an archive or a snapshot.
  */
 #ifndef CORACLE_API_REST_HISTORY_PAGE_H
 #define CORACLE_API_REST_HISTORY_PAGE_H

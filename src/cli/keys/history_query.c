@@ -7,7 +7,6 @@
 
 #include "backup/storage/free_space.h"
 #include "base/calendar.h"
-#include "client/blocking/response_check.h"
 #include "kv/retention.h"
 #include "os/overflow.h"
 
@@ -50,14 +49,7 @@ static const Coracle__HistoryPage *fetch_history_page(struct session *session, c
     struct bytes body = session_get_accepting(session, path, HISTORY_PAGE_PROTOBUF);
     if (body.data == NULL) return NULL;
 
-    /* No protobuf message begins with a brace, which would open a group. */
-    const Coracle__HistoryPage *page = NULL;
-    if (body.data[0] == '{') {
-        const json_t *object = response_parse_json((const char *)body.data, arena);
-        if (json_object_get(object, "changes") != NULL) page = history_page_of_json(object, arena);
-    } else {
-        page = history_page_unpack(body, arena);
-    }
+    const Coracle__HistoryPage *page = history_page_unpack(body, arena);
     if (page == NULL) session_record_undecodable(session);
     return page;
 }

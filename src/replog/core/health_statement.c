@@ -25,11 +25,10 @@ static time_ns read_report_time(struct reader *reader)
     return MIN(time, HEALTH_DOWN);
 }
 
-/* A figure that is missing makes neither its member nor any other one slow. */
 static struct health_figure read_figure(struct reader *reader)
 {
     time_ns usual = read_report_time(reader), high = read_report_time(reader);
-    return reader->failed ? (struct health_figure){0, HEALTH_DOWN} : (struct health_figure){usual, high};
+    return (struct health_figure){usual, high};
 }
 
 void health_statement_encode(const struct health_statement *from, struct buffer *out)

@@ -705,7 +705,6 @@ class BaselineTest(OwnReleasesTest):
         run("tar", "-xf", directory / "chart.tar", "-C", directory)
         release = Release(self.namespace, "coracle", image=images[baseline.binary()], users=[GENERATED_APP], ignoreGlobal=["storageClass"], **values)
         release.values["global"], release.chart = {"storageClass": "ignored"}, directory / "deploy/helm/coracle"
-        del release.values["trustedNetwork"]
         return release
 
     def assert_upgrades(self, release, upgrade):
@@ -715,13 +714,6 @@ class BaselineTest(OwnReleasesTest):
         before = self.secrets()
         release.chart, release.values["image"] = CHART, images[e2e.BINARY]
 
-        # Without the changelog's step, nothing changes.
-        state = lambda: self.namespace.kubectl("get", "statefulsets,configmaps,secrets", "--output=jsonpath={..metadata.resourceVersion}")
-        unchanged = state()
-        self.assertRaisesRegex(AssertionError, "tls.enabled=true.*trustedNetwork=true", upgrade)
-        self.assertEqual(state(), unchanged)
-
-        release.values["trustedNetwork"] = True
         upgrade()
         release.wait_for_record()
         self.assertLess(writer.longest_gap_s, 10)
@@ -738,9 +730,7 @@ class BaselineTest(OwnReleasesTest):
         self.assertEqual({view["version"] for view in writer.verify("rollback").values()}, {version(baseline.binary())})
 
         # These values lack the defaults of the new chart.
-        reuse = "upgrade", CHART, "--reuse-values", "--wait", f"--set-string=image.tag={images[e2e.BINARY]['tag']}"
-        self.assertRaisesRegex(AssertionError, "trustedNetwork=true", release.helm, *reuse)
-        release.helm(*reuse, "--set=trustedNetwork=true")
+        release.helm("upgrade", CHART, "--reuse-values", "--wait", f"--set-string=image.tag={images[e2e.BINARY]['tag']}")
         self.assertEqual({view["cluster_release"] for view in writer.verify("second upgrade").values()}, {baseline.release()})
         eventually(lambda: self.assertEqual(release.coracle("upgrade", "finish").returncode, 0))
         self.assertNotIn(baseline.release(), {view["cluster_release"] for view in writer.verify("finished upgrade").values()})

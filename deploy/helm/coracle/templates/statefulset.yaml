@@ -187,7 +187,6 @@ spec:
                   fieldPath: metadata.name
             {{- include "coracle.identityEnv" . | nindent 12 }}
             {{- if .Values.trustedNetwork }}
-            {{- /* Not the flag: with a variable, the pod also runs an image of 0.10. */}}
             - name: CORACLE_TRUSTED_NETWORK
               value: "true"
             {{- end }}

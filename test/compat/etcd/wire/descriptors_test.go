@@ -124,7 +124,6 @@ var extensions = []string{
 	"field etcdserverpb.SnapshotRequest.accepts_stale",
 	"field etcdserverpb.SnapshotResponse.omitted_quota_count",
 	"field etcdserverpb.SnapshotResponse.is_stale",
-	"field etcdserverpb.SnapshotResponse.omits_users",
 }
 
 // compile returns the descriptors of our files.

@@ -7,8 +7,8 @@
  * --force-new-cluster, which asks nobody. Both set a flag in member_config for the next start.
  *
  * The fork keeps the cluster ID and the member's ID and key. It removes all other members, and draws a new *fork ID*.
- * Nodes with different fork IDs never exchange data (join/membership.c), and a removed member that meets the fork stops
- * serving (host/removal_notice.c).
+ * Nodes with different fork IDs never exchange data (join/membership_handshake.c), and a removed member that meets the
+ * fork stops serving (host/removal_notice.c).
  *
  * STEPS
  *
@@ -20,8 +20,8 @@
  *    entry, the next start finds a configuration that its log lacks, and repeats this step.
  *
  * Snapshots from before the fork stay in use, so a snapshot's fork ID doesn't tell whether it belongs to this history.
- * Instead, a node that joins sets its old snapshots aside (join/membership.c), and a configuration that the fork has
- * dropped is never taken from one (core/replog_snapshot.c).
+ * Instead, a node that joins sets its old snapshots aside (join/membership_quarantine.c), and a configuration that the
+ * fork has dropped is never taken from one (core/replog_snapshot.c).
  *
  * A FORGOTTEN FLAG
  *

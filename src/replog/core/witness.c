@@ -8,7 +8,7 @@
  *
  * The leader reports the index up to which the committed log is durable on all data members. The witness may discard
  * the entries up to there. It has no state to snapshot, so it records only the last discarded entry, called its base
- * (member.c).
+ * (member_witness.c).
  *
  * While a data member is down, that index doesn't advance. The witness then requests the leader's next snapshot, and
  * stores it as a file. So the witness always has everything that a data member lacks, unless that member has lost
@@ -84,7 +84,7 @@ void witness_reject_request(struct replog *replog, const struct peer_message *re
     raft_effects_add_message(&effects->raft, &reply);
 }
 
-/* ---- for the code that runs a witness (member.c) ---- */
+/* ---- for the code that runs a witness (member_witness.c) ---- */
 
 void replog_skip_to(struct replog *replog, struct log_position base)
 {

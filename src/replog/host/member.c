@@ -1,6 +1,5 @@
 /*
- * member.c - starts and stops a member, turns port callbacks into events for the replicated log, and executes the log's
- * effects at the end of each loop iteration.
+ * member.c - starts and stops a member, and executes the replicated log's effects at the end of each loop iteration.
  *
  * The path of a command: member_step -> replog_step -> member_flush (peers_send, wal_append) ->
  * member_on_log_written, member_on_peer_message -> replog_step -> the state machine applies it and responds.
@@ -13,390 +12,7 @@
 #include "replog/host/member_internal.h"
 #include "replog/recovery/stale_disk.h"
 
-#include <inttypes.h>
-
-/* While a peer receives and loads a snapshot, the leader retains extra WAL so that the peer can catch up afterward. The
-   size of that extra WAL is this number times the snapshot's size. */
-#define LOG_FOR_LOADING 4u
-
-/* The sequence number for the final write of the Raft state file, which records a clean shutdown. */
-#define SAVE_OF_STOP UINT64_MAX
-
-/* ---- disk ---- */
-
-static void member_on_failed(void *user, const char *text)
-{
-    member_fail(user, text);
-}
-
-static void member_continue_install(struct member *member);
-
-static void member_on_log_written(void *user, uint64_t number, uint64_t uncompressed_bytes)
-{
-    struct member *member = user;
-    time_ns duration = member_now(member) - member->write_began;
-    duration_histogram_add(&member->stats.log_sync, duration);
-    recent_durations_add(&member->stats.recent_log_syncs, member_now(member), duration);
-    member_warn_if_slow(member, "the disk is slow", "writing and syncing the log", duration);
-    CHECK(number == member->write_number);
-    member->write_number = 0;
-    if (member->failed) return;
-    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_WRITTEN, .number = number},
-                                 .written_bytes = uncompressed_bytes};
-    member_step(member, &event);
-    if (member->install_waits) member_continue_install(member);
-}
-
-/* Deleting keys or enlarging the disk doesn't help if inodes are what has run out. */
-static void member_log_full_disk(const struct member *member)
-{
-    struct logger *logger = member->ports.logger;
-    const char *path = wal_is_full(member->wal) ? member->config->log_directory : member->config->snapshot_directory;
-    if (disk_lacks_inodes(member->ports.disk, path)) {
-        logger_error(
-            logger,
-            "the file system has run out of inodes; this member cannot accept writes as leader until some are freed",
-            "path=%s remedy=\"remove files outside of the data directory\"", path);
-    } else {
-        logger_error(logger, "the disk is full; this member cannot accept writes as leader until space is freed",
-                     "path=%s remedy=\"enlarge the disk, or see 'A disk is full' in docs/guides/troubleshooting.md\"",
-                     path);
-    }
-}
-
-/* Tells the replicated log if the disk has become full, has free space again, or can hold another amount. */
-static void member_report_space(struct member *member)
-{
-    if (member->replog == NULL) return;
-    const struct replog_current *current = replog_current(member->replog);
-    bool full = disk_reserve_is_full(&member->reserve), exhausted = disk_reserve_is_exhausted(&member->reserve);
-    uint64_t state_bytes_max = member->reserve.state_bytes_max;
-    if (full == current->disk_full && exhausted == current->disk_exhausted &&
-        state_bytes_max == current->disk_state_bytes_max)
-        return;
-
-    struct logger *logger = member->ports.logger;
-    if (full && !current->disk_full) {
-        PROBE(DISK_FULL);
-        member_log_full_disk(member);
-    } else if (!full && current->disk_full) {
-        PROBE(DISK_SPACE_RECOVERED);
-        logger_info(logger, "the disk has free space again", "path=%s", member->config->log_directory);
-    }
-    member_step(member, &(struct replog_event){.type = REPLOG_DISK_FULL,
-                                               .full = full,
-                                               .exhausted = exhausted,
-                                               .state_bytes_max = state_bytes_max});
-}
-
-static void member_on_log_full(void *user, bool full)
-{
-    (void)full;
-    member_report_space(user);
-}
-
-static void member_on_segment_corrupt(void *user)
-{
-    struct member *member = user;
-    repair_segment_corrupt(&member->repair);
-}
-
-static void member_on_log_missing(void *user)
-{
-    struct member *member = user;
-    if (!member->closing) deleted_files_check(member);
-}
-
-static const struct wal_callbacks log_handler = {.written = member_on_log_written,
-                                                 .full = member_on_log_full,
-                                                 .failed = member_on_failed,
-                                                 .corrupt = member_on_segment_corrupt,
-                                                 .missing = member_on_log_missing};
-
-static void member_on_state_saved(void *user, uint64_t number)
-{
-    struct member *member = user;
-    time_ns duration = member_now(member) - member->save_began;
-    duration_histogram_add(&member->stats.state_sync, duration);
-    member_warn_if_slow(member, "the disk is slow", "saving term and vote", duration);
-    if (member->failed || member->replog == NULL || number == SAVE_OF_STOP) return;
-    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_STATE_SAVED, .number = number},
-                                 .saved_incarnation = member->state.incarnation};
-    member_step(member, &event);
-    peers_refresh(member->peers); /* sends the saved membership and incarnation to the peers */
-}
-
-static void member_on_state_repaired(void *user)
-{
-    struct member *member = user;
-    repair_state_saved(&member->repair);
-}
-
-static const struct state_file_handler state_handler = {
-    .saved = member_on_state_saved, .failed = member_on_failed, .repaired = member_on_state_repaired};
-
-static void member_on_log_read(void *user, uint64_t peer, struct entry *const *entries, uint32_t count)
-{
-    struct member *member = user;
-    if (member->failed) return;
-    struct replog_event event = {
-        REPLOG_RAFT, .raft = {RAFT_LOG_READ, .log_read = {.peer = peer, .entries = entries, .entry_count = count}}};
-    member_step(member, &event);
-}
-
-/*
- * ---- log compaction on a witness (core/witness.c) ----
- *
- * A witness removes entire WAL segments, up to the later of two entries:
- *
- *     base       A committed entry that is durable on all data members. It is saved in the Raft state file before any
- *                segment is removed, and replay at startup begins after it.
- *     snapshot   The last entry of a snapshot from the leader, once that is durable and verified (durability rule 5 in
- *                raft/raft.h). If the log is later compacted beyond this entry, the snapshot is useless, and is kept
- *                only until it is replaced.
- *
- * A witness requests a snapshot once its log exceeds both log_bytes_max and the size of its last snapshot. The leader
- * then sends the next snapshot that it creates. If a file is corrupt or the disk is full, the request is urgent, and
- * the leader creates a snapshot immediately.
- */
-
-/* Returns true if the witness has a snapshot, and its log continues that snapshot without a gap. Only then may the
-   witness send the snapshot to a peer. */
-static bool witness_files_are_complete(const struct member *member, const struct replog *replog)
-{
-    struct raft_status status = replog_consensus(replog);
-    raft_index snapshot = snapshot_store_current(member->snapshots)->index;
-    return snapshot > 0 && snapshot + 1 >= status.first_index;
-}
-
-/* Returns which snapshot the witness should request from the leader; index 0 means none. `oldest_end` is the last index
-   of the oldest WAL segment, or 0 if that segment can't be removed yet. */
-static struct snapshot_demand witness_snapshot_demand(const struct member *member, const struct replog *replog,
-                                                      raft_index oldest_end)
-{
-    const struct snapshot_metadata *kept = snapshot_store_current(member->snapshots);
-    raft_index covered = member_covered_index(member), corrupt_until;
-    bool is_lost = kept->index == 0 && snapshot_store_lost(member->snapshots)->any;
-    if (is_lost || snapshot_store_needs_replacement(member->snapshots)) {
-        return (struct snapshot_demand){covered > 0 ? covered : 1, .urgent = true};
-    }
-    if (wal_corrupt_segments(member->wal, &corrupt_until) > 0 && corrupt_until > covered) {
-        return (struct snapshot_demand){corrupt_until, .urgent = true};
-    }
-    /* No snapshot is needed if all data members have the oldest segment's entries. The witness can then drop the
-       segment by advancing its log base (witness_advance_base). */
-    if (oldest_end <= covered || oldest_end <= replog_held_by_data_members(replog)) return (struct snapshot_demand){0};
-    uint64_t bytes = wal_bytes(member->wal);
-    bool is_full = replog_current(replog)->disk_full,
-         is_long = bytes > member->config->witness_log_bytes_max && bytes > kept->size_bytes;
-    return (struct snapshot_demand){is_full || is_long ? oldest_end : 0, .urgent = is_full};
-}
-
-/*
- * Advances the witness's log base, the position up to which it may discard its log. Returns true if the base has
- * changed.
- *
- * A position includes the entry's term and chained checksum, which are available only for the last applied entry. So
- * this takes two stages: that entry's position is first noted in member->next_base, and becomes the base once all data
- * members have the entry.
- */
-static bool witness_advance_base(struct member *member, const struct replog *replog, raft_index oldest_end)
-{
-    struct replog_status status = replog_status(replog);
-    const struct replog_current *current = replog_current(replog);
-    if (oldest_end <= member->state.base.index || oldest_end > current->applied) return false;
-    if (member->next_base.index < oldest_end) {
-        member->next_base =
-            (struct log_position){current->applied, current->applied_term, replog_applied_chain(replog)};
-    }
-    if (member->next_base.index > replog_held_by_data_members(replog) ||
-        member->next_base.index > status.raft.durable_index)
-        return false;
-    /* The entries to be discarded might include the latest configuration. Wait until that configuration is stored in
-       the Raft state, so that it isn't lost with them. */
-    if (member->state.members.index < status.members->index) return false;
-    PROBE(WITNESS_DROPPED_LOG);
-    CHECK(member->next_base.index > member->state.base.index);
-    member->state.base = member->next_base;
-    return true;
-}
-
-/* ---- snapshots ---- */
-
-/* Returns how many bytes of WAL from before the snapshot at `index` are retained for lagging peers. A peer that is
-   further behind is sent the snapshot instead. While an active peer lags, more WAL is retained: the entries appended
-   while it loads one snapshot must still exist afterward, or it would need one snapshot after another. */
-static uint64_t member_log_tail_bytes(const struct member *member, raft_index index)
-{
-    if (member->is_witness || member->reserve.is_tight) return 0;
-    uint64_t tail = member->config->log_tail_bytes;
-    struct raft_peer_status peers[MEMBERS_MAX];
-    uint32_t count = replog_peers(member->replog, peers);
-    for (uint32_t i = 0; i < count; i++) {
-        if (!peers[i].recently_active || peers[i].match >= index) continue;
-        return tail + LOG_FOR_LOADING * snapshot_store_current(member->snapshots)->size_bytes;
-    }
-    return tail;
-}
-
-/* Removes the WAL segments that the snapshot covers, except for the newest ones, which lagging peers may need. Returns
-   the first remaining log index. */
-static raft_index member_compact_log(struct member *member)
-{
-    raft_index index = min_u64(member_covered_index(member), replog_consensus(member->replog).applied);
-    return member_remove_log(member, member_log_tail_bytes(member, index));
-}
-
-static void member_on_snapshot_made(void *user, raft_index index, uint64_t size_bytes, time_ns began_at)
-{
-    struct member *member = user;
-    if (member->failed) return;
-    member->stats.snapshots_made++;
-    duration_histogram_add(&member->stats.snapshot_save, member_now(member) - began_at);
-    disk_reserve_snapshot_ended(&member->reserve, true, member_now(member));
-    member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_SAVED, .snapshot_index = index});
-    raft_index first = member_compact_log(member);
-    logger_info(member->ports.logger, "created a snapshot",
-                "index=%" PRIu64 " bytes=%" PRIu64 " log_begins_at=%" PRIu64, index, size_bytes, first);
-}
-
-static void member_on_snapshot_aborted(void *user, bool is_full, const char *text)
-{
-    struct member *member = user;
-    PROBE(SNAPSHOT_ABORTED);
-    wal_release_space(member->wal); /* the snapshot may have failed because the disk is full */
-    logger_warn(member->ports.logger, "aborted a snapshot", "cause=\"%s\"", text);
-    disk_reserve_snapshot_ended(&member->reserve, false, member_now(member));
-    repair_snapshot_failed(&member->repair, member_now(member));
-    if (member->failed) return;
-    member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_FAILED, .full = is_full});
-}
-
-static void member_on_snapshot_send(void *user, const struct peer_message *message)
-{
-    struct member *member = user;
-    if (!member->failed) peers_send(member->peers, message);
-}
-
-static void member_on_snapshot_sent(void *user, member_id peer, raft_index index, bool rejected)
-{
-    struct member *member = user;
-    if (member->failed) return;
-    struct replog_event event = {
-        REPLOG_RAFT,
-        .raft = {RAFT_SNAPSHOT_SENT, .snapshot_sent = {.peer = peer, .index = index, .rejected = rejected}}};
-    member_step(member, &event);
-}
-
-static void member_on_log_reset(void *user)
-{
-    struct member *member = user;
-    if (member->failed) return;
-    member->install_waits = false;
-    if (replog_install_finish(member->replog, member_now(member), &member->effects) != ERR_OK) {
-        member_fail(member, "failed to load a snapshot that had passed verification");
-        return;
-    }
-    member->stepped = true;
-    member->stats.snapshots_installed++;
-    PROBE(SNAPSHOT_INSTALLED);
-    snapshot_store_installed(member->snapshots, replog_consensus(member->replog).term);
-    struct replog_status status = replog_status(member->replog);
-    logger_info(member->ports.logger, "installed a snapshot from the leader", "index=%" PRIu64, status.snapshot_index);
-}
-
-/* Continues installing a snapshot by resetting the WAL, unless a WAL write is in flight. Raft issues no new WAL writes
-   during the installation. */
-static void member_continue_install(struct member *member)
-{
-    if (member->write_number != 0) return;
-    member->install_waits = false;
-    const struct snapshot_metadata *snapshot = snapshot_store_current(member->snapshots);
-    wal_reset(member->wal, snapshot->index, snapshot->term, replog_loaded_chain(member->replog), member_on_log_reset,
-              member);
-}
-
-static void member_on_snapshot_received(void *user, raft_index index, raft_term term, uint32_t chain)
-{
-    struct member *member = user;
-    (void)chain;
-    if (member->failed) return;
-    if (!replog_install_prepare(member->replog, index, term)) {
-        if (member->is_witness) PROBE(WITNESS_FETCHED_SNAPSHOT);
-        replog_load_abort(member->replog);
-        snapshot_store_installed(member->snapshots, replog_consensus(member->replog).term);
-        return;
-    }
-    member->install_waits = true;
-    member_continue_install(member);
-}
-
-static uint64_t member_on_snapshot_entropy(void *user)
-{
-    struct member *member = user;
-    uint64_t number = 0;
-    while (number == 0) loop_entropy(member->ports.loop, &number, sizeof number);
-    return number;
-}
-
-static time_ns member_on_snapshot_now(void *user)
-{
-    return member_now(user);
-}
-
-static void member_on_snapshot_suspect(void *user)
-{
-    struct member *member = user;
-    scrub_suspect_snapshot(member->scrub, member_now(member));
-}
-
-static const struct snapshot_store_callbacks snapshot_store_callbacks = {.made = member_on_snapshot_made,
-                                                                         .not_made = member_on_snapshot_aborted,
-                                                                         .send = member_on_snapshot_send,
-                                                                         .sent = member_on_snapshot_sent,
-                                                                         .received = member_on_snapshot_received,
-                                                                         .failed = member_on_failed,
-                                                                         .entropy = member_on_snapshot_entropy,
-                                                                         .now = member_on_snapshot_now,
-                                                                         .suspect = member_on_snapshot_suspect};
-
-/* ---- the scrub, and repair ---- */
-
-static void member_on_bad_slot(void *user, enum corrupt_file file, unsigned slot, const char *text)
-{
-    struct member *member = user;
-    if (!member->failed) repair_bad_slot(&member->repair, member->replog, file, slot, text);
-}
-
-static void member_on_bad_segment(void *user, uint64_t number, uint64_t offset, const char *text)
-{
-    struct member *member = user;
-    wal_mark_corrupt(member->wal, number, offset, text);
-}
-
-static void member_on_bad_snapshot(void *user, uint64_t epoch, const char *text)
-{
-    struct member *member = user;
-    if (!member->failed) repair_bad_snapshot(&member->repair, member->replog, epoch, text);
-}
-
-static const struct scrub_handler scrub_handler = {
-    .bad_slot = member_on_bad_slot, .bad_segment = member_on_bad_segment, .bad_snapshot = member_on_bad_snapshot};
-
-/* A witness repairs corrupt files by removing them, or by fetching the leader's snapshot. */
-static void member_compact_witness(struct member *member)
-{
-    struct replog *replog = member->replog;
-    repair_next(&member->repair, replog, member_now(member)); /* only updates the repair counters */
-    raft_index oldest_end = wal_oldest_segment_end(member->wal);
-    replog_fetch_snapshot(replog, witness_snapshot_demand(member, replog, oldest_end));
-    bool is_covered = oldest_end <= member_covered_index(member) && oldest_end <= replog_current(replog)->applied;
-    if (oldest_end > 0 && is_covered) {
-        member_compact_log(member);
-    } else if (witness_advance_base(member, replog, oldest_end)) {
-        member_request_save(member);
-    }
-}
+/* ---- the end of a loop iteration ---- */
 
 static void member_repair(struct member *member)
 {
@@ -404,8 +20,6 @@ static void member_repair(struct member *member)
     if (action == REPAIR_MAKE_SNAPSHOT) snapshot_store_create(member->snapshots, member->replog);
     if (action == REPAIR_REMOVE_LOG) member_compact_log(member);
 }
-
-/* ---- the end of a loop iteration ---- */
 
 void member_prepare(struct member *member)
 {
@@ -591,8 +205,8 @@ struct member *member_new(const struct member_config *config, const struct membe
     member->ports = *ports;
     member->handler = handler;
     member->user = user;
-    struct state_file *state_file =
-        state_file_new(config->raft_state_file, ports->disk, ports->disk_queue, ports->logger, &state_handler, member);
+    struct state_file *state_file = state_file_new(config->raft_state_file, ports->disk, ports->disk_queue,
+                                                   ports->logger, &member_state_handler, member);
     member->membership = (struct membership){
         .config = config, .ports = &member->ports, .state = &member->state, .state_file = state_file};
     member->last_seen = (struct last_seen_exchange){.state = &member->state, .state_file = state_file};
@@ -606,13 +220,13 @@ struct member *member_new(const struct member_config *config, const struct membe
                              .disk = ports->disk,
                              .queue = ports->disk_queue,
                              .logger = ports->logger};
-    member->wal = wal_new(&wal, &log_handler, member);
+    member->wal = wal_new(&wal, &member_log_handler, member);
     struct snapshot_store_config snapshots = {.directory = config->snapshot_directory,
                                               .disk = ports->disk,
                                               .queue = ports->disk_queue,
                                               .logger = ports->logger,
                                               .self = &member->state.member};
-    member->snapshots = snapshot_store_new(&snapshots, &snapshot_store_callbacks, member);
+    member->snapshots = snapshot_store_new(&snapshots, &member_snapshot_store_callbacks, member);
     struct scrub_config scrub = {.interval = config->scrub_interval,
                                  .bytes_per_second = config->scrub_bytes_per_second,
                                  .queue = ports->disk_queue,
@@ -620,7 +234,7 @@ struct member *member_new(const struct member_config *config, const struct membe
                                  .state_file = state_file,
                                  .wal = member->wal,
                                  .snapshots = member->snapshots};
-    member->scrub = scrub_new(&scrub, &scrub_handler, member);
+    member->scrub = scrub_new(&scrub, &member_scrub_handler, member);
     member->repair = (struct repair){.logger = ports->logger,
                                      .wal = member->wal,
                                      .snapshots = member->snapshots,

@@ -1,7 +1,10 @@
 /*
  * member_internal.h - the state of a running member. Each file calls only those below it:
  *
- *      member.c                lifecycle, end of a loop iteration, timers, disk events, snapshots, compaction, repair
+ *      member.c                lifecycle, end of a loop iteration, timers
+ *      member_disk.c           events of the WAL, the Raft state file and the scrub
+ *      member_witness.c        log compaction on a witness
+ *      member_snapshots.c      events of the snapshot store; installs snapshots, and removes the log that they cover
  *      recover_request.c       responds to `coracle recover`
  *      member_obstacle.c       why the node doesn't take part
  *      log_survey.c            which of the connected members has the newest log
@@ -172,6 +175,7 @@ static inline time_ns member_now(const struct member *member)
 
 /* ---- member_step.c ---- */
 void member_fail(struct member *member, const char *text);
+void member_on_failed(void *user, const char *text);
 void member_warn_if_slow(struct member *member, const char *event, const char *what, time_ns duration);
 /* Like member_step, but doesn't schedule a flush. */
 void member_step_replog(struct member *member, struct replog_event *event);
@@ -238,5 +242,35 @@ void member_update_admission(struct member *member);
 void member_start_replog(struct member *member);
 void member_try_bootstrap(struct member *member);
 struct peer_log member_own_log(const struct member *member);
+
+/* ---- member_snapshots.c ---- */
+
+extern const struct snapshot_store_callbacks member_snapshot_store_callbacks;
+/* Removes the WAL segments that the snapshot covers, except for the newest ones, which lagging peers may need. Returns
+   the first remaining log index. */
+raft_index member_compact_log(struct member *member);
+/* Continues installing a snapshot by resetting the WAL, unless a WAL write is in flight. Raft issues no new WAL writes
+   during the installation. */
+void member_continue_install(struct member *member);
+
+/* ---- member_witness.c ---- */
+
+/* Returns true if the witness has a snapshot, and its log continues that snapshot without a gap. Only then may the
+   witness send the snapshot to a peer. */
+bool witness_files_are_complete(const struct member *member, const struct replog *replog);
+/* A witness repairs corrupt files by removing them, or by fetching the leader's snapshot. */
+void member_compact_witness(struct member *member);
+
+/* ---- member_disk.c ---- */
+
+/* The sequence number for the final write of the Raft state file, which records a clean shutdown. */
+#define SAVE_OF_STOP UINT64_MAX
+
+extern const struct wal_callbacks member_log_handler;
+extern const struct state_file_handler member_state_handler;
+extern const struct scrub_handler member_scrub_handler;
+void member_on_log_read(void *user, uint64_t peer, struct entry *const *entries, uint32_t count);
+/* Tells the replicated log if the disk has become full, has free space again, or can hold another amount. */
+void member_report_space(struct member *member);
 
 #endif

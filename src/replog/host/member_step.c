@@ -21,6 +21,11 @@ void member_fail(struct member *member, const char *text)
     logger_error(member->ports.logger, "stopping after a fatal error", "cause=\"%s\"", text);
 }
 
+void member_on_failed(void *user, const char *text)
+{
+    member_fail(user, text);
+}
+
 const char *member_failure(const struct member *member)
 {
     return member->failed ? member->failed_text : NULL;

@@ -1,29 +1,26 @@
 #include "node/context.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
-#include <sys/stat.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/release.h"
-#include "base/setting_names.h"
 #include "node/audit_writer.h"
+#include "node/context_limits.h"
+#include "node/context_partitions.h"
+#include "node/context_state.h"
 #include "node/credentials.h"
 #include "node/data_dir.h"
 #include "node/exposure.h"
 #include "node/join_k8s.h"
-#include "node/memory_budget.h"
 #include "node/pod.h"
 #include "node/tls_config.h"
-#include "os/confinement.h"
 #include "os/crypto/bcrypt.h"
 #include "os/crypto/crypto.h"
 #include "os/disk.h"
@@ -33,64 +30,12 @@
 #include "os/log_output.h"
 #include "os/loop.h"
 #include "os/net/net.h"
-#include "os/net/tls_handshakes.h"
 #include "os/notify.h"
-#include "os/overflow.h"
 #include "os/thread.h"
 #include "replog/core/replog.h"
 #include "replog/files/disk_tools.h"
 #include "replog/recovery/recover_mailbox.h"
 #include "server/server.h"
-
-/* A warning is logged if the open files limit allows fewer connections than this, unless max_connections is set. */
-#define CONNECTIONS_ADVISED_COUNT 10000u
-
-/* About what a gRPC connection with TLS takes, so a crowd that fits can also queue. A queued handshake takes an eighth
-   of this, mostly in the kernel. */
-#define LIMIT_BYTES_PER_HANDSHAKE (48u * 1024)
-
-/* A lower memory limit has no headroom for heap tuning. Prefaulting runs up to 32 MiB ahead of the heap. With huge
-   pages, a single page fault takes 2 MiB. */
-#define HEAP_TUNING_LIMIT_BYTES_MIN (512ull * 1024 * 1024)
-/* The overflow leaves disk space for this many segments of the log. */
-#define OVERFLOW_SPARED_SEGMENTS 4u
-
-struct context {
-    const struct config *config;
-    struct server_config server_config;
-    struct lifecycle lifecycle;
-    struct platform platform;
-
-    struct logger *logger;
-    struct os_loop *loop;
-    struct os_disk bootstrap_disk; /* used by the core thread during startup */
-    struct os_disk writer_disk;
-    struct os_disk_queue *disk_queue;
-    struct data_dir_marks marks; /* held while the disk queue exists */
-    const char *path_in_memory;  /* one of the node's paths that is on tmpfs or ramfs, or NULL */
-    struct os_net *net;
-    struct net *member_net;
-    const char *partition_file;                       /* a file that exists during a simulated network partition */
-    struct os_signal *partition_signal, *heal_signal; /* NULL unless simulated partitions are enabled */
-    bool is_partitioned;
-    struct os_tls *client_tls; /* NULL if the port isn't encrypted */
-    struct os_tls *member_tls;
-    struct os_passwords *passwords;
-    struct os_signer *signer; /* signs JWTs; NULL for simple auth tokens */
-    struct node_credentials credentials;
-    struct configuration pods; /* in join mode k8s, all pods that could become members */
-    struct audit_sink *audit;  /* NULL if there is no audit log */
-    struct server *server;
-
-    struct pod *pod;              /* NULL unless the rules of pod.h apply */
-    struct os_ticker *pod_ticker; /* NULL once the node has a log */
-    bool continues;               /* the process must run another node after this one */
-    char *recover_flag;           /* for member_config */
-
-    bool stop_requested; /* SIGTERM or SIGINT was received */
-    bool has_exited, was_removed, wants_fork;
-    int exit_code;
-};
 
 /* Returns true if members on other hosts could list this node. They can't list a wildcard, which leads to themselves. */
 static bool has_remote_peer_address(const struct configured_member *self)
@@ -163,88 +108,7 @@ static void start_logging(struct context *context)
     context_log_lines(context, LOGGER_LEVEL_WARN, "configuration warning", "what=\"", &context->config->warnings, "\"");
 }
 
-/* ---- resource limits ---- */
-
-static enum error apply_open_files_limit(struct context *context, char text[static ERROR_TEXT_BYTES])
-{
-    struct server_config *server = &context->server_config;
-    bool chosen = !config_is_default(context->config, &context->config->server.connections_max);
-    /* Connections must hit max_connections before the process hits its open files limit, because only at
-       max_connections can the server close idle connections to accept new ones. So reserve descriptors for the node's
-       other files: to be safe, twice as many as they need. */
-    uint64_t limit = os_raise_open_files_limit(), reserve = 2 * OTHER_FILES_COUNT;
-    if (limit < OTHER_FILES_COUNT) {
-        return error_format(text, ERR_CONFIG, "the open files limit must be at least %u, but is %u; %s",
-                            OTHER_FILES_COUNT, (unsigned)limit, OS_OPEN_FILES_REMEDY);
-    }
-    if (limit >= server->connections_max + reserve) return ERR_OK;
-    uint64_t capacity = limit > 2 * reserve ? limit - reserve : limit / 4;
-    uint64_t wanted = chosen ? server->connections_max : CONNECTIONS_ADVISED_COUNT;
-    server->connections_max = (uint32_t)capacity;
-    if (capacity < wanted) {
-        logger_warn(context->logger, "the open files limit is low",
-                    "limit=%" PRIu64 " wanted=%" PRIu64 " connections=%" PRIu64 " remedy=\"%s; or lower %s\"", limit,
-                    (wanted + reserve), capacity, OS_OPEN_FILES_REMEDY,
-                    setting_name(NAME_OF_MAX_CONNECTIONS, context->config->runs_as_etcd));
-    }
-    return ERR_OK;
-}
-
-static bool context_is_witness(const struct context *context)
-{
-    return member_config_self(&context->server_config.member)->witness;
-}
-
-static bool context_has_low_limit(const struct context *context)
-{
-    uint64_t limit_bytes = context->server_config.memory_limit_bytes;
-    return limit_bytes > 0 && limit_bytes < HEAP_TUNING_LIMIT_BYTES_MIN;
-}
-
-static enum error context_start_limits(void *user, char text[static ERROR_TEXT_BYTES])
-{
-    struct context *context = user;
-    if (context_is_witness(context)) os_keep_heap_small();
-    os_overflow_enable(&(struct os_overflow_config){
-        .directory = context->config->snapshot_directory,
-        .limit_bytes = context->server_config.memory_limit_bytes,
-        .disk_reserve_bytes = OVERFLOW_SPARED_SEGMENTS * context->server_config.member.segment_bytes,
-        .logger = context->logger,
-    });
-    memory_budget_apply(context->config, os_memory_limit(), &context->server_config, context->logger);
-    if (context_has_low_limit(context)) os_disable_huge_pages();
-    return apply_open_files_limit(context, text);
-}
-
-/* A limit of 0 is none. */
-static void limit_handshakes(struct context *context, uint64_t limit_bytes)
-{
-    size_t count_max = limit_bytes > 0 ? limit_bytes / LIMIT_BYTES_PER_HANDSHAKE : SIZE_MAX;
-    os_tls_security(context->member_tls)->handshakes_max = count_max;
-    if (context->client_tls != NULL) os_tls_security(context->client_tls)->handshakes_max = count_max;
-}
-
-static struct memory_measurement context_measure_memory(void *user)
-{
-    struct os_overflow_status status = os_overflow_status();
-    if (status.limit_bytes > 0) limit_handshakes(user, status.limit_bytes);
-    return (struct memory_measurement){status.limit_bytes, status.overflow_bytes};
-}
-
-/* Handshakes have limits of their own, and closing connections doesn't end them. If they counted, anybody could get the
-   users' connections closed with a flood of them. */
-static uint64_t context_allocated_bytes(void *user)
-{
-    (void)user;
-    uint64_t used_bytes = mem_used_bytes();
-    return used_bytes - min_u64(handshakes_memory_bytes(), used_bytes);
-}
-
-static void context_release_memory(void *user)
-{
-    (void)user;
-    os_release_free_memory();
-}
+/* ---- the host ---- */
 
 static struct api_encryption certificate_status(const struct os_tls *tls)
 {
@@ -311,81 +175,6 @@ static void context_refresh_host(void *user, struct api_host *host)
     if (context->disk_queue != NULL) host->disk_space = os_disk_queue_space(context->disk_queue);
     host->cpu_seconds = (double)usage.cpu_time / (double)TIME_NS_PER_S;
     if (getrlimit(RLIMIT_NOFILE, &files) == 0) host->open_files_max = files.rlim_cur;
-}
-
-/* ---- confinement ---- */
-
-/* With a `disk`, it first creates the directory. The component that needs it reports a failure. */
-static void list_path(struct buffer *list, const char *path, struct disk *disk)
-{
-    if (disk != NULL) (void)disk_make_directories(disk, path);
-    buffer_append(list, path, strlen(path) + 1);
-}
-
-static void list_parent(struct buffer *list, const char *path, struct disk *disk)
-{
-    char *directory = path_directory(path);
-    list_path(list, directory, disk);
-    mem_free(directory);
-}
-
-/* Rotation needs the directory of the real file. But /dev/stdout must not make all devices writable. */
-static void list_audit_log(struct buffer *list, const char *path)
-{
-    int fd = access(path, F_OK) != 0 ? open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600) : -1;
-    if (fd >= 0) close(fd);
-    char real[PATH_MAX];
-    struct stat status;
-    if (realpath(path, real) != NULL && stat(real, &status) == 0 && S_ISREG(status.st_mode))
-        list_parent(list, real, NULL);
-    list_path(list, path, NULL);
-}
-
-static void context_list_writable_paths(struct context *context, struct os_writable_paths *out)
-{
-    const struct config *config = context->config;
-    struct os_disk disk;
-    os_disk_init(&disk);
-    bool needs_data_dir = context->pod != NULL || config->client_tls.is_automatic;
-    list_path(&out->files, config->data_dir, needs_data_dir ? &disk.port : NULL);
-    list_path(&out->files, config->log_directory, &disk.port);
-    list_path(&out->files, config->snapshot_directory, &disk.port);
-    list_parent(&out->files, config->log_metadata_file, &disk.port);
-    list_parent(&out->files, config->raft_state_file, &disk.port);
-    list_path(&out->files, config->log_metadata_file, NULL); /* these two may be symbolic links */
-    list_path(&out->files, config->raft_state_file, NULL);
-    os_disk_destroy(&disk);
-
-    const char *audit_log = audit_writer_file(config), *partition_file = getenv(PARTITION_FILE_VARIABLE);
-    if (audit_log != NULL) list_audit_log(&out->files, audit_log);
-    if (partition_file != NULL && partition_file[0] != '\0') list_parent(&out->files, partition_file, NULL);
-#ifdef CORACLE_COVERAGE_DIRECTORY
-    list_path(&out->files, CORACLE_COVERAGE_DIRECTORY, NULL);
-#endif
-
-    const struct server_config *server = &context->server_config;
-    const struct member_urls *ports[] = {&server->listen, &server->listen_checks, &server->member.listen};
-    for (size_t i = 0; i < ARRAY_COUNT(ports); i++) {
-        for (const struct member_url *url = ports[i]->items; url < ports[i]->items + ports[i]->count; url++) {
-            if (strchr(url->host, '/') != NULL) list_parent(&out->socket_directories, url->host, NULL);
-        }
-    }
-}
-
-void context_confine(struct context *context)
-{
-    if (!context->config->confine) return;
-    struct os_writable_paths paths = {0};
-    context_list_writable_paths(context, &paths);
-
-    /* The kernel writes a core file with the permissions of the process, wherever core_pattern says. */
-    bool dumps_core = context->config->core_dumps;
-    const char *cause = dumps_core ? "core_dumps is on" : os_confine_writes(&paths);
-    if (cause != NULL) logger_info(context->logger, "running without Landlock", "cause=\"%s\"", cause);
-    cause = os_confine_system_calls(cause == NULL);
-    if (cause != NULL) logger_info(context->logger, "running without seccomp", "cause=\"%s\"", cause);
-    buffer_free(&paths.files);
-    buffer_free(&paths.socket_directories);
 }
 
 /* ---- event loop and signals ---- */
@@ -479,42 +268,6 @@ static enum error context_stop_disk_queue(void *user, char text[static ERROR_TEX
     return ERR_OK;
 }
 
-/* ---- simulated partitions (context.h) ---- */
-
-static void context_on_partition_signal(void *user, int signal_number)
-{
-    struct context *context = user;
-    bool partitioned = signal_number == PARTITION_SIGNAL;
-    if (partitioned == context->is_partitioned) return;
-    context->is_partitioned = partitioned;
-    os_net_set_partitioned(context->member_net, partitioned);
-    if (partitioned) {
-        logger_warn(context->logger, "partitioned from the other members", "remedy=\"coracle cluster start\"");
-    } else {
-        logger_info(context->logger, "no longer partitioned from the other members", "signal=%d", signal_number);
-    }
-    int result = partitioned ? open(context->partition_file, O_WRONLY | O_CREAT | O_CLOEXEC, 0644)
-                             : unlink(context->partition_file);
-    if (result < 0) {
-        logger_warn(context->logger, "can't update the partition marker file", "file=%s error=\"%s\"",
-                    context->partition_file, strerror(errno));
-    } else if (partitioned) {
-        close(result);
-    }
-}
-
-static void enable_simulated_partitions(struct context *context)
-{
-    context->partition_file = getenv(PARTITION_FILE_VARIABLE);
-    if (context->partition_file == NULL || context->partition_file[0] == '\0') return;
-    context->partition_signal = os_signal_new(context->loop, PARTITION_SIGNAL, context_on_partition_signal, context);
-    context->heal_signal = os_signal_new(context->loop, PARTITION_HEAL_SIGNAL, context_on_partition_signal, context);
-
-    /* A partition outlasts the restart as a fork, as a real one would. */
-    if (context->server_config.member.fork_requested && access(context->partition_file, F_OK) == 0)
-        context_on_partition_signal(context, PARTITION_SIGNAL);
-}
-
 /* ---- network ---- */
 
 /* Loads the TLS certificates of both ports. On failure, returns false with the reason in `text`. */
@@ -568,10 +321,10 @@ static enum error context_start_net(void *user, char text[static ERROR_TEXT_BYTE
         return ERR_CONFIG;
     }
     exposure_log_gaps(context->config, &context->server_config, context->logger);
-    limit_handshakes(context, context->server_config.memory_limit_bytes);
+    context_limit_handshakes(context, context->server_config.memory_limit_bytes);
     context->net = os_net_new(context->loop, context->logger);
     context->member_net = new_tls_port(context, context->member_tls);
-    enable_simulated_partitions(context);
+    context_enable_simulated_partitions(context);
     return ERR_OK;
 }
 

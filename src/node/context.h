@@ -11,8 +11,6 @@
 #ifndef CORACLE_NODE_CONTEXT_H
 #define CORACLE_NODE_CONTEXT_H
 
-#include <signal.h>
-
 #include "node/config.h"
 #include "node/join.h"
 #include "node/lifecycle.h"
@@ -60,21 +58,5 @@ bool context_destroy(struct context *context, struct lifecycle_error *error);
 /* Fills in the effective server configuration. Public for tests. */
 void context_server_config(const struct config *config, const struct configuration *cluster,
                            const struct join_listen *listen, const char *version, struct server_config *out);
-
-/*
- * Simulated network partitions. `coracle cluster cut` partitions a node from the other members by sending it a signal,
- * which needs no root privileges.
- *
- * A node handles the two signals only if the environment variable PARTITION_FILE_VARIABLE names a file. The node
- * creates that file when it is partitioned, and removes it when the partition heals, so the sender of the signal can
- * wait for the effect. Both signals are ignored by default. They therefore can't kill a node that hasn't installed its
- * handlers yet, and can safely be repeated.
- *
- * The variable also tells a node that `coracle cluster` has started it.
- */
-
-#define PARTITION_FILE_VARIABLE "CORACLE_CUT_FILE"
-#define PARTITION_SIGNAL SIGURG
-#define PARTITION_HEAL_SIGNAL SIGWINCH
 
 #endif

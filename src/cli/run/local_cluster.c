@@ -17,6 +17,7 @@
 #include "cli/run/cert_files.h"
 #include "codec/json.h"
 #include "node/context.h"
+#include "node/context_partitions.h"
 #include "os/child.h"
 #include "os/crypto/crypto.h"
 #include "os/file.h"

@@ -8,7 +8,7 @@
  *      DIR/<node>/data/           its data; delete it to simulate a wiped disk
  *      DIR/<node>/server.log      its log messages
  *      DIR/<node>/pid             the PID of the running process
- *      DIR/<node>/cut             created by the node while it is partitioned (node/context.h)
+ *      DIR/<node>/cut             created by the node while it is partitioned (node/context_partitions.h)
  *
  * Commands use ./local-cluster without being told to, and others may be able to write to the current directory. So that
  * cluster is rejected unless its directory and cluster.json belong to the user, nobody else may change them, and all

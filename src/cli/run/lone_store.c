@@ -9,6 +9,7 @@
 #include "base/release.h"
 #include "cli/cli.h"
 #include "node/context.h"
+#include "node/context_partitions.h"
 #include "node/data_dir.h"
 #include "os/disk.h"
 #include "os/file.h"

@@ -24,6 +24,7 @@
 #include "os/crypto/bcrypt.h"
 #include "os/crypto/crypto.h"
 #include "os/disk.h"
+#include "os/disk_copies.h"
 #include "os/disk_queue.h"
 #include "os/file.h"
 #include "os/limits.h"

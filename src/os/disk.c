@@ -5,18 +5,16 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
-#include <linux/aio_abi.h>
 #include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/inotify.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
-#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <sys/un.h>
 #include <time.h>
@@ -26,161 +24,9 @@
 #include "base/mem.h"
 #include "base/random.h"
 #include "base/types.h"
+#include "os/disk_copies.h"
 #include "os/limits.h"
-#include "os/loop.h"
-
-/*
- * ---- read-ahead ----
- *
- * The kernel doesn't read ahead with O_DIRECT, so the long sequential reads at startup prefetch their next blocks here.
- * Several reads are in flight at once, which raises the device's throughput. This uses Linux native AIO (io_submit(2)),
- * and does nothing if that is unavailable.
- *
- * Prefetched data must be dropped before a file is written or closed.
- */
-
-/* Only reads within this size range trigger read-ahead. */
-#define READ_AHEAD_BYTES_MIN (256u * 1024)
-#define READ_AHEAD_BYTES_MAX (4u * 1024 * 1024)
-/* The maximum read-ahead depth. The depth starts at one block, and grows by one with each sequential read. */
-#define READ_AHEAD_BLOCKS_MAX 4u
-
-struct read_ahead_block {
-    struct iocb request;
-    bool done;
-    int64_t length; /* bytes that were read; -1 if reading failed */
-    uint8_t *buffer;
-    size_t buffer_bytes;
-};
-
-struct read_ahead {
-    aio_context_t context;
-    /* A ring of `count` consecutive file blocks, starting at blocks[first], that are in flight or complete. */
-    struct read_ahead_block blocks[READ_AHEAD_BLOCKS_MAX];
-    uint32_t first, count;
-    uint32_t wanted;
-};
-
-/* Returns NULL if native AIO is unavailable. */
-static struct read_ahead *read_ahead_new(void)
-{
-    aio_context_t context = 0;
-    if (syscall(SYS_io_setup, READ_AHEAD_BLOCKS_MAX, &context) != 0) return NULL;
-    /* A sandbox may allow some calls of AIO and deny others. Find out before a read is in flight. */
-    if (syscall(SYS_io_getevents, context, 0, 1, &(struct io_event){0}, &(struct timespec){0}) < 0) {
-        syscall(SYS_io_destroy, context);
-        return NULL;
-    }
-    struct read_ahead *ahead = mem_alloc_zero(sizeof *ahead);
-    ahead->context = context;
-    return ahead;
-}
-
-static struct read_ahead_block *block_at(struct read_ahead *ahead, uint32_t number)
-{
-    return &ahead->blocks[(ahead->first + number) % READ_AHEAD_BLOCKS_MAX];
-}
-
-static bool block_matches(const struct read_ahead_block *block, int fd, uint64_t offset, size_t size)
-{
-    const struct iocb *request = &block->request;
-    return request->aio_fildes == (uint32_t)fd && request->aio_offset == (int64_t)offset && request->aio_nbytes == size;
-}
-
-static bool submit_aio_read(struct read_ahead *ahead, int fd, uint64_t offset, size_t size)
-{
-    struct read_ahead_block *block = block_at(ahead, ahead->count);
-    if (block->buffer_bytes < size) {
-        mem_free(block->buffer);
-        block->buffer = mem_alloc_aligned(DISK_ALIGNMENT, size);
-        block->buffer_bytes = size;
-    }
-    block->done = false;
-    block->request = (struct iocb){.aio_data = (uintptr_t)block,
-                                   .aio_lio_opcode = IOCB_CMD_PREAD,
-                                   .aio_fildes = (uint32_t)fd,
-                                   .aio_buf = (uintptr_t)block->buffer,
-                                   .aio_nbytes = size,
-                                   .aio_offset = (int64_t)offset};
-    struct iocb *requests[] = {&block->request};
-    if (syscall(SYS_io_submit, ahead->context, 1, requests) != 1) return false;
-    ahead->count++;
-    return true;
-}
-
-/* Waits until the first block in the ring has been read. Reads may complete out of order. */
-static void wait_for_first_block(struct read_ahead *ahead)
-{
-    CHECK(ahead->count > 0);
-    while (!block_at(ahead, 0)->done) {
-        struct io_event events[READ_AHEAD_BLOCKS_MAX];
-        long count = syscall(SYS_io_getevents, ahead->context, 1, READ_AHEAD_BLOCKS_MAX, events, NULL);
-        CHECK(count > 0 || (count < 0 && errno == EINTR));
-        for (long i = 0; i < count; i++) {
-            struct read_ahead_block *block = (struct read_ahead_block *)(uintptr_t)events[i].data;
-            block->done = true;
-            block->length = events[i].res < 0 ? -1 : events[i].res;
-        }
-    }
-}
-
-static void remove_first_block(struct read_ahead *ahead)
-{
-    ahead->first = (ahead->first + 1) % READ_AHEAD_BLOCKS_MAX;
-    ahead->count--;
-}
-
-/* Waits for this range, copies it to `data`, and returns its length, which is short at EOF. Returns -1 if the range
-   wasn't prefetched or the read failed; the caller then reads synchronously. */
-static int64_t read_ahead_take(struct read_ahead *ahead, int fd, uint64_t offset, void *data, size_t size)
-{
-    if (ahead->count == 0 || !block_matches(block_at(ahead, 0), fd, offset, size)) return -1;
-    wait_for_first_block(ahead);
-    const struct read_ahead_block *block = block_at(ahead, 0);
-    if (block->length > 0) memcpy(data, block->buffer, (size_t)block->length);
-    remove_first_block(ahead);
-    return block->length;
-}
-
-/* Waits for the reads in flight, and discards their data. */
-static void read_ahead_drop(struct read_ahead *ahead)
-{
-    while (ahead->count > 0) {
-        wait_for_first_block(ahead);
-        remove_first_block(ahead);
-    }
-    ahead->wanted = 0;
-}
-
-/* Like read_ahead_drop, but also frees the buffers. */
-static void read_ahead_end(struct read_ahead *ahead)
-{
-    read_ahead_drop(ahead);
-    for (uint32_t i = 0; i < READ_AHEAD_BLOCKS_MAX; i++) {
-        mem_free(ahead->blocks[i].buffer);
-        ahead->blocks[i].buffer = NULL;
-        ahead->blocks[i].buffer_bytes = 0;
-    }
-}
-
-static void read_ahead_free(struct read_ahead *ahead)
-{
-    if (ahead == NULL) return;
-    read_ahead_end(ahead);
-    syscall(SYS_io_destroy, ahead->context);
-    mem_free(ahead);
-}
-
-/* Prefetches the blocks of `size` bytes from `offset` on, unless they are already in flight. `fd` uses O_DIRECT. */
-static void read_ahead_begin(struct read_ahead *ahead, int fd, uint64_t offset, size_t size)
-{
-    if (ahead->count > 0 && !block_matches(block_at(ahead, 0), fd, offset, size)) read_ahead_drop(ahead);
-    if (size < READ_AHEAD_BYTES_MIN || size > READ_AHEAD_BYTES_MAX) return;
-    if (ahead->wanted < READ_AHEAD_BLOCKS_MAX) ahead->wanted++;
-    while (ahead->count < ahead->wanted && submit_aio_read(ahead, fd, offset + ahead->count * size, size)) continue;
-}
-
-/* ---- files and directories ---- */
+#include "os/read_ahead.h"
 
 #define FILE_MODE 0600
 #define DIRECTORY_MODE 0700
@@ -834,59 +680,6 @@ static uint64_t posix_identity(struct disk *disk, const char *path)
     return random_mix(status.stx_ino ^ random_mix(born)) | 1;
 }
 
-/* ---- detecting file-level backups ---- */
-
-/* When another process lists the data directory, it may be a backup tool, so assume for COPY_TIME that it is copying
-   the files. Further listings extend that period, up to COPY_TIME_MAX in total: a process that lists the directory for
-   longer is more likely a monitoring tool. */
-#define COPY_TIME (10 * 60 * TIME_NS_PER_S)
-#define COPY_TIME_MAX (3 * COPY_TIME)
-
-/* Drains the inotify events. Returns true if another process has listed the directory or a subdirectory. */
-static bool was_listed(int listings)
-{
-    _Alignas(struct inotify_event) char events[16 * (sizeof(struct inotify_event) + NAME_MAX + 1)];
-    bool listed = false;
-    ssize_t size;
-    while ((size = read(listings, events, sizeof events)) > 0) {
-        for (const char *at = events; at < events + size;) {
-            const struct inotify_event *event = (const void *)at;
-            /* An event without IN_ISDIR is a file read, not a directory listing. */
-            listed |= (event->mask & (IN_ISDIR | IN_Q_OVERFLOW)) != 0;
-            at += sizeof *event + event->len;
-        }
-    }
-    return listed;
-}
-
-static bool is_nearly_full(const char *path)
-{
-    struct statvfs status;
-    return statvfs(path, &status) == 0 && status.f_bavail < status.f_blocks / DISK_NEARLY_FULL_DIVISOR;
-}
-
-static bool posix_is_copied(struct disk *port, const char *path)
-{
-    struct os_disk *disk = CONTAINER_OF(port, struct os_disk, port);
-    if (disk->listings < 0) return false;
-    time_ns now = clock_now();
-    if (was_listed(disk->listings)) {
-        disk->listed_at = now;
-        if (disk->copied_since == 0) disk->copied_since = now;
-    }
-    if (now >= disk->listed_at + COPY_TIME || now >= disk->copied_since + COPY_TIME_MAX) disk->copied_since = 0;
-    return disk->copied_since != 0 && !is_nearly_full(path);
-}
-
-void os_disk_watch_for_copies(struct os_disk *disk, const char *directory)
-{
-    disk->listings = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
-    if (disk->listings >= 0 && inotify_add_watch(disk->listings, directory, IN_ACCESS) >= 0) return;
-    logger_info(disk->logger,
-                "cannot detect file-level backups; files may be deleted while another process copies them",
-                "cause=\"inotify: %s\"", strerror(errno));
-}
-
 static const struct disk_operations operations = {
     .open = posix_open,
     .close = posix_close,
@@ -908,7 +701,7 @@ static const struct disk_operations operations = {
     .free_space = posix_free_space,
     .lacks_inodes = posix_lacks_inodes,
     .identity = posix_identity,
-    .is_being_copied = posix_is_copied,
+    .is_being_copied = os_disk_is_copied,
 };
 
 void os_disk_init(struct os_disk *disk)

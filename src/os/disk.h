@@ -16,35 +16,13 @@
 #include <sys/types.h>
 
 #include "base/logger.h"
+#include "os/disk_state.h"
 #include "port/disk.h"
-
-struct read_ahead;
-
-struct os_disk {
-    struct disk port;
-    struct read_ahead *ahead;     /* for sequential uncached reads; NULL before the first one */
-    struct logger *logger;        /* borrowed; for warnings; may be NULL */
-    _Atomic bool waits_for_files; /* if descriptors have run out, open waits instead of failing; requires `logger` */
-    bool avoid_direct;            /* never use O_DIRECT, as if no file system supported it */
-    /* Disables read-ahead, which costs memory and is useless if files are closed after each read. */
-    bool avoid_read_ahead;
-    /* Borrowed; may be NULL. On a copy-on-write file system, even overwriting needs space. If there is none, it is taken
-       from the DISK_BALLAST_FILE in this directory. */
-    const char *ballast_directory;
-    int listings; /* inotify descriptor that reports directory listings, or -1 */
-    /* listed_at is when another process last listed the directory. copied_since is when that process presumably began
-       copying the files, or 0 if no copy is in progress. */
-    time_ns listed_at, copied_since;
-};
 
 /* Only one thread at a time may use the disk. */
 void os_disk_init(struct os_disk *disk);
 /* All files must be closed. */
 void os_disk_destroy(struct os_disk *disk);
-
-/* Starts watching for other processes that list the directory, so that disk_is_being_copied can detect a file-level
-   backup in progress. From then on, this process must not list the directory itself. Requires `logger`. */
-void os_disk_watch_for_copies(struct os_disk *disk, const char *directory);
 
 /* Makes all disks of this process give the files and directories that they create to this user and group, as umask does
    for the mode. That needs root. Call it before any other thread uses a disk. */

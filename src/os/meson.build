@@ -7,6 +7,7 @@ os_sources = files(
     'crypto/crypto.c',
     'crypto/jwt_signature.c',
     'disk.c',
+    'disk_copies.c',
     'disk_queue.c',
     'file.c',
     'text_file.c',
@@ -27,6 +28,7 @@ os_sources = files(
     'notify.c',
     'overflow.c',
     'process.c',
+    'read_ahead.c',
     'thread.c',
 )
 os_dependencies = [libuv, liburing, libseccomp, threads, libcrypt, openssl, resolv]
@@ -35,6 +37,7 @@ os_replog_sources = files(
     'crypto/certificate.c',
     'crypto/crypto.c',
     'disk.c',
+    'disk_copies.c',
     'disk_queue.c',
     'file.c',
     'loop.c',
@@ -47,5 +50,6 @@ os_replog_sources = files(
     'net/tls_context.c',
     'net/tls_handshakes.c',
     'net/tls_reloader.c',
+    'read_ahead.c',
     'thread.c',
 )

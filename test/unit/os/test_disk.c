@@ -15,6 +15,7 @@
 #include "../unit.h"
 #include "base/mem.h"
 #include "base/random.h"
+#include "os/disk_copies.h"
 
 static struct os_disk os_disk;
 static struct disk *const disk = &os_disk.port;

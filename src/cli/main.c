@@ -17,6 +17,7 @@
 #include "cli/completion.h" /* generated from the scripts in completion/ */
 #include "cli/terminal.h"
 #include "codec/json.h"
+#include "os/heap.h"
 #include "os/limits.h"
 #include "os/loop.h"
 #include "os/manual.h"

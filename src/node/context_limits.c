@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/setting_names.h"
 #include "node/memory_budget.h"
+#include "os/heap.h"
 #include "os/limits.h"
 #include "os/net/tls.h"
 #include "os/net/tls_handshakes.h"

@@ -1,5 +1,5 @@
 /*
- * limits.h - the resource limits (cgroups, rlimits) and usage of this process, and tuning of its heap.
+ * limits.h - the resource limits (cgroups, rlimits) of this process.
  */
 #ifndef CORACLE_OS_LIMITS_H
 #define CORACLE_OS_LIMITS_H
@@ -54,58 +54,5 @@ void os_restore_core_dumps(void);
 /* Lowers the process's CPU and I/O priority, makes it the OOM killer's first choice, and disables core dumps, all on a
    best-effort basis. Call it before starting threads. */
 void os_lower_priority(void);
-
-struct os_usage {
-    uint64_t resident_bytes, virtual_bytes;
-    uint64_t open_files;
-    uint64_t threads_left; /* additional threads allowed by cgroups and RLIMIT_NPROC; OS_NO_LIMIT if unlimited */
-    uint64_t machine;      /* hash of the boot id: the same for all processes and containers on a host */
-    time_ns cpu_time;      /* user and system time of all threads since the start */
-};
-
-/* Values that the system doesn't provide are 0. */
-struct os_usage os_usage(void);
-
-struct os_memory {
-    uint64_t limit_bytes;     /* os_memory_limit */
-    uint64_t anonymous_bytes; /* the process's resident memory that no file backs */
-    uint64_t free_bytes;      /* the least that the machine and the cgroups have left, as in struct os_free_memory */
-};
-/* Returns false if the system doesn't say, or if no file can be opened. Takes about 100 microseconds. */
-bool os_memory(struct os_memory *out);
-
-/*
- * ---- heap tuning ----
- *
- * Startup fills hundreds of megabytes, and the kernel zeroes each page on its first fault. Huge pages reduce page
- * faults and TLB misses, and a thread can prefault pages ahead of the core thread. Together, these halve the startup
- * time.
- *
- * Requires glibc's malloc and, for prefaulting, MADV_POPULATE_WRITE (Linux 5.14). Has no effect on other systems.
- */
-
-/*
- * Enables transparent huge pages for the heap. glibc reads the setting (glibc.malloc.hugetlb=1) from the environment
- * before main, so this function sets GLIBC_TUNABLES and re-executes the binary once, keeping the process id, arguments
- * and open files. Returns only if the variable is already set or exec fails.
- */
-void os_prefer_huge_pages(char **arguments);
-
-/* From now on, the process and its children get no transparent huge pages, whatever the system's setting is. */
-void os_disable_huge_pages(void);
-
-/* Minimizes the memory footprint: disables huge pages, and makes malloc return freed memory promptly. */
-void os_keep_heap_small(void);
-
-/* Returns the heap's free pages to the system. That takes 2 to 4 microseconds for each run of free pages, even if it
-   was returned before. Calling this on another thread doesn't help, because malloc is locked meanwhile. */
-void os_release_free_memory(void);
-
-struct heap_prefault;
-
-/* Until heap_prefault_end, the heap grows in larger increments, and a thread prefaults the new pages. */
-struct heap_prefault *heap_prefault_begin(void);
-/* Stops the thread, frees `prefault`, and returns unused memory to the system. */
-void heap_prefault_end(struct heap_prefault *prefault);
 
 #endif

@@ -11,6 +11,7 @@ os_sources = files(
     'disk_queue.c',
     'file.c',
     'text_file.c',
+    'heap.c',
     'limits.c',
     'log_output.c',
     'loop.c',
@@ -30,6 +31,7 @@ os_sources = files(
     'process.c',
     'read_ahead.c',
     'thread.c',
+    'usage.c',
 )
 os_dependencies = [libuv, liburing, libseccomp, threads, libcrypt, openssl, resolv]
 # The sources that libreplog (src/embed) needs.

@@ -21,8 +21,10 @@
 #include "base/mem.h"
 #include "base/overflow_heap.h"
 #include "os/disk.h"
+#include "os/heap.h"
 #include "os/limits.h"
 #include "os/loop.h"
+#include "os/usage.h"
 
 #define MIB (UINT64_C(1) << 20)
 

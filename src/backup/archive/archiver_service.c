@@ -18,7 +18,7 @@
 #include "base/mem.h"
 #include "kv/kv.h"
 #include "os/file.h"
-#include "os/limits.h"
+#include "os/heap.h"
 #include "os/loop.h"
 #include "os/notify.h"
 #include "os/thread.h"

@@ -1,4 +1,5 @@
 #include "os/limits.h"
+#include "os/usage.h"
 
 #include <fcntl.h>
 #include <stdio.h>

@@ -14,6 +14,7 @@
 
 #include "os/limits.h"
 #include "os/net/tls_handshakes.h"
+#include "os/usage.h"
 
 static const struct os_tls_settings self_signed = {.is_peer_port = true};
 

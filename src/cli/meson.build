@@ -20,6 +20,7 @@ cli_sources = files(
     'client_context.c',
     'cluster/alarm.c',
     'cluster/doctor.c',
+    'cluster/doctor_bundle.c',
     'cluster/hashkv.c',
     'cluster/k8s.c',
     'cluster/k8s_prepare.c',

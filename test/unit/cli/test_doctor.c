@@ -2,7 +2,7 @@
  * Keys are redacted from the log in a bug report, in every log format.
  */
 #include "base/types.h"
-#include "cli/cluster/doctor.h"
+#include "cli/cluster/doctor_bundle.h"
 
 #include "../unit.h"
 

@@ -153,4 +153,7 @@ enum error_scope error_scope_of(enum error error);
 enum error error_format(char text[static ERROR_TEXT_BYTES], enum error error, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
+/* Why a watch is canceled if its client has no auth token that could be invalid. */
+#define ERROR_USER_DELETED_TEXT "coracle: the user whom the client certificate names was deleted"
+
 #endif

@@ -1,7 +1,6 @@
 #include "client/response_error.h"
 
 #include "codec/json.h"
-#include "kv/users.h"
 
 #define NO_SPACE_TEXT "etcdserver: mvcc: database space exceeded"
 #define PREFIX_QUOTA_TEXT "coracle: prefix quota exceeded" /* followed by details */
@@ -52,7 +51,7 @@ static const struct {
      "`coracle user passwd`",
      ERR_EMPTY_PASSWORD},
     {"etcdserver: permission denied", ERR_DENIED},
-    {USERS_DELETED_TEXT, ERR_DENIED},
+    {ERROR_USER_DELETED_TEXT, ERR_DENIED},
     {"auth: permission denied", ERR_DENIED}, /* etcd 3.4 sends this text when it denies a Snapshot RPC */
     {"etcdserver: authentication is not enabled", ERR_AUTH_DISABLED},
     {"etcdserver: invalid auth management", ERR_INVALID_AUTH_CHANGE},

@@ -31,9 +31,6 @@ struct users;
 /* How each message ends that says that a certificate or a token has no user. */
 #define USERS_MISSING_TEXT "who was deleted or never created"
 
-/* Why a watch is canceled if its client has no auth token that could be invalid. */
-#define USERS_DELETED_TEXT "coracle: the user whom the client certificate names was deleted"
-
 /* An editor doesn't show a space at the end of a line, so nobody can tell whether it was meant. Such a password is never
    stored from a file, but logging in with one works. */
 #define USERS_AMBIGUOUS_PASSWORD_TEXT "the password ends with a space or a tab, which may not be meant; remove it"

@@ -257,7 +257,7 @@ static void watch_stream_reject(struct watch_stream *stream, int64_t id, bool cr
     struct buffer reason = {0};
     buffer_append_format(&reason, "rpc error: code = %s desc = %s",
                          grpc_status_name(is_deleted ? GRPC_PERMISSION_DENIED : etcd_error_status(rejected)),
-                         is_deleted ? USERS_DELETED_TEXT : etcd_error_text(rejected));
+                         is_deleted ? ERROR_USER_DELETED_TEXT : etcd_error_text(rejected));
     watch_stream_respond(stream, &(struct watch_reply){
                                      .id = id, .created = created, .canceled = true, .reason = buffer_string(&reason)});
     buffer_free(&reason);

@@ -332,7 +332,7 @@ static void registration_poll_watch(struct registration *registration)
 
     if (response != NULL) session_record_cancellation(registration->session, ETCD_WATCH, NULL, response->cancel_reason);
     /* The denial of a request doesn't say why. */
-    if (strcmp(session_error_text(registration->session), USERS_DELETED_TEXT) == 0)
+    if (strcmp(session_error_text(registration->session), ERROR_USER_DELETED_TEXT) == 0)
         registration_report_error(registration, REPORTED_REJECTION);
     close_stream(&registration->watch);
     registration->needs_read = true;

@@ -287,7 +287,7 @@ static void explain_session_rejection(struct session *session, enum client_metho
                                       const ProtobufCMessage *request)
 {
     if (session->options.credentials.certified_user != NULL &&
-        strcmp(session->last.server_text, USERS_DELETED_TEXT) == 0) {
+        strcmp(session->last.server_text, ERROR_USER_DELETED_TEXT) == 0) {
         explain_missing_user(session);
         return;
     }

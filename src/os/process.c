@@ -140,6 +140,10 @@ static bool is_supervised(const struct supervisor *supervisor, pid_t pid, pid_t 
 static bool find_supervised(struct supervisor *supervisor, struct pid_set *out)
 {
     out->count = 0;
+    /* A process without children has no descendants. Reading /proc takes milliseconds. */
+    siginfo_t unused;
+    if (waitid(P_ALL, 0, &unused, WEXITED | WNOHANG | WNOWAIT | __WALL) != 0 && errno == ECHILD) return false;
+
     DIR *entries = opendir("/proc");
     struct dirent *entry;
     while (entries != NULL && (entry = readdir(entries)) != NULL) {

@@ -198,20 +198,19 @@ const struct call register_calls[] = {
      .child = "[-- PROGRAM [ARGUMENT]...]",
      .summary = "keep a key for as long as a service is healthy",
      .description =
-         "Runs PROGRAM, and keeps KEY in the cluster with a lease, so that others can find the service. The key\n"
-         "appears after the first check that succeeds, goes after two failures in a row, and returns with the\n"
-         "next success. Without a check, it stays for as long as PROGRAM runs, or else this command.\n\n"
-         "On SIGTERM or SIGINT, the command removes the key, gives its followers three seconds, and then passes\n"
-         "the signal on. It passes on SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2 and SIGWINCH at once. When PROGRAM exits,\n"
-         "the key goes, and the command exits with the same code. PROGRAM must stay in the foreground. It keeps\n"
-         "running if the command is killed, and starts and runs while the cluster is down. Neither PROGRAM nor\n"
-         "the check inherits Coracle's credentials.\n\n"
+         "Runs PROGRAM, and keeps KEY in the cluster with a lease, so that others can find the service. The\n"
+         "key appears after the first check that succeeds, goes after two failures in a row, and returns with\n"
+         "the next success. Without a check, it stays for as long as PROGRAM runs, or else this command.\n\n"
+         "On SIGTERM or SIGINT, the command removes the key, gives its followers three seconds, and then\n"
+         "passes the signal on. It passes on SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2 and SIGWINCH at once. When\n"
+         "PROGRAM exits, the key goes, and the command exits with the same code. PROGRAM must stay in the\n"
+         "foreground. It keeps running if the command is killed, and starts and runs while the cluster is\n"
+         "down. Neither PROGRAM nor the check inherits Coracle's credentials.\n\n"
          "The key returns if it is deleted, or if its lease expires. If it exists without a lease, or with\n"
          "another one, the command waits until it is gone. Only at first does it take over a key that has a\n"
          "lease and the same VALUE, as after a crash. `coracle export --watch --leased` follows such keys.\n",
-     .examples =
-         "  coracle register services/web/a 10.0.0.11:8080 --check-url=http://localhost:8080/health -- ./server\n"
-         "  coracle register services/db/a 10.0.0.21:5432 --check-command=pg_isready\n",
+     .examples = "  coracle register services/web/a 10.0.0.11:80 --check-url=http://localhost/health -- ./server\n"
+                 "  coracle register services/db/a 10.0.0.21:5432 --check-command=pg_isready\n",
      .own_flags = CALL_FLAGS(register_flags),
      .prints_only_text = true,
      .run = run_register},

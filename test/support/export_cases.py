@@ -206,6 +206,7 @@ class Watch(WatchTest):
         self.assertEqual(files_in(self.current), {b"a": b"2"})
         self.assertEqual(files_in(self.out / "version-1"), {b"a": b"1", b"old": b""})
         self.wait_until_pruned(process, "version-2", "version-3")
+        self.wait_for(process, lambda: not (self.out / ".coracle-export/1").exists(), "the manifest has followed its version")
         self.assertEqual(len(files_in(self.out / "version-2")), 52)
         self.assertEqual(modes_in(self.out), {"drwx------", "-rw-------"})
         self.assertEqual((self.end(process), process.log()), (0, ""))

@@ -38,7 +38,7 @@ libraries = {
     'backup': [backup_sources, backup_dependencies, ['blocking', 'node', 'api', 'etcd_files', 'kv', 'replog', 'os', 'base']],
     'sim': [sim_sources, [], ['backup', 'server', 'client', 'http', 'base']],
     'plan': [plan_sources, plan_dependencies, ['blocking', 'codec', 'store', 'base']],
-    'dump': [dump_sources, [], ['plan', 'blocking', 'os', 'codec', 'base']],
+    'dump': [dump_sources, [], ['plan', 'blocking', 'os', 'codec', 'store', 'base']],
     'cli': [cli_sources, cli_dependencies, ['dump', 'plan', 'backup', 'blocking', 'node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base']],
     'simulator': [simulator_sources, [], ['cli', 'sim', 'os', 'codec', 'base']],
 }

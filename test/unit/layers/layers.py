@@ -25,7 +25,7 @@ MAY_INCLUDE = {
     "blocking": {"client", "os", "codec", "kv", "store", "port", "base"},
     "backup": {"blocking", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
     "plan": {"blocking", "codec", "store", "base"},
-    "dump": {"plan", "blocking", "os", "codec", "base"},
+    "dump": {"plan", "blocking", "os", "codec", "store", "base"},
     "cli": {"dump", "plan", "backup", "blocking", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
     "simulator": {"sim", "cli", "os", "codec", "base"},
     "sim": {"backup", "server", "client", "http", "port", "base"},

@@ -379,7 +379,7 @@ static void release_follower(struct awaited_requests *requests, const struct kv_
 
 /* Counts what an accepted request costs outside its call. */
 static void count_submitted(const struct awaited_requests *requests, struct pending *pending,
-                            const struct awaited_request *request)
+                            const struct awaited_request *request, uint64_t entry_bytes)
 {
     struct load_call *load = pending->load;
     if (load == NULL || request->wait == API_YIELD) return;
@@ -388,7 +388,7 @@ static void count_submitted(const struct awaited_requests *requests, struct pend
         return;
     }
     if (request->wait == API_PROPOSE) {
-        load_count_write(load, request->propose.command->record_bytes, request->propose.work);
+        load_count_write(load, entry_bytes, request->propose.work);
     } else {
         load_count(load, LOAD_ROUNDS, 1);
     }
@@ -416,13 +416,15 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
     own.caller.audit = NULL; /* the request might outlive the client call, which these three belong to */
     own.caller.load = NULL;
     own.caller.common_name = NULL;
+    uint64_t entry_bytes = 0;
     if (request->wait == API_PROPOSE) {
+        entry_bytes = request->propose.command->record_bytes; /* the log may free the entry at once */
         audit_proposed(request->caller.audit, number, request->propose.command);
         now.error = submit_proposal(requests, number, &own, pending->last_proposal);
     } else if (request->wait != API_YIELD) {
         now.error = check_and_submit(requests, number, &own);
     }
-    if (now.error == ERR_OK) count_submitted(requests, pending, &own);
+    if (now.error == ERR_OK) count_submitted(requests, pending, &own, entry_bytes);
     if (now.error != ERR_OK) audit_not_proposed(requests->api->audit, number, now.error);
     if (request->wait == API_YIELD || now.error != ERR_OK) {
         scheduler_postpone(&requests->scheduler, pending->flow, &now);

@@ -742,3 +742,9 @@ unsigned sim_cluster_leader(const struct sim_cluster *cluster)
     }
     return leader;
 }
+
+bool sim_cluster_has_data_leader(const struct sim_cluster *cluster)
+{
+    unsigned leader = sim_cluster_leader(cluster);
+    return leader < cluster->node_count && !cluster->nodes[leader].witness;
+}

@@ -223,6 +223,8 @@ unsigned sim_cluster_node_of(const struct sim_cluster *cluster, member_id id);
 
 /* Returns the node that may serve as leader, or UINT_MAX if there is none. */
 unsigned sim_cluster_leader(const struct sim_cluster *cluster);
+/* Returns true if there is a leader, and it isn't a witness. */
+bool sim_cluster_has_data_leader(const struct sim_cluster *cluster);
 
 void sim_log_counts_add(struct sim_log_counts *log_counts, const char *event, uint64_t count);
 

@@ -1,16 +1,16 @@
 #include "test/sim/sim_run.h"
 
-#include <sys/param.h>
-
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
 #include "test/sim/checks/sim_contents.h"
+#include "test/sim/checks/sim_fork_growth.h"
 #include "test/sim/checks/sim_forks.h"
+#include "test/sim/checks/sim_idle_repair.h"
 #include "test/sim/checks/sim_jumps.h"
 #include "test/sim/checks/sim_liveness.h"
-#include "test/sim/checks/sim_removal.h"
 #include "test/sim/checks/sim_slow_check.h"
+#include "test/sim/checks/sim_succession.h"
 #include "test/sim/clients/sim_holders.h"
 #include "test/sim/clients/sim_intruder.h"
 #include "test/sim/clients/sim_join_tokens.h"
@@ -28,23 +28,13 @@
 #include "test/sim/mutant.h"
 #include "test/sim/ports/sim_overflow.h"
 #include "test/sim/sim_describe.h"
+#include "test/sim/sim_wait.h"
 
-/* Liveness deadlines for a healed cluster, in simulated time: to elect a leader, to serve every read, and to converge.
-   They are far longer than necessary. A cluster that misses one is reported as stuck. */
-#define LEADER_WITHIN (60 * TIME_NS_PER_S)
-#define QUIET_WITHIN (30 * TIME_NS_PER_S)
-#define READ_WITHIN (300 * TIME_NS_PER_S)
-#define WRITE_WITHIN (60 * TIME_NS_PER_S)
-#define AGREE_WITHIN (60 * TIME_NS_PER_S)
-#define WATCHED_WITHIN (60 * TIME_NS_PER_S)
-#define DROPPED_WITHIN (60 * TIME_NS_PER_S)
 /* A lease may outlive its TTL by the duration of a few leader changes. */
 #define EXPIRED_WITHIN ((SIM_HOLDERS_TTL_MAX_S + 60) * TIME_NS_PER_S)
 /* A blocked member logs the reason every 30 s. Clients send requests only during the first part of the wait. */
 #define ALL_CORRUPT_RUN_S 75
 #define ALL_CORRUPT_LOAD_S 15
-/* How often run_until evaluates its condition. */
-#define POLL_INTERVAL (20 * TIME_NS_PER_MS)
 
 struct run {
     struct sim_world world;
@@ -55,9 +45,8 @@ struct run {
     struct sim_setting_changes settings;
     struct sim_liveness liveness;
     struct sim_operator op;
-    unsigned removed_leader; /* the node that check_succession removes */
-    unsigned repaired_node;  /* the node that check_idle_repair harms */
-    bool is_slow_only;       /* sim_slow_check.h replaces the phase of random faults */
+    struct sim_wait wait;
+    bool is_slow_only; /* sim_slow_check.h replaces the phase of random faults */
     /* Additional clients, which only some seeds have. */
     struct sim_changes changes;
     struct sim_holders holders;
@@ -115,40 +104,22 @@ static void begin_holders_and_watchers(struct run *run, const struct client_endp
     run->cluster.changes = &run->changes;
 }
 
-/* Runs until the condition holds. Returns false if the time limit is reached first. */
-static bool run_until(struct run *run, time_ns limit, bool (*condition)(struct run *run))
-{
-    struct sim_world *world = &run->world;
-    time_ns end = world->now + limit;
-    while (world->now < end) {
-        if (run->cluster.checker.violated || run->workload.violated || condition(run)) return true;
-        time_ns until = world->now + POLL_INTERVAL;
-        while (sim_world_step(world, until) && !run->cluster.checker.violated && !run->workload.violated) {}
-    }
-    return condition(run);
-}
-
 static uint64_t writes_of(const struct run *run)
 {
     return run->workload.puts_done + run->workload.deletes_done;
 }
 
-static bool is_quiet(struct run *run)
+static bool is_quiet(void *user)
 {
+    struct run *run = user;
     return sim_workload_is_quiet(&run->workload) && sim_members_are_settled(&run->members) &&
            sim_users_are_settled(&run->users) && run->tenant.rest.done == NULL;
 }
 
-static bool has_leader(struct run *run)
+static bool has_leader(void *user)
 {
-    unsigned leader = sim_cluster_leader(&run->cluster);
-    return leader < run->cluster.node_count && !run->cluster.nodes[leader].witness;
-}
-
-static bool never(struct run *run)
-{
-    (void)run;
-    return false;
+    struct run *run = user;
+    return sim_cluster_has_data_leader(&run->cluster);
 }
 
 /* Returns a bit mask of the nodes that must accept writes. */
@@ -167,19 +138,22 @@ static uint32_t serving_nodes(const struct run *run)
     return nodes;
 }
 
-static bool has_written_through(struct run *run)
+static bool has_written_through(void *user)
 {
+    struct run *run = user;
     run->workload.write_through &= serving_nodes(run); /* a removal that timed out may still commit */
     return sim_workload_has_written_through(&run->workload);
 }
 
-static bool has_read_all(struct run *run)
+static bool has_read_all(void *user)
 {
+    struct run *run = user;
     return sim_workload_has_read_all(&run->workload);
 }
 
-static bool leases_are_gone(struct run *run)
+static bool leases_are_gone(void *user)
 {
+    struct run *run = user;
     for (unsigned i = 0; i < run->cluster.node_count && run->holders.count > 0; i++) {
         const struct sim_node *node = &run->cluster.nodes[i];
         if (node->stay_down || node->witness) continue;
@@ -189,14 +163,16 @@ static bool leases_are_gone(struct run *run)
     return true;
 }
 
-static bool watchers_are_current(struct run *run)
+static bool watchers_are_current(void *user)
 {
+    struct run *run = user;
     return sim_watchers_are_current(&run->watchers);
 }
 
 /* Returns true if all nodes that should be up are running and have applied the same entries. */
-static bool has_converged(struct run *run)
+static bool has_converged(void *user)
 {
+    struct run *run = user;
     bool first = true;
     struct replog_status reference;
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
@@ -209,17 +185,6 @@ static bool has_converged(struct run *run)
         if (status.raft.applied != reference.raft.applied) return false;
     }
     return true;
-}
-
-__attribute__((format(printf, 3, 4))) static void
-report_stuck(struct sim_run_report *report, enum sim_failure_class failure_class, const char *format, ...)
-{
-    report->outcome = SIM_RUN_STUCK;
-    report->failure_class = failure_class;
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(report->text, sizeof report->text, format, arguments);
-    va_end(arguments);
 }
 
 /* Returns true if the witness has compacted its log to one segment, or if a data member is down and may still need the
@@ -240,59 +205,10 @@ static bool witness_has_dropped(struct run *run)
 }
 
 /* Entries can be committed while the witness compacts its log, and the stores can only be compared at the same index. */
-static bool has_settled(struct run *run)
+static bool has_settled(void *user)
 {
+    struct run *run = user;
     return witness_has_dropped(run) && has_converged(run);
-}
-
-/* Adds the state of each node to the report of a failure, as far as it fits. */
-static void describe_nodes(struct run *run, struct sim_run_report *report)
-{
-    struct buffer nodes = {0};
-    sim_describe_nodes(&run->cluster, &nodes);
-    size_t at = strlen(report->text);
-    snprintf(report->text + at, sizeof report->text - at, "%.*s", (int)nodes.size, (const char *)nodes.data);
-    buffer_free(&nodes);
-}
-
-static void report_violation(struct run *run, struct sim_run_report *report, enum sim_failure_class failure_class,
-                             const char *text)
-{
-    report->outcome = SIM_RUN_VIOLATED;
-    report->failure_class = failure_class;
-    snprintf(report->text, sizeof report->text, "%s", text);
-    describe_nodes(run, report);
-}
-
-static bool violated(struct run *run, struct sim_run_report *report)
-{
-    const struct sim_checker *checker = &run->cluster.checker;
-    if (checker->violated) {
-        report_violation(run, report, checker->failure_class, checker->text);
-    } else if (run->workload.violated) {
-        report_violation(run, report, SIM_FAILURE_DATA, run->workload.text);
-    }
-    return checker->violated || run->workload.violated;
-}
-
-/* Runs until the condition holds. Returns false, with a report, if a check is violated or the time limit is reached.
-   `failure_class` is that of a missed limit. */
-__attribute__((format(printf, 6, 7))) static bool await(struct run *run, struct sim_run_report *report,
-                                                        enum sim_failure_class failure_class, time_ns limit,
-                                                        bool (*condition)(struct run *run), const char *format, ...)
-{
-    bool holds = run_until(run, limit, condition);
-    if (violated(run, report)) return false;
-    if (holds) return true;
-
-    char problem[256];
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(problem, sizeof problem, format, arguments);
-    va_end(arguments);
-    report_stuck(report, failure_class, "%s (waited %lld s)", problem, (long long)(limit / TIME_NS_PER_S));
-    describe_nodes(run, report);
-    return false;
 }
 
 static bool begins_with(struct bytes key, const char *text)
@@ -328,7 +244,7 @@ static bool check_contents(struct run *run, struct sim_run_report *report)
         }
     }
     report->contents_compared += verdict.keys + verdict.changes;
-    if (verdict.violated) report_violation(run, report, SIM_FAILURE_DATA, verdict.text);
+    if (verdict.violated) sim_wait_report_violation(&run->wait, SIM_FAILURE_DATA, verdict.text);
     return !verdict.violated;
 }
 
@@ -361,32 +277,33 @@ static void check_history(struct run *run, struct sim_run_report *report)
     struct sim_verdict verdict;
     sim_history_check(&run->workload.history, &verdict);
     report->keys_undecided += verdict.keys_undecided;
-    if (verdict.violated) report_violation(run, report, SIM_FAILURE_DATA, verdict.text);
+    if (verdict.violated) sim_wait_report_violation(&run->wait, SIM_FAILURE_DATA, verdict.text);
 }
 
 /* Runs a cluster in which most replicas are corrupt or lost. Any responses must be correct, and a member that doesn't
    participate must log the reason. */
-static void run_all_corrupt(struct run *run, struct sim_run_report *report)
+static void run_all_corrupt(struct run *run)
 {
-    run_until(run, ALL_CORRUPT_LOAD_S * TIME_NS_PER_S, never);
+    sim_wait_sleep(&run->wait, ALL_CORRUPT_LOAD_S * TIME_NS_PER_S);
     sim_workload_quiet(&run->workload);
-    run_until(run, (ALL_CORRUPT_RUN_S - ALL_CORRUPT_LOAD_S) * TIME_NS_PER_S, never);
-    run_until(run, QUIET_WITHIN, is_quiet);
-    if (violated(run, report)) return;
+    sim_wait_sleep(&run->wait, (ALL_CORRUPT_RUN_S - ALL_CORRUPT_LOAD_S) * TIME_NS_PER_S);
+    sim_wait_until(&run->wait, SIM_QUIET_WITHIN, is_quiet, run);
+    if (sim_wait_is_violated(&run->wait)) return;
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
         struct replog_status status;
         if (run->cluster.nodes[i].stay_down || run->cluster.nodes[i].awaits_token) continue;
         bool takes_part = sim_cluster_status(&run->cluster, i, &status) && !status.raft.recovering;
         if (takes_part || sim_budget_halt_reason(&run->nemesis.budget, i)[0] != 0) continue;
-        report_stuck(report, SIM_FAILURE_LESSER,
-                     "all replicas are corrupt, and node-%u halted without naming a file or an entry", i + 1);
-        describe_nodes(run, report);
+        sim_wait_report_stuck(&run->wait, SIM_FAILURE_LESSER,
+                              "all replicas are corrupt, and node-%u halted without naming a file or an entry", i + 1);
+        sim_wait_describe_nodes(&run->wait);
         return;
     }
 }
 
-static bool has_written(struct run *run)
+static bool has_written(void *user)
 {
+    struct run *run = user;
     return run->liveness.writer.is_acknowledged;
 }
 
@@ -417,12 +334,13 @@ static bool excuse_corrupt_fork(struct sim_cluster *cluster, uint32_t *excused)
 }
 
 /* A restore loses every write since the last backup, so it must not be the only way out if a member has them all. */
-static void check_restore_is_needed(struct run *run, struct sim_run_report *report)
+static void check_restore_is_needed(struct run *run)
 {
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
         if (!sim_budget_has_all_data(&run->nemesis.budget, i)) continue;
-        report_stuck(report, SIM_FAILURE_DATA, "the guide leads to a restore, although node-%u has all data", i + 1);
-        describe_nodes(run, report);
+        sim_wait_report_stuck(&run->wait, SIM_FAILURE_DATA,
+                              "the guide leads to a restore, although node-%u has all data", i + 1);
+        sim_wait_describe_nodes(&run->wait);
         return;
     }
 }
@@ -433,237 +351,70 @@ static void check_way_out(struct run *run, struct sim_run_report *report)
     sim_attacker_free(&run->attacker); /* under the policy ADDRESSES, a lost member's address is a credential */
     sim_insider_free(&run->insider);
     sim_writer_start(&run->liveness.writer, "way-out", run->cluster.nodes, UINT32_MAX);
-    run_until(run, WRITE_WITHIN + TIME_NS_PER_S, has_written);
-    if (violated(run, report) || has_written(run)) return;
+    sim_wait_until(&run->wait, SIM_WRITE_WITHIN + TIME_NS_PER_S, has_written, run);
+    if (sim_wait_is_violated(&run->wait) || has_written(run)) return;
 
     end_history(run);
     enum sim_way_out way_out;
     uint32_t excused = 0;
     do {
         way_out = sim_operator_recover(&run->op);
-    } while (way_out == SIM_WAY_OUT_RECOVERY && !run_until(run, WRITE_WITHIN, has_written) &&
+    } while (way_out == SIM_WAY_OUT_RECOVERY && !sim_wait_until(&run->wait, SIM_WRITE_WITHIN, has_written, run) &&
              excuse_corrupt_fork(&run->cluster, &excused));
-    if (violated(run, report)) return;
+    if (sim_wait_is_violated(&run->wait)) return;
 
     report->recoveries = has_written(run);
     if (has_written(run)) return;
     if (way_out == SIM_WAY_OUT_RESTORE) {
-        check_restore_is_needed(run, report);
+        check_restore_is_needed(run);
         return;
     }
 
-    report_stuck(report, SIM_FAILURE_OUTAGE,
-                 way_out == SIM_WAY_OUT_NONE ? "the cluster accepts no write, and the guide leads to no recovery"
-                                             : "no write succeeds after `coracle recover`");
-    describe_nodes(run, report);
-}
-
-static bool has_listed_leader(struct run *run)
-{
-    unsigned leader = sim_cluster_leader(&run->cluster);
-    return leader < run->cluster.node_count && sim_cluster_entry(&run->cluster, leader) != NULL;
-}
-
-static bool operator_is_idle(struct run *run)
-{
-    return run->op.rest.done == NULL;
-}
-
-static bool may_remove_leader(struct run *run)
-{
-    return operator_is_idle(run) && has_leader(run) && has_listed_leader(run);
-}
-
-static bool removal_is_decided(struct run *run)
-{
-    return operator_is_idle(run) || sim_cluster_entry(&run->cluster, run->removed_leader) == NULL;
-}
-
-/* A few split votes can take as long as a shorter election timeout. */
-#define SUCCESSION_TIMEOUT_MIN (500 * TIME_NS_PER_MS)
-
-/* Removes the leader of a healed cluster. Its successor must not wait for the election timeout. */
-static void check_succession(struct run *run, struct sim_run_report *report)
-{
-    struct sim_cluster *cluster = &run->cluster;
-    const struct member_config *config = &cluster->config.member;
-
-    /* A lookup can't be canceled, so one that began during a DNS outage may still keep two followers apart. */
-    run_until(run, cluster->network->lookups_end_at - run->world.now, never);
-    /* The members may not have reconnected yet, and count as healthy only some time after that. */
-    run_until(run, PEERS_RECONNECT_TIME(config->rpc_timeout) + config->steady_time, never);
-    if (!await(run, report, SIM_FAILURE_OUTAGE, LEADER_WITHIN, may_remove_leader,
-               "a healed cluster has lost its leader"))
-        return;
-
-    run->removed_leader = sim_cluster_leader(cluster);
-    enum error expected = sim_removal_predict(cluster, run->removed_leader);
-    if (expected == ERR_OK && !sim_removal_leaves_intact_quorum(cluster, run->removed_leader)) {
-        sim_cluster_exempt(cluster, SIM_EXEMPT_DELETED_FILES);
-        return;
-    }
-
-    sim_operator_remove(&run->op, run->removed_leader);
-    time_ns limit = MAX(config->election_timeout, SUCCESSION_TIMEOUT_MIN) - 2 * POLL_INTERVAL;
-    if (!await(run, report, SIM_FAILURE_OUTAGE, QUIET_WITHIN, removal_is_decided,
-               "the leader's removal isn't decided") ||
-        !await(run, report, SIM_FAILURE_LESSER, limit, has_listed_leader,
-               "a removed leader has no successor within an election timeout") ||
-        !await(run, report, SIM_FAILURE_OUTAGE, QUIET_WITHIN, operator_is_idle,
-               "the leader's removal gets no response"))
-        return;
-
-    bool is_removed = sim_cluster_entry(cluster, run->removed_leader) == NULL;
-    if (run->op.result == expected && is_removed == (expected == ERR_OK)) return;
-    report_stuck(report, SIM_FAILURE_LESSER,
-                 "removing the leader node-%u must return %s; it has returned %s, and the member is %s",
-                 run->removed_leader + 1, error_code(expected), error_code(run->op.result),
-                 is_removed ? "removed" : "still listed");
-    describe_nodes(run, report);
+    sim_wait_report_stuck(&run->wait, SIM_FAILURE_OUTAGE,
+                          way_out == SIM_WAY_OUT_NONE
+                              ? "the cluster accepts no write, and the guide leads to no recovery"
+                              : "no write succeeds after `coracle recover`");
+    sim_wait_describe_nodes(&run->wait);
 }
 
 #define IDLE_REPAIR_PER_MILLE 400u
-
-static bool repaired_node_has_log(struct run *run)
-{
-    struct replog_status status;
-    return sim_cluster_status(&run->cluster, run->repaired_node, &status);
-}
-
-static bool repaired_node_is_recovering(struct run *run)
-{
-    struct replog_status status;
-    return !sim_cluster_status(&run->cluster, run->repaired_node, &status) || status.recovering;
-}
-
-/* A member loses a file while no client writes, and loses power in the instant in which it reports that it has
-   recovered. It must then start intact. The other phases can't show that, because there the next write follows soon. */
-static void check_idle_repair(struct run *run, struct sim_run_report *report, struct random *random)
-{
-    struct sim_cluster *cluster = &run->cluster;
-    unsigned number = run->repaired_node = (unsigned)random_below(random, cluster->node_count);
-    if (!sim_budget_lose_file(&run->nemesis.budget, number)) return;
-
-    time_ns end = run->world.now + AGREE_WITHIN;
-    while (repaired_node_is_recovering(run) && sim_world_step(&run->world, end)) continue;
-    if (violated(run, report)) return;
-    if (repaired_node_is_recovering(run)) {
-        report_stuck(report, SIM_FAILURE_OUTAGE, "node-%u doesn't recover in an idle cluster", number + 1);
-        describe_nodes(run, report);
-        return;
-    }
-
-    sim_cluster_crash(cluster, number, true, 0);
-    if (!await(run, report, SIM_FAILURE_OUTAGE, AGREE_WITHIN, repaired_node_has_log, "a repaired member doesn't start"))
-        return;
-    if (cluster->checker.nodes[number].was_recovering)
-        report_stuck(report, SIM_FAILURE_OUTAGE, "node-%u had reported its recovery, but a restart undid it",
-                     number + 1);
-}
-
 #define PANIC_PER_MILLE 400u
 
-static void check_panic(struct run *run, struct sim_run_report *report)
+static void check_panic(struct run *run)
 {
     sim_attacker_free(&run->attacker);
     sim_insider_free(&run->insider);
     end_history(run);
     run->nemesis.counts[SIM_FAULT_PANIC] += sim_panic_run(&run->op, &run->liveness.writer, &run->nemesis.relocation);
-    violated(run, report);
+    sim_wait_is_violated(&run->wait);
 }
 
 #define FORK_FAULTS_TIME (10 * TIME_NS_PER_S)
 
-static bool fork_has_grown(struct run *run)
+static bool liveness_is_satisfied(void *user)
 {
-    for (unsigned i = 0; i < run->cluster.node_count; i++) {
-        const struct configured_member *entry = sim_cluster_entry(&run->cluster, i);
-        if (run->cluster.nodes[i].absent || run->cluster.nodes[i].is_left_behind) continue;
-        if (entry == NULL || (entry->role != MEMBER_VOTER && entry->role != MEMBER_LEARNER)) return false;
-    }
-    return true;
-}
-
-static bool joins_by_itself(const struct sim_node *node)
-{
-    if (node->state != SIM_NODE_UP || !node->joins || node->has_token || node->was_corrupted) return false;
-    if (node->has_secret && !node->cluster->forked->has_secret) return false; /* it can't authenticate the fork */
-
-    /* If the old cluster had begun to add the node, the fork has removed its key. Only a secret outweighs that. */
-    struct raft_state state;
-    return node->has_secret || !sim_files_read_state(&node->disk, &state) ||
-           !configuration_has_removed(sim_cluster_members(node->cluster), state.member);
-}
-
-/* Returns true if the node runs with intact files, but has no log, and needs an operator to join the fork. */
-static bool is_stranded(const struct sim_node *node)
-{
-    return node->state == SIM_NODE_UP && !node->absent && !node->was_corrupted && node->seen.self == 0 &&
-           !joins_by_itself(node);
-}
-
-static bool stranded_nodes_ask_for_help(struct run *run)
-{
-    for (unsigned i = 0; i < run->cluster.node_count; i++) {
-        const struct sim_node *node = &run->cluster.nodes[i];
-        if (!is_stranded(node)) continue;
-
-        /* The fork doesn't list the node, so no other command lets it in. */
-        if (!sim_operator_admits_for(sim_node_obstacle(node).reason)) return false;
-    }
-    return true;
-}
-
-/* Lets the other nodes join the fork empty. Old members run until it is their turn. A node that is already waiting to
-   join must do so by itself, or say why it can't. */
-static bool grow_fork(struct run *run, struct sim_run_report *report)
-{
-    struct sim_cluster *cluster = &run->cluster;
-    if (!await(run, report, SIM_FAILURE_LESSER, AGREE_WITHIN, stranded_nodes_ask_for_help,
-               "a node stays out of the fork, and doesn't say why"))
-        return false;
-
-    cluster->operators_wait = false;
-    for (unsigned i = 0; i < cluster->node_count; i++) {
-        struct sim_node *node = &cluster->nodes[i];
-        if (is_stranded(node)) sim_cluster_exempt(cluster, SIM_EXEMPT_JOIN_BEFORE_FORK);
-        if (node->seen.self == 0 && !joins_by_itself(node)) node->is_left_behind = true;
-    }
-    for (unsigned i = 0; i < cluster->node_count; i++) {
-        if (!cluster->nodes[i].is_left_behind || cluster->nodes[i].absent) continue;
-        sim_cluster_crash(cluster, i, false, 0);
-        sim_budget_new_node(&run->nemesis.budget, i);
-        sim_cluster_start(cluster, i);
-        if (!await(run, report, SIM_FAILURE_OUTAGE, AGREE_WITHIN, fork_has_grown,
-                   "an empty node doesn't join the fork"))
-            return false;
-    }
-    return await(run, report, SIM_FAILURE_OUTAGE, AGREE_WITHIN, fork_has_grown, "a waiting node doesn't join the fork");
-}
-
-static bool liveness_is_satisfied(struct run *run)
-{
+    struct run *run = user;
     return sim_liveness_is_satisfied(&run->liveness);
 }
 
 /* Runs one check of sim_liveness.h, while the workload waits. Returns false if the cluster is stuck. */
-static bool check_liveness(struct run *run, struct sim_run_report *report)
+static bool check_liveness(struct run *run)
 {
     struct sim_liveness *liveness = &run->liveness;
     if (!sim_liveness_begin(liveness)) return true;
     sim_workload_quiet(&run->workload);
     run->attacker.intercepts_running = false;
-    if (!await(run, report, SIM_FAILURE_OUTAGE, liveness->bound, liveness_is_satisfied,
-               "an intact majority (bit mask 0x%x) accepts no write; a sync takes %lld ms", liveness->majority,
-               (long long)(liveness->sync_time / TIME_NS_PER_MS)))
+    if (!sim_wait_require(&run->wait, SIM_FAILURE_OUTAGE, liveness->bound, liveness_is_satisfied, run,
+                          "an intact majority (bit mask 0x%x) accepts no write; a sync takes %lld ms",
+                          liveness->majority, (long long)(liveness->sync_time / TIME_NS_PER_MS)))
         return false;
 
     if (liveness->loses_dns) {
         time_ns met_at = run->world.now + SIM_LIVENESS_MEET_NS;
         while (sim_world_step(&run->world, met_at)) continue;
         sim_liveness_lose_dns(liveness);
-        if (!await(run, report, SIM_FAILURE_OUTAGE, liveness->bound, liveness_is_satisfied,
-                   "an intact majority (bit mask 0x%x) accepts no write without DNS", liveness->majority))
+        if (!sim_wait_require(&run->wait, SIM_FAILURE_OUTAGE, liveness->bound, liveness_is_satisfied, run,
+                              "an intact majority (bit mask 0x%x) accepts no write without DNS", liveness->majority))
             return false;
     }
 
@@ -674,7 +425,7 @@ static bool check_liveness(struct run *run, struct sim_run_report *report)
 }
 
 /* Returns false if a check has failed. */
-static bool run_faults(struct run *run, const struct sim_run_options *options, struct sim_run_report *report)
+static bool run_faults(struct run *run, const struct sim_run_options *options)
 {
     struct sim_world *world = &run->world;
     time_ns end = world->now + options->duration;
@@ -685,19 +436,21 @@ static bool run_faults(struct run *run, const struct sim_run_options *options, s
         if (!sim_liveness_is_due(&run->liveness)) continue;
 
         time_ns began = world->now;
-        if (!check_liveness(run, report)) return false;
+        if (!check_liveness(run)) return false;
         end += world->now - began;
     }
-    return !violated(run, report);
+    return !sim_wait_is_violated(&run->wait);
 }
 
-static bool clones_have_served(struct run *run)
+static bool clones_have_served(void *user)
 {
+    struct run *run = user;
     return sim_clones_have_served(&run->nemesis.clones);
 }
 
-static bool moves_are_recorded(struct run *run)
+static bool moves_are_recorded(void *user)
 {
+    struct run *run = user;
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
         bool is_member = !run->cluster.nodes[i].stay_down && sim_cluster_entry(&run->cluster, i) != NULL;
         if (is_member && !sim_cluster_lists_address(&run->cluster, i)) return false;
@@ -706,36 +459,38 @@ static bool moves_are_recorded(struct run *run)
 }
 
 /* Checks that the healed cluster serves through every node, and converges. Returns false if it doesn't. */
-static bool await_convergence(struct run *run, struct sim_run_report *report)
+static bool await_convergence(struct run *run)
 {
     sim_workload_quiet(&run->workload);
-    if (!await(run, report, SIM_FAILURE_OUTAGE, QUIET_WITHIN, is_quiet,
-               "clients are still waiting for responses after the faults") ||
-        !await(run, report, SIM_FAILURE_OUTAGE, LEADER_WITHIN, has_leader, "no leader after the faults"))
+    if (!sim_wait_require(&run->wait, SIM_FAILURE_OUTAGE, SIM_QUIET_WITHIN, is_quiet, run,
+                          "clients are still waiting for responses after the faults") ||
+        !sim_wait_require(&run->wait, SIM_FAILURE_OUTAGE, SIM_LEADER_WITHIN, has_leader, run,
+                          "no leader after the faults"))
         return false;
 
     sim_workload_read_all(&run->workload);
-    if (!await(run, report, SIM_FAILURE_OUTAGE, READ_WITHIN, has_read_all, "some keys can't be read after the faults"))
+    if (!sim_wait_require(&run->wait, SIM_FAILURE_OUTAGE, SIM_READ_WITHIN, has_read_all, run,
+                          "some keys can't be read after the faults"))
         return false;
 
     sim_workload_quiet(&run->workload);
     sim_workload_write_through(&run->workload, serving_nodes(run));
-    return await(run, report, SIM_FAILURE_OUTAGE, WRITE_WITHIN, has_written_through,
-                 "some nodes accept no write after the last read") &&
-           await(run, report, SIM_FAILURE_OUTAGE, EXPIRED_WITHIN, leases_are_gone,
-                 "leases still exist after the last renewal") &&
-           await(run, report, SIM_FAILURE_OUTAGE, WATCHED_WITHIN, watchers_are_current,
-                 "a watch still lacks the last write") &&
-           await(run, report, SIM_FAILURE_OUTAGE, WRITE_WITHIN, clones_have_served,
-                 "clones of all members accept no write") &&
-           await(run, report, SIM_FAILURE_OUTAGE, AGREE_WITHIN, has_converged,
-                 "the applied indexes still differ after the last write") &&
-           await(run, report, SIM_FAILURE_LESSER, DROPPED_WITHIN, has_settled,
-                 "the witness still retains entries that all data members have");
+    return sim_wait_require(&run->wait, SIM_FAILURE_OUTAGE, SIM_WRITE_WITHIN, has_written_through, run,
+                            "some nodes accept no write after the last read") &&
+           sim_wait_require(&run->wait, SIM_FAILURE_OUTAGE, EXPIRED_WITHIN, leases_are_gone, run,
+                            "leases still exist after the last renewal") &&
+           sim_wait_require(&run->wait, SIM_FAILURE_OUTAGE, SIM_WATCHED_WITHIN, watchers_are_current, run,
+                            "a watch still lacks the last write") &&
+           sim_wait_require(&run->wait, SIM_FAILURE_OUTAGE, SIM_WRITE_WITHIN, clones_have_served, run,
+                            "clones of all members accept no write") &&
+           sim_wait_require(&run->wait, SIM_FAILURE_OUTAGE, SIM_AGREE_WITHIN, has_converged, run,
+                            "the applied indexes still differ after the last write") &&
+           sim_wait_require(&run->wait, SIM_FAILURE_LESSER, SIM_DROPPED_WITHIN, has_settled, run,
+                            "the witness still retains entries that all data members have");
 }
 
 /* Begins a new history with the contents of the fork, and lets the clients continue. Returns false if a check fails. */
-static bool resume_clients(struct run *run, struct sim_run_report *report)
+static bool resume_clients(struct run *run)
 {
     const struct store *store = sim_node_store(&run->cluster.nodes[sim_cluster_leader(&run->cluster)]);
     struct sim_history history = {0};
@@ -743,7 +498,7 @@ static bool resume_clients(struct run *run, struct sim_run_report *report)
     sim_contents_inherit(store, &reader, &run->workload.history, &history, &verdict);
     sim_workload_follow_fork(&run->workload, &history);
     if (verdict.violated) {
-        report_violation(run, report, SIM_FAILURE_DATA, verdict.text);
+        sim_wait_report_violation(&run->wait, SIM_FAILURE_DATA, verdict.text);
         return false;
     }
 
@@ -758,30 +513,10 @@ static bool resume_clients(struct run *run, struct sim_run_report *report)
     return true;
 }
 
-static bool fork_serves(struct run *run)
+static bool fork_serves(void *user)
 {
+    struct run *run = user;
     return has_written(run) && has_leader(run) && sim_workload_is_quiet(&run->workload);
-}
-
-/* Old members never hear of a fork that has a new address, so `coracle recover` tells the operator to stop them. One
-   that still runs at its listed address would attract the empty nodes, which would wait there for a leader. */
-static void stop_members_that_miss_fork(struct sim_cluster *cluster)
-{
-    const struct sim_node *fork = cluster->forked;
-    for (unsigned i = 0; i < cluster->node_count; i++) {
-        struct sim_node *node = &cluster->nodes[i];
-        const struct replog *replog = sim_node_replog(node);
-        if (replog == NULL || node->has_obeyed || node->seen.fork_id == fork->seen.fork_id) continue;
-
-        const struct configuration *members = replog_members(replog);
-        const struct configured_member *listed = configuration_find(members, fork->seen.self);
-        if (listed == NULL || sim_settings_match_address(&fork->settings, listed)) continue;
-        if (!sim_settings_match_address(&node->settings, configuration_find(members, node->seen.self))) continue;
-
-        sim_cluster_exempt(cluster, SIM_EXEMPT_UNNOTICED_FORK);
-        node->stay_down = true;
-        sim_cluster_crash(cluster, i, false, 0);
-    }
 }
 
 /* Checks that a fork is a cluster like any other: it grows, and serves correctly under the faults of this seed. */
@@ -789,22 +524,23 @@ static void check_fork(struct run *run, struct sim_run_report *report)
 {
     struct sim_cluster *cluster = &run->cluster;
     sim_world_note(&run->world, cluster->forked->number, "the other nodes join this fork");
-    stop_members_that_miss_fork(cluster);
+    sim_fork_growth_stop_unaware_members(cluster);
     sim_cluster_follow_fork(cluster);
     sim_budget_reset(&run->nemesis.budget);
     cluster->removes_member = false;
     sim_writer_start(&run->liveness.writer, "growing", cluster->nodes, UINT32_MAX);
-    if (!grow_fork(run, report) || !await(run, report, SIM_FAILURE_OUTAGE, WRITE_WITHIN, fork_serves,
-                                          "the fork accepts no write after it has grown"))
+    if (!sim_fork_growth_check(&run->wait, &run->nemesis.budget) ||
+        !sim_wait_require(&run->wait, SIM_FAILURE_OUTAGE, SIM_WRITE_WITHIN, fork_serves, run,
+                          "the fork accepts no write after it has grown"))
         return;
 
     PROBE(FORK_GREW);
     sim_writer_stop(&run->liveness.writer);
-    if (!resume_clients(run, report)) return;
+    if (!resume_clients(run)) return;
 
     cluster->voters = configuration_count_voters(sim_cluster_members(cluster), MEMBERS_ALL);
     sim_nemesis_start(&run->nemesis);
-    run_until(run, FORK_FAULTS_TIME, never);
+    sim_wait_sleep(&run->wait, FORK_FAULTS_TIME);
 
     sim_world_note(&run->world, SIM_NO_PROCESS, "faults end in the fork");
     sim_nemesis_pause(&run->nemesis);
@@ -812,23 +548,22 @@ static void check_fork(struct run *run, struct sim_run_report *report)
     sim_budget_end(&run->nemesis.budget);
     sim_holders_quiet(&run->holders);
     sim_watchers_quiet(&run->watchers);
-    if (await_convergence(run, report) && check_contents(run, report)) check_history(run, report);
+    if (await_convergence(run) && check_contents(run, report)) check_history(run, report);
 }
 
 /* Starts the nodes and the clients, and injects faults. Returns false if a check has failed. */
-static bool run_first_phase(struct run *run, const struct sim_run_options *options, struct sim_run_report *report,
-                            struct random *random)
+static bool run_first_phase(struct run *run, const struct sim_run_options *options, struct random *random)
 {
     if (run->is_slow_only) {
         sim_slow_check_run(&run->nemesis);
-        return !violated(run, report);
+        return !sim_wait_is_violated(&run->wait);
     }
 
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
         if (!run->cluster.nodes[i].absent) sim_cluster_start(&run->cluster, i);
     }
     /* In half of the seeds, the cluster first elects a leader. */
-    if (random_chance(random, 500)) run_until(run, 10 * TIME_NS_PER_S, has_leader);
+    if (random_chance(random, 500)) sim_wait_until(&run->wait, 10 * TIME_NS_PER_S, has_leader, run);
     sim_nemesis_start(&run->nemesis);
     sim_workload_run(&run->workload);
     sim_holders_run(&run->holders);
@@ -836,14 +571,14 @@ static bool run_first_phase(struct run *run, const struct sim_run_options *optio
     sim_members_run(&run->members);
     sim_users_run(&run->users);
     sim_intruder_run(&run->intruder);
-    return run_faults(run, options, report);
+    return run_faults(run, options);
 }
 
 static void run_phases(struct run *run, const struct sim_run_options *options, struct sim_run_report *report,
                        struct random *random)
 {
     struct sim_world *world = &run->world;
-    if (!run_first_phase(run, options, report, random)) return;
+    if (!run_first_phase(run, options, random)) return;
 
     CHECK(!MUTANT(ABORT));
     static uint64_t runs; /* must not influence a run */
@@ -859,26 +594,26 @@ static void run_phases(struct run *run, const struct sim_run_options *options, s
     run->tenant.is_quiet = true;
     if (run->nemesis.budget.all_corrupt) {
         sim_watchers_end(&run->watchers);
-        run_all_corrupt(run, report);
+        run_all_corrupt(run);
         if (report->outcome == SIM_RUN_CLEAN) check_history(run, report);
         if (report->outcome == SIM_RUN_CLEAN) check_way_out(run, report);
         return;
     }
-    if (!await_convergence(run, report)) return;
+    if (!await_convergence(run)) return;
     sim_workload_quiet(&run->workload);
     if (!check_contents(run, report)) return;
-    if (!heals_only_majority &&
-        !await(run, report, SIM_FAILURE_LESSER, LEADER_WITHIN, moves_are_recorded, "a move isn't recorded"))
+    if (!heals_only_majority && !sim_wait_require(&run->wait, SIM_FAILURE_LESSER, SIM_LEADER_WITHIN, moves_are_recorded,
+                                                  run, "a move isn't recorded"))
         return;
     check_history(run, report);
     if (heals_only_majority || report->outcome != SIM_RUN_CLEAN) return;
 
     if (sim_faults_have(options->faults, SIM_FAULT_PANIC) && random_chance(random, PANIC_PER_MILLE)) {
-        check_panic(run, report);
+        check_panic(run);
     } else if (sim_faults_have(options->faults, SIM_FAULT_DELETED) && random_chance(random, IDLE_REPAIR_PER_MILLE)) {
-        check_idle_repair(run, report, random);
+        sim_idle_repair_check(&run->wait, &run->nemesis.budget, random);
     } else if (sim_faults_have(options->faults, SIM_FAULT_MEMBERS)) {
-        check_succession(run, report);
+        sim_succession_check(&run->wait, &run->op);
     }
 }
 
@@ -909,6 +644,7 @@ void sim_run(const struct sim_run_options *given, struct sim_log_counts *logged,
 {
     *report = (struct sim_run_report){.outcome = SIM_RUN_CLEAN};
     struct run *run = mem_alloc_zero(sizeof *run);
+    run->wait = (struct sim_wait){.cluster = &run->cluster, .workload = &run->workload, .report = report};
     struct random random;
     struct server_config config;
     struct sim_workload_options load;

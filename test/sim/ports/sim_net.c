@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "test/sim/ports/sim_packets.h"
 
 #define FIRST_FREE_PORT 40000u
 /* The SYN retransmission interval, and the maximum connect timeout. */
@@ -14,25 +15,16 @@
 /* One in SPIKE_ONE_IN deliveries takes up to SPIKE_NS_MAX. */
 #define SPIKE_ONE_IN 200u
 #define SPIKE_NS_MAX (20 * TIME_NS_PER_MS)
-#define SPLIT_NS_MAX ((time_ns)200 * 1000)
 #define NS_PER_KB 8000 /* a gigabit link */
 #define LOOKUP_TIMEOUT_NS (10 * TIME_NS_PER_S)
 
 enum pipe_end { END_NONE, END_ORDERLY, END_RESET };
 
-struct segment {
-    time_ns arrival;
-    size_t size;
-};
-
 /* One direction of a connection: the bytes in flight to the stream that owns the pipe. */
 struct pipe {
     struct sim_event event; /* the next arrival */
-    struct buffer bytes;    /* from `start`: `in_flight` bytes that were sent, then queued bytes */
-    size_t start, in_flight;
-    struct segment *segments;
-    uint32_t segment_first, segment_count, segment_capacity; /* a ring buffer */
-    time_ns last_sent, last_arrival;
+    struct sim_packets packets;
+    time_ns last_sent;
     enum pipe_end end; /* after all bytes (orderly), or at end_at (reset) */
     time_ns end_at;
     bool stalled;        /* waits until a link opens or the power returns */
@@ -136,41 +128,12 @@ static time_ns impaired_latency(struct net_stream *from, struct net_stream *to, 
     time_ns receiving = sim_impairment_take_bandwidth(&in, size, now, &network->hosts[to->host].receives_until);
     time_ns resending =
         sim_impairment_draw_losses(&network->random, MAX(out.loss_per_mille, in.loss_per_mille),
-                                   from->host < SIM_NODES_MAX, to->in.segment_count, now - to->in.last_sent);
+                                   from->host < SIM_NODES_MAX, to->in.packets.segment_count, now - to->in.last_sent);
     to->in.last_sent = now;
     return MAX(out.delay, in.delay) + MAX(sending, receiving) + resending;
 }
 
 /* ---- pipes ---- */
-
-static void pipe_clear(struct pipe *pipe)
-{
-    buffer_clear(&pipe->bytes);
-    pipe->start = pipe->in_flight = 0;
-    pipe->segment_first = pipe->segment_count = 0;
-}
-
-static size_t pipe_queued(const struct pipe *pipe)
-{
-    return pipe->bytes.size - pipe->start - pipe->in_flight;
-}
-
-static void pipe_add_segment(struct pipe *pipe, time_ns arrival, size_t size)
-{
-    if (pipe->segment_count == pipe->segment_capacity) {
-        uint32_t capacity = pipe->segment_capacity == 0 ? 8 : pipe->segment_capacity * 2;
-        struct segment *segments = mem_alloc(capacity * sizeof *segments);
-        for (uint32_t i = 0; i < pipe->segment_count; i++) {
-            segments[i] = pipe->segments[(pipe->segment_first + i) % pipe->segment_capacity];
-        }
-        mem_free(pipe->segments);
-        pipe->segments = segments;
-        pipe->segment_capacity = capacity;
-        pipe->segment_first = 0;
-    }
-    uint32_t slot = (pipe->segment_first + pipe->segment_count++) % pipe->segment_capacity;
-    pipe->segments[slot] = (struct segment){.arrival = arrival, .size = size};
-}
 
 /* Schedules the next arrival at `to`. */
 static void pipe_schedule(struct net_stream *to)
@@ -181,9 +144,9 @@ static void pipe_schedule(struct net_stream *to)
     time_ns at;
     if (pipe->end == END_RESET) {
         at = pipe->end_at;
-    } else if (pipe->segment_count > 0) {
-        at = pipe->segments[pipe->segment_first].arrival;
-    } else if (pipe->end == END_ORDERLY && pipe_queued(pipe) == 0) {
+    } else if (pipe->packets.segment_count > 0) {
+        at = sim_packets_next_arrival(&pipe->packets);
+    } else if (pipe->end == END_ORDERLY && sim_packets_queued(&pipe->packets) == 0) {
         at = pipe->end_at;
     } else {
         return;
@@ -220,8 +183,7 @@ static void free_retired_connections(struct sim_net *network)
     while ((connection = LIST_FIRST(&network->retired)) != NULL) {
         LIST_REMOVE(connection, in_network);
         for (unsigned side = 0; side < 2; side++) {
-            buffer_free(&connection->ends[side].in.bytes);
-            mem_free(connection->ends[side].in.segments);
+            sim_packets_free(&connection->ends[side].in.packets);
             sim_box_free(connection->ends[side].in.box);
         }
         mem_free(connection);
@@ -234,20 +196,18 @@ static void pipe_transmit(struct net_stream *to)
     struct pipe *pipe = &to->in;
     struct net_stream *from = other_of(to);
     struct sim_net *network = to->connection->network;
-    size_t queued = pipe_queued(pipe);
+    size_t queued = sim_packets_queued(&pipe->packets);
     struct sim_impairment out = impairment_at(from), in = impairment_at(to);
     size_t window = out.bytes_per_second + in.bytes_per_second > 0 ? SIM_NARROW_WINDOW_BYTES : SIM_NET_WINDOW_BYTES;
-    if (queued == 0 || pipe->in_flight >= window || !from->connected) return;
+    if (queued == 0 || pipe->packets.in_flight >= window || !from->connected) return;
     if (queued > SIM_SMALL_PACKET_BYTES_MAX && (out.loses_large_packets || in.loses_large_packets)) return;
 
-    size_t part = MIN(window - pipe->in_flight, queued);
+    size_t part = MIN(window - pipe->packets.in_flight, queued);
     time_ns at = network->world->now + latency(network, from->host, to->host);
     at += impaired_latency(from, to, part);
-    if (at < pipe->last_arrival) at = pipe->last_arrival;
+    if (at < pipe->packets.last_arrival) at = pipe->packets.last_arrival;
     at += (time_ns)(part * NS_PER_KB / 1024);
-    pipe->last_arrival = at;
-    pipe->in_flight += part;
-    pipe_add_segment(pipe, at, part);
+    sim_packets_send(&pipe->packets, at, part);
     pipe_schedule(to);
 }
 
@@ -267,9 +227,9 @@ static void pipe_reset(struct net_stream *to, bool lose)
     pipe->end = END_RESET;
     pipe->end_at = network->world->now + latency(network, from->host, to->host);
     if (lose || random_chance(&network->random, 500)) {
-        pipe_clear(pipe);
-    } else if (pipe->end_at < pipe->last_arrival) {
-        pipe->end_at = pipe->last_arrival;
+        sim_packets_clear(&pipe->packets);
+    } else if (pipe->end_at < pipe->packets.last_arrival) {
+        pipe->end_at = pipe->packets.last_arrival;
     }
     network->counters.resets++;
     pipe_schedule(to);
@@ -301,21 +261,16 @@ static void receive_event(struct sim_event *event)
         connection_retire(connection);
         return;
     }
-    size_t arrived = 0;
-    for (uint32_t i = 0; i < pipe->segment_count; i++) {
-        const struct segment *segment = &pipe->segments[(pipe->segment_first + i) % pipe->segment_capacity];
-        if (segment->arrival > now) break;
-        arrived += segment->size;
-    }
-    if (arrived > 0) {
-        size_t part = arrived;
+    struct bytes arrived = sim_packets_arrived(&pipe->packets, now);
+    if (arrived.size > 0) {
+        size_t part = arrived.size;
         if (random_chance(&network->random, network->split_per_mille)) {
-            part = (size_t)random_between(&network->random, 1, arrived);
+            part = (size_t)random_between(&network->random, 1, arrived.size);
         }
         const struct sim_host *host = &network->hosts[to->host];
         bool slow = host->slow_until > now;
         if (slow && part > host->slow_bytes) part = host->slow_bytes;
-        struct bytes bytes = bytes_of(pipe->bytes.data + pipe->start, part);
+        struct bytes bytes = bytes_of(arrived.data, part);
         sim_world_fold_bytes(network->world, bytes.data, bytes.size);
         network->counters.chunks++;
         network->counters.bytes += part;
@@ -324,45 +279,14 @@ static void receive_event(struct sim_event *event)
             connection_retire(connection);
             return;
         }
-        pipe->start += part;
-        pipe->in_flight -= part;
-        for (size_t left = part; left > 0;) {
-            struct segment *segment = &pipe->segments[pipe->segment_first];
-            size_t taken = segment->size < left ? segment->size : left;
-            segment->size -= taken;
-            left -= taken;
-            if (segment->size > 0) {
-                time_ns gap = slow ? host->slow_gap : (time_ns)random_below(&network->random, (uint64_t)SPLIT_NS_MAX);
-                segment->arrival = now + gap;
-                /* The rest of a split segment arrives later, and so does everything after it. */
-                for (uint32_t i = 1; i < pipe->segment_count; i++) {
-                    struct segment *later = &pipe->segments[(pipe->segment_first + i) % pipe->segment_capacity];
-                    if (later->arrival < segment->arrival) later->arrival = segment->arrival;
-                }
-                if (pipe->last_arrival < segment->arrival) pipe->last_arrival = segment->arrival;
-                break;
-            }
-            pipe->segment_first = (pipe->segment_first + 1) % pipe->segment_capacity;
-            pipe->segment_count--;
-        }
-        for (uint32_t i = 0; slow && i < pipe->segment_count; i++) {
-            struct segment *left = &pipe->segments[(pipe->segment_first + i) % pipe->segment_capacity];
-            if (left->arrival < now + host->slow_gap) left->arrival = now + host->slow_gap;
-            if (pipe->last_arrival < left->arrival) pipe->last_arrival = left->arrival;
-        }
-        if (pipe->start == pipe->bytes.size) {
-            buffer_clear(&pipe->bytes);
-            pipe->start = 0;
-        } else if (pipe->start > 64 * 1024 && pipe->start > pipe->bytes.size / 2) {
-            buffer_consume(&pipe->bytes, pipe->start);
-            pipe->start = 0;
-        }
-        if (pipe_queued(pipe) > 0) {
+        sim_packets_consume(&pipe->packets, part, now, slow, host->slow_gap, &network->random);
+        if (sim_packets_queued(&pipe->packets) > 0) {
             pipe_transmit(to);
-            if (pipe_queued(pipe) == 0) schedule_drained(from);
+            if (sim_packets_queued(&pipe->packets) == 0) schedule_drained(from);
         }
-        if (pipe->end == END_ORDERLY && pipe->end_at < pipe->last_arrival) pipe->end_at = pipe->last_arrival;
-    } else if (pipe->end == END_ORDERLY && pipe->segment_count == 0 && pipe->end_at <= now) {
+        if (pipe->end == END_ORDERLY && pipe->end_at < pipe->packets.last_arrival)
+            pipe->end_at = pipe->packets.last_arrival;
+    } else if (pipe->end == END_ORDERLY && pipe->packets.segment_count == 0 && pipe->end_at <= now) {
         notify_closed(to, NET_CLOSED_BY_PEER);
         connection_retire(connection);
         return;
@@ -374,7 +298,7 @@ static void drained_event(struct sim_event *event)
 {
     struct net_stream *stream = CONTAINER_OF(event, struct net_stream, drained);
     free_retired_connections(stream->connection->network);
-    if (stream->gone || stream->zombie || pipe_queued(&other_of(stream)->in) > 0) return;
+    if (stream->gone || stream->zombie || sim_packets_queued(&other_of(stream)->in.packets) > 0) return;
     if (stream->handler != NULL && stream->handler->drained != NULL) stream->handler->drained(stream->user);
 }
 
@@ -452,9 +376,9 @@ static void established_event(struct sim_event *event)
     if (client->handler->connected != NULL) client->handler->connected(client->user);
     if (client->gone) return;
     struct net_stream *server = &connection->ends[1];
-    if (pipe_queued(&server->in) > 0) {
+    if (sim_packets_queued(&server->in.packets) > 0) {
         pipe_transmit(server);
-        if (pipe_queued(&server->in) == 0) schedule_drained(client);
+        if (sim_packets_queued(&server->in.packets) == 0) schedule_drained(client);
     }
     pipe_schedule(client);
 }
@@ -606,9 +530,9 @@ static void box_event(struct sim_event *event)
     struct pipe *pipe = &to->in;
     struct sim_world *world = to->connection->network->world;
     if (to->gone || to->zombie || pipe->end != END_NONE) return;
-    size_t before = pipe->bytes.size;
-    sim_box_release(pipe->box, world->now, false, &pipe->bytes);
-    if (pipe->bytes.size > before) pipe_transmit(to);
+    size_t before = pipe->packets.bytes.size;
+    sim_box_release(pipe->box, world->now, false, &pipe->packets.bytes);
+    if (pipe->packets.bytes.size > before) pipe_transmit(to);
     time_ns next = sim_box_deadline(pipe->box);
     if (next != TIME_NS_NEVER) sim_world_schedule(world, &pipe->box_event, next);
 }
@@ -621,14 +545,15 @@ static void pass_box(struct net_stream *to, struct bytes bytes)
     struct sim_box_rules rules;
     bool busy = box_rules(network, other_of(to), to, &rules);
     if (!busy && pipe->box == NULL) { /* the sender writes whole frames, so the box can start here */
-        buffer_append(&pipe->bytes, bytes.data, bytes.size);
+        buffer_append(&pipe->packets.bytes, bytes.data, bytes.size);
         return;
     }
     if (pipe->box == NULL) {
         pipe->box = sim_box_new();
         pipe->box_event = (struct sim_event){.run = box_event, .kind = SIM_EVENT_OTHER, .process = SIM_NO_PROCESS};
     }
-    sim_box_feed(pipe->box, &rules, &network->random, network->world->now, bytes, &pipe->bytes, &network->counters.box);
+    sim_box_feed(pipe->box, &rules, &network->random, network->world->now, bytes, &pipe->packets.bytes,
+                 &network->counters.box);
     time_ns next = sim_box_deadline(pipe->box);
     if (next != TIME_NS_NEVER) sim_world_schedule(network->world, &pipe->box_event, next);
 }
@@ -656,20 +581,20 @@ static void sim_net_operation_write(struct net_stream *stream, const struct byte
         if (stream->in.end == END_NONE) pipe_reset(stream, false);
         return;
     }
-    size_t before = to->in.bytes.size;
+    size_t before = to->in.packets.bytes.size;
     for (size_t i = 0; i < part_count; i++) {
         if (is_peer_port(network, connection->port) && !waits_for_accept) {
             pass_box(to, parts[i]);
         } else {
-            buffer_append(&to->in.bytes, parts[i].data, parts[i].size);
+            buffer_append(&to->in.packets.bytes, parts[i].data, parts[i].size);
         }
     }
-    if (to->in.bytes.size > before) pipe_transmit(to);
+    if (to->in.packets.bytes.size > before) pipe_transmit(to);
 }
 
 static size_t operation_queued_bytes(const struct net_stream *stream)
 {
-    return pipe_queued(&other_of((struct net_stream *)stream)->in);
+    return sim_packets_queued(&other_of((struct net_stream *)stream)->in.packets);
 }
 
 static void operation_pause(struct net_stream *stream, bool paused)
@@ -702,7 +627,7 @@ static void sim_net_operation_close(struct net_stream *stream)
     if (!was_zombie && !to->gone && !to->zombie && to->in.end == END_NONE && !connection->orphan) {
         to->in.end = END_ORDERLY;
         to->in.end_at = network->world->now + latency(network, stream->host, to->host);
-        if (to->in.end_at < to->in.last_arrival) to->in.end_at = to->in.last_arrival;
+        if (to->in.end_at < to->in.packets.last_arrival) to->in.end_at = to->in.packets.last_arrival;
         pipe_schedule(to);
     }
     connection_retire(connection);
@@ -802,11 +727,7 @@ static void resume_stalled_pipes(struct sim_net *network)
             struct pipe *pipe = &to->in;
             if (!pipe->stalled || !passes(network, other_of(to)->host, to->host)) continue;
             time_ns at = now + (time_ns)random_below(&network->random, (uint64_t)RESEND_NS_MAX);
-            for (uint32_t i = 0; i < pipe->segment_count; i++) {
-                struct segment *segment = &pipe->segments[(pipe->segment_first + i) % pipe->segment_capacity];
-                if (segment->arrival < at) segment->arrival = at;
-            }
-            if (pipe->last_arrival < at) pipe->last_arrival = at;
+            sim_packets_delay(&pipe->packets, at);
             if (pipe->end != END_NONE && pipe->end_at < at) pipe->end_at = at;
             pipe_schedule(to);
         }
@@ -844,7 +765,7 @@ void sim_net_heal(struct sim_net *network)
             struct net_stream *to = &connection->ends[side];
             struct pipe *pipe = &to->in;
             if (pipe->box == NULL || to->gone || to->zombie || pipe->end != END_NONE) continue;
-            sim_box_release(pipe->box, network->world->now, true, &pipe->bytes);
+            sim_box_release(pipe->box, network->world->now, true, &pipe->packets.bytes);
             pipe_transmit(to);
         }
     }
@@ -902,9 +823,9 @@ void sim_net_impair(struct sim_net *network, unsigned host, const struct sim_imp
     LIST_FOREACH (connection, &network->connections, in_network) {
         for (unsigned side = 0; side < 2; side++) {
             struct net_stream *to = &connection->ends[side];
-            if (to->gone || pipe_queued(&to->in) == 0) continue;
+            if (to->gone || sim_packets_queued(&to->in.packets) == 0) continue;
             pipe_transmit(to); /* large packets may pass again */
-            if (pipe_queued(&to->in) == 0) schedule_drained(other_of(to));
+            if (sim_packets_queued(&to->in.packets) == 0) schedule_drained(other_of(to));
         }
     }
 }
@@ -944,8 +865,9 @@ void sim_net_host_down(struct sim_net *network, unsigned host, bool power_loss)
             if (end->gone && !(side == 0 || connection->accepted)) continue; /* not accepted yet */
             /* Bytes that weren't handed to the network yet are lost, even if the process had closed the stream. */
             struct pipe *out = &peer->in;
-            out->bytes.size = out->start + out->in_flight;
-            if (out->end == END_ORDERLY && out->end_at < out->last_arrival) out->end_at = out->last_arrival;
+            sim_packets_drop_queued(&out->packets);
+            if (out->end == END_ORDERLY && out->end_at < out->packets.last_arrival)
+                out->end_at = out->packets.last_arrival;
             if (!end->gone) {
                 end->gone = true;
                 end->zombie = true;
@@ -959,7 +881,7 @@ void sim_net_host_down(struct sim_net *network, unsigned host, bool power_loss)
                 } else if (peer->in.end == END_NONE && random_chance(&network->random, 500)) {
                     out->end = END_ORDERLY;
                     out->end_at = world->now + latency(network, end->host, peer->host);
-                    if (out->end_at < out->last_arrival) out->end_at = out->last_arrival;
+                    if (out->end_at < out->packets.last_arrival) out->end_at = out->packets.last_arrival;
                 } else {
                     pipe_reset(peer, false);
                 }

@@ -6,7 +6,6 @@ import os
 import pathlib
 import platform
 import re
-import shutil
 import statistics
 import subprocess
 import time
@@ -62,13 +61,6 @@ def commit_of(binary):
     return (git("rev-parse", "--short=8", "HEAD") or "unknown") + ("-dirty" if changed else "")
 
 
-def discard(cluster):
-    """Kills the members. A graceful stop would wait for etcd's leader, which tries to transfer its leadership to members that are gone."""
-    for i in range(cluster.size):
-        cluster.kill(i)
-    shutil.rmtree(cluster.directory)
-
-
 def measure_round(bench, load, rows):
     """Sends all loads to a new cluster of Coracle, and then to one of etcd. Appends the results to the lists in `rows`."""
     for kind in (Coracle, Etcd):
@@ -82,7 +74,7 @@ def measure_round(bench, load, rows):
             result["cpu_us"] = result["leader_us"] + sum(result["followers_us"])
             for field, digits in (("per_second", None), ("cpu_us", 1), ("p50_ms", 3), ("p99_ms", 3)):
                 row[kind.name].setdefault(field, []).append(round(result[field], digits))
-        discard(cluster)
+        cluster.remove()
 
 
 def measure_memory(bench, keys):
@@ -96,7 +88,7 @@ def measure_memory(bench, keys):
         row[kind.name] = {field: round(int(first_match(rf"^{line}:\s+(\d+)", f"/proc/{cluster.pids()[0]}/status")) * 1024 / 1e6, 1)
                           for field, line in (("resident_mb", "VmRSS"), ("anonymous_mb", "RssAnon"))}
         bench.say(f"{keys:,} keys, {kind.name}: {row[kind.name]['resident_mb']} MB resident, {row[kind.name]['anonymous_mb']} MB anonymous")
-        discard(cluster)
+        cluster.remove()
     return row
 
 

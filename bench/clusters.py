@@ -5,6 +5,8 @@ import http.client
 import json
 import os
 import re
+import shutil
+import signal
 import socket
 import ssl
 import subprocess
@@ -23,6 +25,11 @@ def free_ports(count):
             _ports_returned.add(port)
             ports.append(port)
     return ports
+
+
+def clean_up_on_sigterm():
+    """Makes SIGTERM unwind the program like Ctrl-C, so that it stops its members."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 
 def cpu_nanoseconds(pid):
@@ -137,11 +144,11 @@ class Certificates:
         return context
 
 
-class Coracle:
-    name = "coracle"
+class Cluster:
+    """Starts and stops the members of a store, whose command begins with the words `program`. A subclass adds the store's flags and requests."""
 
-    def __init__(self, directory, size, binary, certificates=None):
-        self.directory, self.size, self.binary = directory, size, binary
+    def __init__(self, directory, size, program, certificates=None, free_ports=free_ports):
+        self.directory, self.size, self.program = directory, size, program
         self.certificates = certificates  # None if there is no TLS
         self.tls = certificates and certificates.context()
         self.scheme = "https" if certificates else "http"
@@ -151,29 +158,10 @@ class Coracle:
         self.processes = [None] * size
         self.prefixes = [[]] * size  # for each member, a command that runs its command
         os.makedirs(directory)
-        members = [{"node_id": f"n{i}", "rpc_url": f"127.0.0.1:{self.rpc[i]}", "api_url": f"127.0.0.1:{self.api[i]}"}
-                   for i in range(size)]
-        self.members = os.path.join(directory, "cluster.json")
-        with open(self.members, "w") as f:
-            json.dump(members, f)
-        self.secret = os.path.join(directory, "secret")
-        with open(os.open(self.secret, os.O_CREAT | os.O_WRONLY, 0o600), "w") as f:
-            f.write(os.urandom(32).hex())
 
-    def launch(self, i, command):
+    def launch(self, i, arguments, **options):
         with open(f"{self.directory}/n{i}.log", "a") as log:
-            self.processes[i] = subprocess.Popen([*self.prefixes[i], *command], stderr=log, stdout=log)
-
-    def member_flags(self, i):
-        return [f"--id=n{i}", f"--api-port={self.api[i]}", f"--rpc-port={self.rpc[i]}", f"--data-dir={self.directory}/n{i}",
-                f"--cluster-secret-file={self.secret}", *self.flags, *self.tls_flags(i)]
-
-    def start(self, i):
-        members = [f"--cluster-config-path={self.members}"] if self.size > 1 else ["--single-node"]
-        self.launch(i, [self.binary, "serve", *self.member_flags(i), *members])
-
-    def join(self, i, by):
-        self.launch(i, [self.binary, "serve", *self.member_flags(i), f"--join=127.0.0.1:{self.rpc[by]}"])
+            self.processes[i] = subprocess.Popen([*self.prefixes[i], *self.program, *arguments], stderr=log, stdout=log, **options)
 
     def tls_flags(self, i):
         return self.certificates.member_flags(f"n{i}") if self.certificates else []
@@ -188,6 +176,69 @@ class Coracle:
         for i in range(self.size):
             self.start(i)
         self.wait_ready()
+
+    def url(self, i):
+        return f"{self.scheme}://127.0.0.1:{self.api[i]}"
+
+    def pids(self):
+        return [p.pid for p in self.processes if p is not None]
+
+    def kill(self, i):
+        self.processes[i].kill()
+        self.processes[i].wait()
+        self.processes[i] = None
+
+    def kill_all(self):
+        """A graceful stop would wait for etcd's leader, which tries to transfer its leadership to members that are gone."""
+        for i, process in enumerate(self.processes):
+            if process is not None:
+                self.kill(i)
+
+    def remove(self):
+        self.kill_all()
+        shutil.rmtree(self.directory, ignore_errors=True)
+
+    def stop(self):
+        for p in self.processes:
+            if p is not None:
+                p.terminate()
+        for p in self.processes:
+            if p is not None:
+                p.wait()
+
+    def try_put(self, i, key, value, timeout=1):
+        return self.request(i, "POST", *self.put_request(key, value), timeout)[0] == 200
+
+    def set_aside(self, dead):
+        """Moves the dead member's data away, as if it were on another machine. Removing that much data would delay the syncs of
+        the other members."""
+        os.rename(f"{self.directory}/n{dead}", f"{self.directory}/n{dead}-before")
+
+
+class Coracle(Cluster):
+    name = "coracle"
+
+    def __init__(self, directory, size, program, certificates=None):
+        super().__init__(directory, size, program, certificates)
+        members = [{"node_id": f"n{i}", "rpc_url": f"127.0.0.1:{self.rpc[i]}", "api_url": f"127.0.0.1:{self.api[i]}"}
+                   for i in range(size)]
+        self.members = os.path.join(directory, "cluster.json")
+        with open(self.members, "w") as f:
+            json.dump(members, f)
+        self.secret = os.path.join(directory, "secret")
+        with open(os.open(self.secret, os.O_CREAT | os.O_WRONLY, 0o600), "w") as f:
+            f.write(os.urandom(32).hex())
+
+    def member_flags(self, i):
+        return [f"--id=n{i}", f"--api-port={self.api[i]}", f"--rpc-port={self.rpc[i]}", f"--data-dir={self.directory}/n{i}",
+                f"--cluster-secret-file={self.secret}", *self.flags, *self.tls_flags(i)]
+
+    def start(self, i):
+        members = [f"--cluster-config-path={self.members}"] if self.size > 1 else ["--single-node"]
+        self.launch(i, ["serve", *self.member_flags(i), *members])
+
+    def join(self, i, by):
+        self.launch(i, ["serve", *self.member_flags(i), f"--join=127.0.0.1:{self.rpc[by]}"])
 
     def wait_ready(self):
         wait_for(lambda: self.request(0, "POST", "/v1/data", '{"k":"ready","v":"1"}')[0] == 200, 30, "a leader")
@@ -208,35 +259,8 @@ class Coracle:
             return None
         return wait_for(find_leader, 30, "a leader") - 1
 
-    def url(self, i):
-        return f"{self.scheme}://127.0.0.1:{self.api[i]}"
-
-    def pids(self):
-        return [p.pid for p in self.processes if p is not None]
-
-    def kill(self, i):
-        self.processes[i].kill()
-        self.processes[i].wait()
-        self.processes[i] = None
-
-    def stop(self):
-        for p in self.processes:
-            if p is not None:
-                p.terminate()
-        for p in self.processes:
-            if p is not None:
-                p.wait()
-
     def put_request(self, key, value):
         return "/v1/data", json.dumps({"k": key, "v": value})
-
-    def try_put(self, i, key, value, timeout=1):
-        return self.request(i, "POST", *self.put_request(key, value), timeout)[0] == 200
-
-    def set_aside(self, dead):
-        """Moves the dead member's data away, as if it were on another machine. Removing that much data would delay the syncs of
-        the other members."""
-        os.rename(f"{self.directory}/n{dead}", f"{self.directory}/n{dead}-before")
 
     def replace(self, dead, by):
         """Replaces a dead member by an empty node. Returns when the new member votes."""
@@ -252,23 +276,30 @@ class Coracle:
         return json.loads(body)["v"] if status == 200 else None
 
 
-class Etcd(Coracle):
+class Etcd(Cluster):
+    """etcd, or `coracle etcd`."""
+
     name = "etcd"
 
     def peer_url(self, i):
-        return f"{self.scheme}://127.0.0.1:{self.rpc[i]}"
+        return f"{'https' if self.certificates else 'http'}://127.0.0.1:{self.rpc[i]}"
+
+    def bootstrap_flags(self, i):
+        cluster = ",".join(f"n{j}={self.peer_url(j)}" for j in range(self.size))
+        return [f"--name=n{i}", f"--initial-advertise-peer-urls={self.peer_url(i)}", f"--initial-cluster={cluster}"]
 
     def identity_flags(self, i):
         """Returns the flags that etcd shares with `etcdutl snapshot restore`."""
-        cluster = ",".join(f"n{j}={self.peer_url(j)}" for j in range(self.size))
-        return [f"--name=n{i}", f"--data-dir={self.directory}/n{i}", f"--initial-advertise-peer-urls={self.peer_url(i)}", f"--initial-cluster={cluster}"]
+        return [*self.bootstrap_flags(i), f"--data-dir={self.directory}/n{i}"]
+
+    def listen_flags(self, i):
+        return [f"--listen-client-urls={self.url(i)}", f"--advertise-client-urls={self.url(i)}", f"--listen-peer-urls={self.peer_url(i)}"]
 
     def member_flags(self, i):
-        return [*self.identity_flags(i), f"--listen-client-urls={self.url(i)}", f"--advertise-client-urls={self.url(i)}",
-                f"--listen-peer-urls={self.peer_url(i)}", "--quota-backend-bytes=8589934592", "--log-level=error", *self.tls_flags(i)]
+        return [*self.identity_flags(i), *self.listen_flags(i), "--quota-backend-bytes=8589934592", "--log-level=error", *self.tls_flags(i)]
 
     def start(self, i, state="new"):
-        self.launch(i, [self.binary, *self.member_flags(i), f"--initial-cluster-state={state}"])
+        self.launch(i, [*self.member_flags(i), f"--initial-cluster-state={state}", *self.flags])
 
     def wait_ready(self):
         wait_for(lambda: self.try_put(0, "ready", "1"), 30, "etcd's leader")

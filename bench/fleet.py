@@ -40,53 +40,47 @@ def make_certificates(directory):
     (directory / "ca.pem").write_text(pem[pem.index("-----BEGIN CERTIFICATE") :])
 
 
+class Members(clusters.Etcd):
+    """Unlike in the other benchmarks, the stores keep their default quota and log level."""
+
+    def start(self, i):
+        self.launch(i, [*self.bootstrap_flags(i), *self.listen_flags(i), *self.flags], cwd=self.directory, start_new_session=True)
+
+
 class Run:
     """The members and the clients of one row. `stack` ends them."""
 
     def __init__(self, stack, row, store, options):
         self.stack, self.row, self.options = stack, row, options
-        self.directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="coracle-fleet-")))
-        ports = options.free_ports(2 * row.members)
-        self.ports = ports[: row.members]
-        self.urls = [f"{'https' if row.tls else 'http'}://127.0.0.1:{port}" for port in self.ports]
-        peers = [f"http://127.0.0.1:{port}" for port in ports[row.members :]]
-
-        command = [*store, "--bcrypt-cost=6", "--initial-cluster=" + ",".join(f"n{i}={url}" for i, url in enumerate(peers))]
+        self.directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="coracle-fleet-")), "cluster")
+        self.members = members = Members(self.directory, row.members, store, free_ports=options.free_ports)
+        members.flags = ["--bcrypt-cost=6"]
         if row.tls:
             make_certificates(self.directory)
-            command += ["--client-cert-auth", "--trusted-ca-file=ca.pem", "--cert-file=server.pem", "--key-file=server.pem"]
+            members.scheme = "https"
+            members.flags += ["--client-cert-auth", "--trusted-ca-file=ca.pem", "--cert-file=server.pem", "--key-file=server.pem"]
         if row.limit_mib and not options.no_limits:
-            command[:0] = stack.enter_context(kubernetes.memory_cgroup("fleet", row.limit_mib << 20))
-        self.commands = [[*command, f"--name=n{i}", f"--listen-client-urls={url}", f"--advertise-client-urls={url}",
-                          f"--listen-peer-urls={peers[i]}", f"--initial-advertise-peer-urls={peers[i]}"] for i, url in enumerate(self.urls)]
+            members.prefixes = [stack.enter_context(kubernetes.memory_cgroup("fleet", row.limit_mib << 20))] * row.members
+        stack.callback(members.kill_all)
+        self.ports, self.urls = members.api, [members.url(i) for i in range(row.members)]
         self.start_members()
         self.clients = self.start_clients()
         self.step("connect")
 
-    def spawn(self, command, log, **pipes):
-        with open(self.directory / f"{log}.log", "a") as file:
-            process = self.stack.enter_context(subprocess.Popen(command, cwd=self.directory, stderr=file, text=True, start_new_session=True, **pipes))
-        self.stack.callback(process.kill)
-        return process
-
     def check_alive(self, process, log):
-        if process.poll() is not None:
+        if process is not None and process.poll() is not None:
             last_line = (self.directory / f"{log}.log").read_text().strip().rpartition("\n")[2]
             raise Failed(f"{log}: killed, probably for its memory" if process.returncode == -9 else f"{log}: {last_line}")
 
     def start_members(self):
-        self.members = [self.spawn(command, "member") for command in self.commands]
-        for member, port in zip(self.members, self.ports, strict=True):
+        for i in range(self.row.members):
+            self.members.start(i)
+        for i, port in enumerate(self.ports):
             while True:
-                self.check_alive(member, "member")
+                self.check_alive(self.members.processes[i], f"n{i}")
                 with contextlib.suppress(ConnectionError), socket.create_connection(("127.0.0.1", port)):
                     break
                 time.sleep(0.02)
-
-    def kill_member(self, index):
-        member = self.members.pop(index)
-        member.kill()
-        member.wait()
 
     def start_clients(self):
         row, options = self.row, self.options
@@ -95,7 +89,10 @@ class Run:
                  "users": count if row.protocol == "go" else int(row.one_user), "hosts": 1 if options.shared_address else count,
                  "certificates": "." if row.tls else "", "write-time": f"{options.seconds}s", "patience": f"{options.patience}s"}
         command = [options.generator, *(f"-{name}={value}" for name, value in flags.items()), *self.urls]
-        clients = self.spawn(command, "clients", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        with open(self.directory / "clients.log", "a") as log:
+            clients = self.stack.enter_context(subprocess.Popen(command, cwd=self.directory, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
+                                                                text=True, start_new_session=True))
+        self.stack.callback(clients.kill)
         self.step("open", clients)
         return clients
 
@@ -104,8 +101,8 @@ class Run:
         clients = clients or self.clients
         print(name, file=clients.stdin, flush=True)
         while not (select.select([clients.stdout], [], [], 0.5)[0] and (line := clients.stdout.readline())):
-            for member in self.members:
-                self.check_alive(member, "member")
+            for i, member in enumerate(self.members.processes):
+                self.check_alive(member, f"n{i}")
             self.check_alive(clients, "clients")
         return json.loads(line)
 
@@ -122,7 +119,7 @@ class Run:
 
     def write(self):
         """The writer has its own process, so that its latency doesn't include the watchers' backlog."""
-        writer, pid = self.start_clients(), self.members[0].pid
+        writer, pid = self.start_clients(), self.members.processes[0].pid
         began_s = clusters.cpu_seconds(pid)
         written, seen = self.step("write", writer), self.step("sync")
         return {**seen, "errors": seen["errors"] + written["errors"], "p99_ms": written["p99_ms"],
@@ -130,13 +127,13 @@ class Run:
 
     def restart(self):
         self.step("hold")
-        self.kill_member(0)
+        self.members.kill(0)
         self.start_members()
         self.step("open")
         return {**self.step("sync"), "closed": self.closed_handshakes() if self.row.tls else None}
 
     def kill_leader(self):
-        self.kill_member(self.step("leader")["index"])
+        self.members.kill(self.step("leader")["index"])
         return {**self.step("sync"), **self.step("renew")}
 
 
@@ -230,6 +227,7 @@ def prepare(arguments, free_ports=clusters.free_ports):
 
 
 def main():
+    clusters.clean_up_on_sigterm()
     options = prepare(sys.argv[1:])
     etcd = None if options.no_etcd else os.path.abspath(os.environ.get("ETCD_BINARY") or kubernetes.build_etcd())
     print(f"{'Coracle':>50}{'etcd':>10}   goal")

@@ -79,7 +79,7 @@ class Run:
         self.bench, self.limit_bytes = bench, limit_bytes
         self.generator = go_build("kubebench", "./kubebench")
         self.cluster = bench.cluster(kind, size, f"kubernetes-{kind.name}-{size}")
-        self.cluster.flags = [*flags, *bench.options.coracle_flag]
+        self.cluster.flags = [*flags, *bench.options.coracle_flag] if kind is Coracle else []
         self.stack = contextlib.ExitStack()
         self.steps = {}
 
@@ -97,13 +97,7 @@ class Run:
                     state = "is running" if process.poll() is None else f"has exited with code {process.returncode}"
                     log = pathlib.Path(f"{self.cluster.directory}/n{i}.log").read_text(errors="replace").splitlines()
                     self.bench.say("\n".join([f"n{i} {state}; the end of its log:", *log[-10:]]))
-            self.kill_all()
-            shutil.rmtree(self.cluster.directory)
-
-    def kill_all(self):
-        for i, process in enumerate(self.cluster.processes):
-            if process:
-                self.cluster.kill(i)
+            self.cluster.remove()
 
     def command(self, member, name, *flags):
         options = self.bench.options
@@ -214,7 +208,7 @@ def measure_mix(bench, kind, size, pods):
             result["steady_s"] = statistics.median(run.list(leader, mix["state"])["seconds"] for _ in range(3))
             run.result(load)
 
-        run.kill_all()
+        cluster.kill_all()
         result["restart_s"] = run.start_all()
         for i in range(size):
             run.wait_for_read([i])
@@ -306,14 +300,14 @@ def large(bench):
         with run.step("streamed list"):
             run.list(0, states[-1])
 
-        run.kill_all()
+        cluster.kill_all()
         with run.step("restart after SIGKILL"):
             run.start_all()
         with run.step("backup") as result:
             client = run_measured([bench.binary, "backup", backup, f"--endpoints=127.0.0.1:{cluster.api[0]}", f"--timeout={STEP_TIMEOUT_S * 1000}"])
             result["note"] = f"a file of {stored_mb(backup):,.0f} MB; the command's peak is {client['peak_mb']:,.0f} MB"
 
-        run.kill_all()
+        cluster.kill_all()
         shutil.rmtree(data)
         with run.step("restore") as result:
             result.update(run_measured([*cluster.prefixes[0], bench.binary, "restore", backup, "--keep-revisions", *cluster.member_flags(0)]))
@@ -328,7 +322,7 @@ def join(bench):
     live_bytes = LARGE_LIVE_BYTES * bench.options.scale / 3
     with large_run(bench, 3, live_bytes) as run:
         cluster, bench.results["kubernetes-join"] = run.cluster, run.steps
-        cluster.launch(0, [bench.binary, "serve", "--single-node", *cluster.member_flags(0)])
+        cluster.launch(0, ["serve", "--single-node", *cluster.member_flags(0)])
         run.wait_for_read([0])
         states = fill(run, live_bytes)
 

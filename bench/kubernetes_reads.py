@@ -214,8 +214,7 @@ def measure_store(bench, program, kind, endpoint_count):
     with api_server(program, pathlib.Path(cluster.directory), endpoints) as server, heartbeats():
         time.sleep(WARM_UP_S)
         results = {row: measure_row(load, server.pid, cluster.pids()) for row, load in loads.items()}
-    for i in range(cluster.size):
-        cluster.kill(i)
+    cluster.kill_all()
     return results
 
 

@@ -19,7 +19,7 @@ import re
 import subprocess
 import sys
 
-from bench import charts, kubernetes, kubernetes_reads
+from bench import charts, clusters, kubernetes, kubernetes_reads
 from bench.archive_etcd import archive_etcd
 from bench.archive_large import archive_large
 from bench.large import large
@@ -87,6 +87,7 @@ def main():
     group.add_argument("--scale", type=float, default=1, metavar="FACTOR", help="multiplies the data and the default memory limit [1]")
     options = parser.parse_args()
     sections = options.sections or SECTIONS
+    clusters.clean_up_on_sigterm()
     bench = Bench(options)
     if options.no_etcd:
         bench.etcd_binary = None

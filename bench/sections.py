@@ -57,7 +57,7 @@ class Bench:
 
     def cluster(self, kind, size, name, directory=None, certificates=None):
         binary = self.binary if kind is Coracle else self.etcd_binary
-        cluster = kind(os.path.join(directory or self.directory, name), size, binary, certificates)
+        cluster = kind(os.path.join(directory or self.directory, name), size, [binary], certificates)
         self.clusters.append(cluster)
         return cluster
 
@@ -66,11 +66,7 @@ class Bench:
 
     def cleanup(self):
         for cluster in self.clusters:
-            for p in cluster.processes:
-                if p is not None and p.poll() is None:
-                    p.kill()
-                    p.wait()
-            shutil.rmtree(cluster.directory, ignore_errors=True)
+            cluster.remove()
         shutil.rmtree(self.directory, ignore_errors=True)
 
     def floor(self):

@@ -14,7 +14,6 @@ The exit code is 1 if a row couldn't be measured. A missed goal doesn't count.
 import argparse
 import os
 import resource
-import signal
 import subprocess
 import sys
 import tempfile
@@ -22,6 +21,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from bench.clusters import clean_up_on_sigterm
 from bench.kubernetes import build_etcd, go_build
 from bench.load import ROOT
 from bench.survey import rows
@@ -115,7 +115,7 @@ def main() -> int:
             sys.exit(f"./dev bench survey: can't read the results: {error}")
         return 0
 
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the members are stopped
+    clean_up_on_sigterm()
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     programs = build_programs(options.binary)

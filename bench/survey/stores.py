@@ -3,7 +3,6 @@
 import base64
 import http.client
 import json
-import shutil
 import ssl
 import time
 from collections.abc import Sequence
@@ -24,19 +23,13 @@ class Store(Etcd):
     """With `tls`, clients use TLS, and `flags` must name the certificates. The members never use TLS with each other."""
 
     def __init__(self, directory: Path, size: int, program: Sequence[str], flags: Sequence[str] = (), tls: ssl.SSLContext | None = None) -> None:
-        super().__init__(directory, size, program[0])  # type: ignore[no-untyped-call]
-        self.program, self.flags, self.tls = program, list(flags), tls
+        super().__init__(directory, size, program)  # type: ignore[no-untyped-call]
+        self.flags, self.tls = list(flags), tls
         self.is_coracle = len(program) > 1
         self.name = "Coracle" if self.is_coracle else "etcd"
         self.scheme = "https" if tls else "http"
         self.serving = 0  # the member that gets the load
         self.idle_share = 0.0  # of a core, for all members together
-
-    def peer_url(self, i: int) -> str:
-        return f"http://127.0.0.1:{self.rpc[i]}"
-
-    def start(self, i: int, state: str = "new") -> None:
-        self.launch(i, [*self.program, *self.member_flags(i), f"--initial-cluster-state={state}", *self.flags])
 
     def wait_until_healthy(self, i: int) -> None:
         """Writes nothing, so that a new store's first change has revision 2."""
@@ -51,12 +44,6 @@ class Store(Etcd):
         self.prefixes.append([])
         self.size += 1
         return len(self.api) - 1
-
-    def remove(self) -> None:
-        for i, process in enumerate(self.processes):
-            if process is not None:
-                self.kill(i)
-        shutil.rmtree(self.directory)
 
     def cpu_seconds(self) -> float:
         return sum(map(cpu_seconds, self.pids()), 0.0)

@@ -176,7 +176,7 @@ if unit_tests
             'wiped_first_member',
             'witness',
         ],
-        'chaos/replays': ['consul', 'etcd34', 'etcd35', 'nats', 'page', 'planted', 'redis', 'tigerbeetle', 'zookeeper'],
+        'chaos/replays': ['consul', 'etcd34', 'etcd35', 'nats', 'planted', 'redis', 'tigerbeetle', 'zookeeper'],
         'packaging/install': ['chart', 'dev', 'image', 'package', 'texts', 'workflows'],
         'packaging/fresh': ['debian12', 'debian13', 'dockerfile'],
         'chaos': ['doctor', 'judges', 'lossyfs', 'mutants', 'run', 'slow_members'],

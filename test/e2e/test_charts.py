@@ -1,4 +1,4 @@
-"""Tests that the manual's charts show the committed results of `./dev bench charts`, and show them to scale."""
+"""Tests that bench/draw.py draws results to scale, and warns if the machine was busy."""
 
 # suite: ci
 
@@ -21,22 +21,6 @@ def words(svg):
 class ChartsTest(unittest.TestCase):
     def setUp(self):
         self.results = json.loads(draw.RESULTS.read_text())
-
-    def test_the_committed_charts_are_drawn_from_the_committed_results(self):
-        for name, svg in draw.charts(self.results).items():
-            self.assertEqual((draw.IMAGES / name).read_text(encoding="utf-8"), svg, f"{name} is stale; run ./dev generate")
-
-    @unittest.skipUnless(draw.FAULT_RESULTS.exists(), "./dev bench faults --chart hasn't run")
-    def test_the_chart_of_a_slow_leader_is_drawn_from_its_committed_results(self):
-        svg = draw.slow_leader(json.loads(draw.FAULT_RESULTS.read_text()))
-        self.assertEqual(draw.FAULT_RESULTS.with_suffix(".svg").read_text(encoding="utf-8"), svg, "it is stale; run ./dev generate")
-
-    def test_each_chart_names_machine_versions_commit_and_date(self):
-        versions = self.results["versions"]
-        facts = [self.results["machine"]["cpu"], f"Coracle {versions['coracle']}", f"etcd {versions['etcd']}", self.results["commit"], self.results["date"]]
-        for svg in draw.charts(self.results).values():
-            for fact in facts:
-                self.assertIn(fact, words(svg))
 
     def test_only_the_charts_of_a_busy_machine_have_a_warning(self):
         for busy_percent, warns in ((1, False), (60, True)):

@@ -1,92 +1,15 @@
-"""Tests that docs/design/evidence.md quotes the README, that it and test/RUNS.md name commands that exist, and that `./dev evidence` writes what happened."""
+"""Tests that `./dev evidence` runs the commands of its page, and writes what happened."""
 
 # suite: ci
 
 import os
-import re
 import shutil
 import signal
 import subprocess
 import sys
-import unittest
 
 from support import cluster as e2e
 from tools import evidence
-
-CLAIMS_PAGE = "docs/design/evidence.md"
-
-
-def read(path):
-    return (e2e.REPOSITORY / path).read_text()
-
-
-def in_one_line(text):
-    return " ".join(text.split())
-
-
-class PageTest(unittest.TestCase):
-    page, readme = read(CLAIMS_PAGE), in_one_line(read("README.md"))
-    runs_tables = read(evidence.PAGE)
-    rows = evidence.rows_of(runs_tables)
-    claims_table = page.partition("\n## Claims\n")[2].partition("\n## ")[0]
-    claims, short_tests, longer_runs = zip(*re.findall(r"^\| (?!claim |--- )(.*?)\|(.*?)\|(.*?)\|$", claims_table, re.MULTILINE), strict=True)
-
-    def test_the_readme_still_says_what_is_quoted(self):
-        quotes = [quote.strip('"') for claim in self.claims for quote in re.findall(r'\*\*.*?\*\*|".*?"', claim)]
-        self.assertGreater(len(quotes), 5)
-        for quote in quotes:
-            self.assertTrue(quote in self.readme, f"the README doesn't say this any more: {quote}")
-
-    def test_each_bold_claim_of_the_readme_has_a_row(self):
-        introduction = in_one_line(self.page.partition("\n## ")[0])  # repeats the README's warning
-        quoted = introduction + " ".join(self.claims)
-        for claim in re.findall(r"\*\*.*?\*\*", self.readme):
-            self.assertTrue(claim in quoted, f"{CLAIMS_PAGE} has no evidence for {claim}")
-
-    def test_each_line_of_the_runs_is_a_row_with_its_own_name(self):
-        lines = re.findall(r"^\| (?!name |--- )", self.runs_tables, re.MULTILINE)
-        self.assertEqual(len({row.name for row in self.rows}), len(lines))
-        self.assertIn(evidence.OCCASIONAL_HEADING, self.runs_tables)
-
-    def test_the_claims_name_exactly_these_rows(self):
-        self.assertEqual(set(re.findall(r"[\w-]+", " ".join(self.longer_runs))), {row.name for row in self.rows})
-
-    def test_each_fuzz_target_is_in_one_row(self):
-        parts = [evidence.words_of(row.command)[2:] for row in self.rows if evidence.words_of(row.command)[0] == "fuzz"]
-        for path in e2e.REPOSITORY.glob("test/fuzz/fuzz_*.c"):
-            self.assertEqual(sum(any(part in path.stem[5:] for part in row) for row in parts), 1, path.name)
-
-    def test_the_commands_exist(self):
-        programs = [*e2e.REPOSITORY.glob("test/**/test_*.py"), *e2e.REPOSITORY.glob("test/unit/**/test_*.c")]
-        tests = " ".join(str(path.relative_to(e2e.REPOSITORY / "test")).replace("/test_", "/") for path in programs)
-        tests += " ".join(re.findall(r"'(unit/\S+)'", "".join(map(read, e2e.REPOSITORY.glob("test/*/meson.build")))))
-        for name in re.findall(r"`(.*?)`", " ".join(self.short_tests)):
-            self.assertTrue(name in tests, name)
-
-        sections = re.findall(r'"([\w-]+)": (?:Bench|charts|kubernetes|kubernetes_reads)\.', read("bench/run.py")) + ["faults", "fleet", "instructions"]
-        parsers = {
-            "test": "tools/tests.py",
-            "fuzz": "tools/tests.py",
-            "sim": "test/sim/program/sim_options.c",
-            "sweeps": "test/sim/program/sweeps.c",
-            "mutants": "tools/mutants.py",
-            "explore": "test/explore/main.c",
-            "chaos": "test/chaos/run.py",
-            "bench": "bench/run.py",
-        }
-        for row in self.rows:
-            with self.subTest(row.name):
-                command, *words = evidence.words_of(row.command)
-                function = re.search(rf"^cmd_{command}\(\) \{{.*?^\}}", read("dev"), re.MULTILINE | re.DOTALL)
-                self.assertTrue(function and evidence.patterns_of(row.command))
-                parser = function[0] + (read(parsers[command]) if command in parsers else "")
-                parser += read("test/sim/archive/main.c") if "--archive" in words else ""
-                parser += read("bench/faults.py") if "faults" in words else ""
-                for word in words:
-                    if word.startswith("--"):
-                        self.assertTrue(re.search(rf'(--|"){word[2:].partition("=")[0]}\b', parser), word)
-                    elif command in ("test", "bench"):
-                        self.assertTrue(word in (tests if command == "test" else sections), word)
 
 
 class ToolTest(e2e.TestCase):

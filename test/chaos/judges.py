@@ -59,9 +59,12 @@ def simulators_verdict(operations):
     return done.returncode, text + (f"\n({names})" if done.returncode == VIOLATED and len(names) < 50 else "")
 
 
-def problem(operations):
-    """Returns a description of what is wrong with the history, or None."""
+def problem(operations, with_simulator=True):
+    """Returns a description of what is wrong with the history, or None. The simulator's checker needs the build of ./dev chaos."""
     found = history.problems(operations)
+    if not with_simulator:
+        return "\n".join([f"{len(found)} problems; the first ones:", *found[:5]]) if found else None
+
     verdict, text = simulators_verdict(operations)
     if found:
         also = f"\nthe simulator's checker: {text}" if verdict == VIOLATED else "\nthe simulator's checker finds nothing wrong with it"

@@ -2,7 +2,7 @@
 runs it.
 
     ./dev chaos [--minutes N | --rounds N] [--seed S] [--nodes 1|3|5] [--witness] [--faults A,B,...]
-                [--clients N] [--mutant NAME] [--json] [--keep]
+                [--plain] [--clients N] [--mutant NAME] [--json] [--keep]
 
   --minutes N   duration (2); the last checkpoint may take longer
   --rounds N    number of rounds, instead of a duration
@@ -11,6 +11,7 @@ runs it.
   --nodes N     1, 3 or 5 (3)
   --witness     the last node is a witness: 2 + 1, or 4 + 1 with --nodes 5
   --faults ...  only these kinds; --list-faults lists them
+  --plain       uses ordinary disks, and needs no root. The faults are kill, pause, wipe and, only as root, partition
   --clients N   number of clients, each with one request at a time (16)
   --mutant NAME runs a server with this bug (test/sim/mutant.h); needs the build of ./dev chaos
   --json        prints one JSON object to stdout at the end, and progress to stderr
@@ -20,6 +21,8 @@ Rounds of faults run under load. Every few rounds there is a checkpoint: the fau
 node. The history of all client operations since the last checkpoint must be linearizable, according to two checkers
 (test/support/history.py and the simulator's). Every node must return this state, revisions must continue where they were, keys of
 earlier checkpoints must be unchanged, and all nodes must have the same apply hash.
+
+With --plain, the faults also end every few rounds, but the only checkpoint is at the end, and uses only the first checker.
 
 Exit code: 0 clean, 1 can't run here, 2 usage, 3 correctness (a wrong response), 4 liveness (no service in time), 5 a node exited
 unexpectedly.
@@ -40,15 +43,17 @@ import time
 
 import judges
 from support import cluster as e2e
-from support import lossy
+from support import lossy, workload
 from support import nemesis as chaos
-from support.history import ABSENT, GET, Operation
+from support.history import ABSENT, GET, PUT, Operation
 from support.workload import Keys, Worker
 
 CLEAN, CANT_RUN, USAGE, CORRECTNESS, LIVENESS, CRASH = 0, 1, 2, 3, 4, 5
 WORDS = {CLEAN: "clean", CORRECTNESS: "correctness", LIVENESS: "liveness", CRASH: "crash"}
 
 ROUNDS_A_CHECKPOINT = 8
+PLAIN_ROUNDS_A_HEALING = 10
+PLAIN_ROUNDS_A_WIPE = 2 * PLAIN_ROUNDS_A_HEALING  # a disk is wiped only while all nodes run
 # Large enough that every few checkpoints, history exceeds its budget and segments roll over.
 VALUE_BYTES = (0, 0, 100, 2000, 20000, 60000)
 OLD_KEYS_MAX = 2000  # keys remembered from earlier checkpoints
@@ -61,7 +66,7 @@ class Run:
         self.rng = random.Random(options.seed)
         self.began = time.monotonic()
         self.rounds = self.checkpoints = 0
-        self.operations = self.unknown = self.succeeded_before = 0
+        self.operations = self.puts = self.unknown = self.succeeded_before = 0
         self.failures = collections.Counter()
         self.old = {}  # by key: its value at its checkpoint
         self.newest_revision = self.history_bytes = self.compactions = 0
@@ -78,9 +83,8 @@ class Run:
 
     def start_clients(self):
         self.keys = Keys(f"c{self.checkpoints}-")
-        self.workers = [
-            Worker(i, self.cluster.data_nodes, self.keys, self.rng.random(), VALUE_BYTES) for i in range(self.options.clients)
-        ]
+        value_bytes = workload.VALUE_BYTES if self.options.plain else VALUE_BYTES
+        self.workers = [Worker(i, self.cluster.data_nodes, self.keys, self.rng.random(), value_bytes) for i in range(self.options.clients)]
         for worker in self.workers:
             worker.start()
 
@@ -115,13 +119,15 @@ class Run:
 
     # ---- checkpoints ----
 
-    def checkpoint(self):
-        self.nemesis.clear_faults()
+    def inject_into_healthy_cluster(self):
         if self.options.witness and "away" in self.options.faults and self.checkpoints % 2 == 0:
             self.nemesis.lose_disk_while_one_is_away(self.serve)
         self.nemesis.careful_fault()
+
+    def checkpoint(self, response_count):
+        """Stops the clients after that many further responses, and checks what they saw. The faults must have ended."""
         before = self.succeeded()
-        e2e.wait_until(lambda: self.succeeded() >= before + 100, "clients are served again")
+        e2e.wait_until(lambda: self.succeeded() >= before + response_count, "clients are served again")
         self.stop_clients()
         self.history = [operation for worker in self.workers for operation in worker.operations]
         self.history += self.read_everything()
@@ -154,8 +160,10 @@ class Run:
         def reply():
             try:
                 response = client.get(key)
-            except e2e.Unavailable:
+            except e2e.Unavailable as error:
                 node.assert_alive()
+                if self.options.plain:
+                    raise chaos.Broken(f"{node.name} doesn't respond after the faults: {error}") from error
                 return None
             return response if response.status in (200, 404) else None
 
@@ -189,11 +197,12 @@ class Run:
         for write in writes:
             if write.revision <= self.newest_revision and write.existed is not False:
                 raise chaos.Broken(f"revision {self.newest_revision} was given out before this began: {write.key}: {write}")
-        problem = judges.problem(self.history)
+        problem = judges.problem(self.history, not self.options.plain)
         if problem:
             raise chaos.Broken(problem)
         self.newest_revision = max([self.newest_revision, *(write.revision for write in writes)])
         self.operations += len(self.history)
+        self.puts += sum(operation.kind == PUT for operation in self.history)
         self.unknown += sum(math.isinf(operation.end) for operation in self.history)
         for worker in self.workers:
             self.failures += worker.failures
@@ -222,7 +231,7 @@ class Run:
         minutes, seconds = divmod(int(self.seconds()), 60)
         self.say(
             f"{minutes:3}:{seconds:02}  round {self.rounds:5}  {self.operations:8} operations, {self.unknown:5} unknown  "
-            f"{done['kills']:5} kills  {disks['dropped_sectors']:7} sectors lost  {self.status['applied_index']:8} entries  "
+            f"{done['kills']:5} kills  {disks.get('dropped_sectors', 0):7} sectors lost  {self.status['applied_index']:8} entries  "
             f"term {self.status['term']}"
         )
 
@@ -231,22 +240,41 @@ class Run:
             return self.rounds >= self.options.rounds
         return self.seconds() >= self.options.minutes * 60
 
-    def go(self):
-        options = self.options
-        self.network = e2e.Network(options.nodes)
-        binary = options.binary
-        self.cluster = chaos.ChaosCluster(options.nodes, self.network, options.seed, binary, options.mutant, options.witness)
-        self.nemesis = chaos.Nemesis(self.cluster, self.network, self.rng, options.faults)
-        self.cluster.start()
-        self.cluster.wait_until_writable()
+    def round(self):
+        self.nemesis.round(self.rounds, self.linger)
+        self.rounds += 1
+
+    def run_lossy_rounds(self):
         while not self.enough():
             self.start_clients()
             for _ in range(ROUNDS_A_CHECKPOINT):
-                self.nemesis.round(self.rounds, self.linger)
-                self.rounds += 1
+                self.round()
                 if self.enough():
                     break
-            self.checkpoint()
+            self.nemesis.clear_faults()
+            self.inject_into_healthy_cluster()
+            self.checkpoint(100)
+
+    def run_plain_rounds(self):
+        """All rounds share one history, and they continue while a wiped node recovers."""
+        self.start_clients()
+        while not self.enough():
+            self.round()
+            if self.rounds % PLAIN_ROUNDS_A_HEALING == 0:
+                self.nemesis.clear_faults()
+            if self.rounds % PLAIN_ROUNDS_A_WIPE == 0 and "wipe" in self.options.faults and self.options.nodes > 1:
+                self.nemesis.start_one_wiped()
+        self.nemesis.clear_faults()
+        self.checkpoint(200)
+
+    def go(self):
+        options = self.options
+        self.network = e2e.Network(options.nodes) if options.has_namespaces else None
+        self.cluster = chaos.ChaosCluster(options.nodes, self.network, options.seed, options.binary, options.mutant, options.witness, options.plain)
+        self.nemesis = chaos.Nemesis(self.cluster, self.network, self.rng, options.faults)
+        self.cluster.start()
+        self.cluster.wait_until_writable()
+        (self.run_plain_rounds if options.plain else self.run_lossy_rounds)()
         for node in self.cluster.nodes:
             node.assert_clean()
 
@@ -261,6 +289,7 @@ class Run:
             "rounds": self.rounds,
             "checkpoints": self.checkpoints,
             "operations": self.operations,
+            "puts": self.puts,
             "unknown": self.unknown,
             "compactions": self.compactions,
             "rejected": dict(self.failures),
@@ -281,6 +310,8 @@ class Run:
         words = ["./dev chaos", f"--seed {options.seed}", f"--nodes {options.nodes}"]
         if options.witness:
             words.append("--witness")
+        if options.plain:
+            words.append("--plain")
         words.append(f"--rounds {self.rounds + ROUNDS_A_CHECKPOINT}")
         if set(options.faults) != set(chaos.FAULTS):
             words.append(f"--faults {','.join(options.faults)}")
@@ -333,7 +364,7 @@ class Run:
             worker.stopping = True
         for worker in self.workers:
             worker.join(e2e.WAIT_S)
-        return judges.problem([operation for worker in self.workers for operation in worker.operations])
+        return judges.problem([operation for worker in self.workers for operation in worker.operations], not self.options.plain)
 
     def close(self):
         for worker in self.workers:
@@ -406,16 +437,20 @@ def parse():
     parser.add_argument("--nodes", type=int, choices=(1, 3, 5), default=3, help=argparse.SUPPRESS)
     parser.add_argument("--witness", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument("--clients", type=int, default=16, help=argparse.SUPPRESS)
-    parser.add_argument("--faults", default=",".join(chaos.FAULTS), help=argparse.SUPPRESS)
+    parser.add_argument("--faults", help=argparse.SUPPRESS)
+    parser.add_argument("--plain", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument("--list-faults", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument("--mutant", help=argparse.SUPPRESS)
     parser.add_argument("--json", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument("--keep", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
-    options.faults = [name for name in options.faults.split(",") if name]
+    possible = chaos.PLAIN_FAULTS if options.plain else chaos.FAULTS
+    options.faults = list(possible) if options.faults is None else [name for name in options.faults.split(",") if name]
     for name in options.faults:
         if name not in chaos.FAULTS:
             parser.error(f"there is no fault {name}; --list-faults lists them")
+        if name not in possible:
+            parser.error(f"the fault {name} needs lossy disks; leave out --plain")
     for name in ("minutes", "rounds", "clients"):
         if getattr(options, name) is not None and getattr(options, name) <= 0:
             parser.error(f"--{name} must be above 0")
@@ -442,17 +477,20 @@ def main():
     if options.list_faults:
         print("\n".join(list_of_faults()))
         return CLEAN
-    reason = lossy.why_not() or (None if e2e.namespaces_work() else "network namespaces and bridges can't be created here (this needs root and iproute2)")
-    if reason:
-        print(f"chaos can't run: {reason}", file=sys.stderr)
-        return CANT_RUN
-    lossy.remove_stale_mounts(str(pathlib.Path(e2e.tempfile.gettempdir()) / "coracle-"))
+    options.has_namespaces = e2e.namespaces_work()
+    if not options.plain:
+        reason = lossy.why_not() or (None if options.has_namespaces else "network namespaces and bridges can't be created here (this needs root and iproute2)")
+        if reason:
+            print(f"chaos can't run: {reason}; --plain runs with fewer faults", file=sys.stderr)
+            return CANT_RUN
+        lossy.remove_stale_mounts(str(pathlib.Path(e2e.tempfile.gettempdir()) / "coracle-"))
     run = Run(options)
     run.say(
         f"seed {options.seed}, {options.nodes} nodes"
         + (", one of them a witness" if options.witness else "")
         + (f", mutant {options.mutant}" if options.mutant else "")
         + f", faults: {' '.join(options.faults)}"
+        + ("" if options.has_namespaces else "; no network namespaces, so no partitions")
     )
     try:
         code, report = attempt(run)

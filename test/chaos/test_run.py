@@ -45,6 +45,7 @@ class UsageTest(unittest.TestCase):
             ["--nodes", "2"],
             ["--nodes", "1", "--witness"],
             ["--faults", "meteor"],
+            ["--plain", "--faults", "loss"],
             ["--minutes", "-1"],
             ["--minutes", "soon"],
             ["--seed", "-1"],

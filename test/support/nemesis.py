@@ -22,6 +22,7 @@ FAULTS = {
     "wipe": "one node's disk is empty",
     "away": "with --witness: a data member is down, another one's disk is lost, and the first one returns",
 }
+PLAIN_FAULTS = ("kill", "pause", "partition", "wipe")  # those that work on ordinary disks
 
 SETTINGS = {
     "election-timeout": 300,
@@ -52,12 +53,29 @@ class Broken(AssertionError):
     """A node did something forbidden, or didn't do something required."""
 
 
+class PlainDisk:
+    """An ordinary directory in the place of a lossy.Disk. It ignores commands."""
+
+    def __init__(self, directory):
+        self.mount = self.backing = directory
+
+    def command(self, *words):
+        pass
+
+    def stats(self):
+        return {}
+
+    def close(self):
+        pass
+
+
 class ChaosCluster(e2e.Cluster):
     """A cluster in which each node has its own disk. The nodes die with this process, even if it is killed. With `witness`, the
-    last node is a witness."""
+    last node is a witness. With `plain`, the disks are ordinary directories."""
 
-    def __init__(self, size, network, seed, binary, mutant=None, witness=False):
+    def __init__(self, size, network, seed, binary, mutant=None, witness=False, plain=False):
         super().__init__(size, SETTINGS, network, binary)
+        self.plain = plain
         self.witness = self.nodes[-1] if witness else None
         self.data_nodes = [node for node in self.nodes if node is not self.witness]
         try:
@@ -66,7 +84,7 @@ class ChaosCluster(e2e.Cluster):
                 members[-1]["witness"] = True
                 self.config_file.write_text(json.dumps(members))
             for i, node in enumerate(self.nodes):
-                node.disk = lossy.Disk(node.directory, seed + i, trace=True)
+                node.disk = PlainDisk(node.directory) if plain else lossy.Disk(node.directory, seed + i, trace=True)
                 node.data_dir = node.disk.mount / "data"
                 node.data = node.data_dir / "member"
                 node.prefix = ["setpriv", "--pdeathsig", "KILL", *node.prefix]
@@ -344,11 +362,14 @@ class Nemesis:
         self.wait_until_certain()
         node.disk.command("heal")
 
-    def wipe(self):
+    def start_one_wiped(self):
         self.wait_until_certain()
         node = self.rng.choice(self.cluster.nodes)
         self.lose_disk(node)
         node.start()
+
+    def wipe(self):
+        self.start_one_wiped()
         self.wait_until_certain()
 
     def lose_disk(self, node):
@@ -417,6 +438,7 @@ class Nemesis:
         if self.rng.random() < 0.5:
             self.heal()
             self.resume()
+        faults_before = self.done.total()
         if self.may("partition", 0.3) and self.network is not None:
             self.partition()
         if self.may("pause", 0.15):
@@ -425,7 +447,8 @@ class Nemesis:
             self.disk_weather()
         if self.may("full", 0.1):
             self.fill()
-        time.sleep(self.rng.random() * 0.4)
+        if not self.cluster.plain or self.done.total() > faults_before:  # lossy disks may still be slow or full from an earlier round
+            time.sleep(self.rng.random() * 0.4)
         if self.may("error", 0.2):
             self.break_disk()
         elif "kill" in self.faults:

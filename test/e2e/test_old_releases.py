@@ -5,7 +5,9 @@ Each directory test/e2e/data/RELEASE gets these cases. test/e2e/data/make.py des
 
 import ctypes
 import json
+import pathlib
 import shutil
+import tempfile
 import unittest
 
 from support import cluster as e2e
@@ -26,12 +28,24 @@ def setUpModule():
 
 
 class Fixture:
-    """One unpacked fixture. Subclasses set RELEASE and NAME."""
+    """One fixture, of which each case gets a copy. Subclasses set RELEASE and NAME."""
+
+    @classmethod
+    def unpack(cls, archive):
+        """Unpacking takes more CPU time than most cases, because of the preallocated logs."""
+        directory = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="coracle-fixture-")))
+        e2e.run("tar", "--no-same-owner", "-xmf", archive, "-C", directory)
+        return directory
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.unpacked = cls.unpack(DATA / cls.RELEASE / f"{cls.NAME}.tar.xz")
 
     def setUp(self):
         super().setUp()
         self.files = self.directory()
-        e2e.run("tar", "--no-same-owner", "-xmf", DATA / self.RELEASE / f"{self.NAME}.tar.xz", "-C", self.files)
+        e2e.run("cp", "-r", *(path for path in self.unpacked.iterdir() if not path.name.startswith("node-")), self.files)
         self.contents = json.loads((self.files / "contents.json").read_text())
         self.user = "root:root-password" if self.NAME == "protected" else None
         self.login = [f"--user={self.user}"] if self.user else []
@@ -43,10 +57,11 @@ class Fixture:
             node.user = self.user
         return members
 
-    def with_data_directories(self):
+    def with_data_directories(self, *sources):
+        """Each node gets its directory from the first source that has one."""
         members = self.new_cluster(3)
         for node in members.nodes:
-            shutil.move(self.files / node.name, node.data_dir)
+            e2e.run("cp", "-r", next(source / node.name for source in (*sources, self.unpacked) if (source / node.name).exists()), node.data_dir)
         use_listed_ports(members)
         return members
 
@@ -221,16 +236,16 @@ class UpgradedBefore(DataDirectories):
 
     RELEASE = "0.5"
 
-    def with_data_directories(self, upgrades=("finished",)):
-        e2e.run("tar", "--no-same-owner", "-xmf", DATA / f"upgraded/{self.NAME}.tar.xz", "-C", self.files)
-        for upgrade in upgrades:
-            for directory in (self.files / upgrade).iterdir():
-                shutil.rmtree(self.files / directory.name)
-                shutil.move(directory, self.files)
-        return super().with_data_directories()
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.upgraded = cls.unpack(DATA / f"upgraded/{cls.NAME}.tar.xz")
+
+    def with_data_directories(self, *sources):
+        return super().with_data_directories(*sources, self.upgraded / "finished")
 
     def test_a_member_from_before_the_upgrade_was_finished_starts(self):
-        self.assert_has_state(self.with_data_directories(("finished", "unfinished")).start(), "now")
+        self.assert_has_state(self.with_data_directories(self.upgraded / "unfinished").start(), "now")
 
     def test_a_new_member_and_a_wiped_one_receive_the_old_snapshot_and_entries(self):
         first, _, wiped = nodes = self.with_data_directories().start().nodes

@@ -62,7 +62,7 @@ class EnvTest(EnvCases, CommandLine):
     def test_a_key_that_cant_be_a_variable_is_named_without_its_value(self):
         cases = {
             "is PREFIX itself": {"": SECRET},
-            "coracle import --expand": {".env": f"A={SECRET}"},
+            "`coracle import .env PREFIX --expand`, and then delete this key": {".env": f"A={SECRET}"},
             "zero byte": {"a": f"{SECRET}\0"},
             "a variable holds at most 131072": {"a": SECRET.ljust(131072 - len("A="))},
             "both give the name DB_HOST": {"db-host": SECRET, "db.port": "1", "db/host": SECRET},

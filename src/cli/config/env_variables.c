@@ -94,8 +94,8 @@ static size_t add_variable(struct variables *variables, const Mvccpb__KeyValue *
         reject_key(variables, key, "is PREFIX itself, which leaves no name for its variable; delete or rename it");
     } else if (is_dotenv_file(key)) {
         reject_key(variables, key,
-                   "holds a whole file of settings; import it with `coracle import --expand --delete`, which makes a "
-                   "key of each");
+                   "holds a whole file of settings; make a key of each with `coracle import .env PREFIX --expand`, "
+                   "and then delete this key with `coracle del`");
     } else if (value.size > 0 && memchr(value.data, '\0', value.size) != NULL) {
         reject_key(variables, key,
                    "has a zero byte in its value, which a variable can't hold; move it out of PREFIX, or if it was "

@@ -240,12 +240,35 @@ static const char *every_address(void)
     return listen_failure_reason("::") == NULL ? "::" : "0.0.0.0";
 }
 
+static bool has_ipv6_address(const char *host)
+{
+    struct os_addresses addresses;
+    if (os_addresses_to_listen(host, 0, &addresses) != 0) return false;
+    for (size_t i = 0; i < addresses.count; i++) {
+        if (addresses.at[i].ss_family == AF_INET6) return true;
+    }
+    return false;
+}
+
+static bool shares_port_with_ipv6_url(const struct join_listen *listen, const struct member_url *url)
+{
+    const struct member_urls *lists[] = {&listen->peers, &listen->clients, &listen->metrics};
+    for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
+        for (uint32_t k = 0; k < lists[i]->count; k++) {
+            const struct member_url *other = &lists[i]->items[k];
+            if (other != url && other->port == url->port && has_ipv6_address(other->host)) return true;
+        }
+    }
+    return false;
+}
+
 void join_widen_wildcards(struct join_listen *listen)
 {
     struct member_urls *lists[] = {&listen->peers, &listen->clients, &listen->metrics};
     for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
         for (struct member_url *url = lists[i]->items; url < lists[i]->items + lists[i]->count; url++) {
-            if (is_wildcard(url->host)) snprintf(url->host, sizeof url->host, "%s", every_address());
+            if (is_wildcard(url->host) && !shares_port_with_ipv6_url(listen, url))
+                snprintf(url->host, sizeof url->host, "%s", every_address());
         }
     }
 }

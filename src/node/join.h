@@ -27,7 +27,9 @@ struct join_listen {
     struct member_urls peers, clients;
     struct member_urls metrics; /* additional listeners that serve only health checks and metrics */
 };
-/* Makes both 0.0.0.0 and :: stand for all addresses of this host, with IPv6 or without, as they do in Go programs. */
+/* Makes both 0.0.0.0 and :: stand for all addresses of this host, with IPv6 or without, as they do in Go programs. A
+   wildcard stays as it is if another URL has its port at an IPv6 address, since both couldn't be bound. May block on
+   DNS. */
 void join_widen_wildcards(struct join_listen *listen);
 
 /* Returns the addresses to listen on: `listen_host` with the client port and with the peer port, plus

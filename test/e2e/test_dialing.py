@@ -123,6 +123,16 @@ class WildcardTest(e2e.TestCase):
             with e2e.Client(IPV4, port) as client:
                 self.assertEqual(client.put("k", "v").status, 200)
 
+    def test_a_wildcard_leaves_its_port_to_a_listed_ipv6_address(self):
+        ports = api, rpc, _ = e2e.free_ports(3)
+        flags = [f"--listen-{kind}-urls=http://0.0.0.0:{port},http://[::1]:{port}" for kind, port in zip(("client", "peer", "metrics"), ports)]
+        node = EtcdNode("m", self.directory(), (IPV4, api), (IPV4, rpc), [*flags, f"--advertise-client-urls=http://{IPV4}:{api}"])
+        self.addCleanup(node.end)
+        node.start()
+        e2e.wait_until_writable(node)
+        with e2e.Client("::1", api) as client:
+            self.assertEqual(client.put("k", "v").status, 200)
+
     @unittest.skipUnless(platform.machine() == "x86_64", "deny_syscalls.py knows only the numbers of x86-64")
     def test_without_ipv6_either_wildcard_covers_ipv4(self):
         deny = sys.executable, str(pathlib.Path(__file__).with_name("deny_syscalls.py")), "socket_inet6=EAFNOSUPPORT", "--"

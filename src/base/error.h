@@ -124,7 +124,7 @@
     /* clones */ \
     X(ERR_WRONG_ADDRESS,          "wrong_address",           "the node wasn't found at the member's address",                       403,  7, false, SCOPE_CONNECTION) \
     /* closed nodes */ \
-    X(ERR_CLOSED,                 "closed",                  "this node rejects remote clients, also through a proxy, until authentication is enabled on its host (`coracle auth enable`); or restart it with --trusted-network, which lets everybody who reaches the node or its proxy read and change all data", 503, 14, true, SCOPE_REQUEST) \
+    X(ERR_CLOSED,                 "closed",                  "this node rejects remote clients, also through a proxy, until authentication is enabled on its host (`coracle auth enable`), after which each client needs a user; or restart it with --trusted-network, which lets everybody who reaches the node or its proxy read and change all data", 503, 14, true, SCOPE_REQUEST) \
     /* deleted files */ \
     X(ERR_FILES_DELETED,          "files_deleted",           "a member's files were deleted; writes are rejected",                  503, 14, true,  SCOPE_REQUEST) \
     /* locks */ \

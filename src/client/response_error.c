@@ -35,8 +35,8 @@ static const struct {
     {"etcdserver: rpc not supported for learner", ERR_LEARNER}, /* a voting member can serve the call */
     {"coracle: the node serves no data until authentication is on; retry", ERR_NOT_READY},
     {"coracle: this node rejects remote clients, also through a proxy, until authentication is enabled on its host "
-     "(`coracle auth enable`); or restart it with --trusted-network, which lets everybody who reaches the node or its "
-     "proxy read and change all data",
+     "(`coracle auth enable`), after which each client needs a user; or restart it with --trusted-network, which lets "
+     "everybody who reaches the node or its proxy read and change all data",
      ERR_CLOSED},
     {"there is no connection available", ERR_NOT_READY},
     {"coracle: a witness serves no clients", ERR_WITNESS},

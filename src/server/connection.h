@@ -267,6 +267,7 @@ struct connections {
     struct timer idle_grace;           /* during shutdown: idle connections are closed once it expires */
     bool stopped;
     uint64_t bytes_sent, bytes_received, requests_total, failed;
+    struct timer forwarded_log_pause;
     struct timer slow_log_pause;
     uint64_t slow_unlogged;
     char date[CALENDAR_TEXT_BYTES]; /* see connection_date */
@@ -518,6 +519,9 @@ enum request_source remote_client_source(const struct client_connection *client,
                                          size_t count);
 /* Returns caller.needs_login for a request on this connection. */
 bool remote_client_needs_login(const struct client_connection *client, enum request_source source);
+/* Warns, at intervals, if the request is about to be rejected because a proxy that the settings don't list has
+   forwarded it. Don't call it for health checks, which are served. */
+void remote_client_log_if_closed(const struct client_connection *client, enum request_source source);
 /* Like connection_common_name, but returns NULL if the certificate isn't that of the request's sender. */
 const char *remote_client_common_name(const struct client_connection *client, enum request_source source);
 

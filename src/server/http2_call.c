@@ -519,6 +519,7 @@ static bool authenticate_grpc_call(struct http2_call *call, struct bytes token, 
     call->caller.load = &call->load;
     call->caller.is_remote = credentials.is_remote;
     call->caller.needs_login = !etcd_is_check(call->method) && remote_client_needs_login(client, call->source);
+    if (call->caller.needs_login) remote_client_log_if_closed(client, call->source);
     known_client_describe(call->traits, &call->caller);
     connection_identify_user(client, &call->load, call->caller.user);
     enum error problem = call->caller.problem;

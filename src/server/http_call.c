@@ -70,7 +70,10 @@ static bool authenticate_http_call(struct http_call *call, const struct http1_re
         known_client_describe(known_client_traits(request->headers, request->header_count), caller);
     caller->load = &call->load;
     connection_identify_user(client, &call->load, caller->user);
-    if (!api_is_check(request->path)) authenticator_set_owner(clients->authenticator, caller, &client->flow);
+    if (!api_is_check(request->path)) {
+        authenticator_set_owner(clients->authenticator, caller, &client->flow);
+        if (caller->needs_login) remote_client_log_if_closed(client, source);
+    }
     if (clients->api->audit != NULL && is_audited(request)) {
         struct audit_client from =
             connection_for_audit(client, &forwarded, http1_request_header(request, "authorization"));

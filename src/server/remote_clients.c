@@ -13,6 +13,8 @@
  */
 #include "server/connection.h"
 
+#define FORWARDED_LOG_INTERVAL (300 * TIME_NS_PER_S)
+
 enum request_source remote_client_source(const struct client_connection *client, const struct http1_header *headers,
                                          size_t count)
 {
@@ -26,6 +28,23 @@ bool remote_client_needs_login(const struct client_connection *client, enum requ
     const struct server_config *config = client->clients->config;
     if (!config->is_closed) return false;
     return source == REQUEST_FORWARDED || (source == REQUEST_REMOTE && !config->requires_certificates);
+}
+
+void remote_client_log_if_closed(const struct client_connection *client, enum request_source source)
+{
+    struct connections *clients = client->clients;
+    const struct api *api = clients->api;
+    /* If the settings show that the node rejects clients, the server has logged that already. */
+    if (source != REQUEST_FORWARDED || !clients->config->is_closed || api->host->login_need != API_LOGIN_NEEDED_BY_NONE)
+        return;
+    if (api_check_state(api, API_NEEDS_CATCH_UP) != ERR_OK || kv_users(api->kv)->enabled) return;
+
+    time_ns now = loop_now(clients->ports->loop);
+    if (timer_is_running(clients->forwarded_log_pause, now)) return;
+    timer_set(&clients->forwarded_log_pause, now + FORWARDED_LOG_INTERVAL);
+    logger_warn(clients->ports->logger,
+                "authentication is off, so this node rejects the clients that its proxies forward",
+                "proxy=%s remedy=\"%s\"", client->address, API_CLOSED_REMEDY);
 }
 
 const char *remote_client_common_name(const struct client_connection *client, enum request_source source)

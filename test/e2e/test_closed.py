@@ -348,12 +348,15 @@ class LocalProxyTest(e2e.TestCase):
     def test_each_forwarded_request_is_remote_although_no_proxy_is_listed(self):
         node = self.cluster(1).start().nodes[0]
         e2e.wait_until_writable(node)
+        warning = "rejects the clients that its proxies forward"
+        self.assertEqual(node.request("GET", "/readyz", headers=self.FORWARDED[0]).status, 200)
+        self.assertNotIn(warning, node.log())
         with node.client() as proxy:
             for headers in self.FORWARDED:
                 self.assertEqual(proxy.request("PUT", "/v1/data/a", b"1", {"X-Forwarded-For": "127.0.0.1"}).status, 200)
                 rejected = proxy.request("GET", "/v1/data/a", headers=headers)
                 self.assert_json_error(rejected, 503, "closed")
-                self.assertRegex(rejected.body.decode(), "auth enable.*--trusted-network.*read and change all data")
+                self.assertRegex(rejected.body.decode(), "auth enable.*each client needs a user.*--trusted-network.*read and change all data")
                 self.assertIn(SAYS_WHY.encode(), proxy.request("POST", "/v3/kv/range", {"key": "YQ=="}, headers).body)
                 self.assertEqual(proxy.request("GET", "/livez", headers=headers).status, 200)
                 self.assertEqual(proxy.request("GET", "/v1/data/a").status, 200)
@@ -364,6 +367,9 @@ class LocalProxyTest(e2e.TestCase):
                 while not (frame := proxy.next_frame()).ends_stream():
                     self.assertNotEqual(frame.kind, http2.DATA)
                 self.assertIn(SAYS_WHY.encode(), header_blocks.decoded(frame.payload))
+
+        e2e.wait_until(lambda: re.search(rf"{warning}.*proxy=127\.0\.0\.1.*auth enable", node.log()), "the log names the proxy")
+        self.assertEqual(node.log().count(warning), 1)
 
     def test_a_forwarded_client_cannot_use_an_empty_password_even_without_a_leader(self):
         cluster = self.cluster(3, {**FAST, "bcrypt-cost": 4, "trusted-network": "true"}).start()

@@ -78,8 +78,8 @@
     X(AWAITS_AUTH, 14, "coracle: the node serves no data until authentication is on; retry")                           \
     X(CLOSED, 14,                                                                                                      \
       "coracle: this node rejects remote clients, also through a proxy, until authentication is enabled on its host "  \
-      "(`coracle auth enable`); or restart it with --trusted-network, which lets everybody who reaches the node or "   \
-      "its proxy read and change all data")                                                                            \
+      "(`coracle auth enable`), after which each client needs a user; or restart it with --trusted-network, which "    \
+      "lets everybody who reaches the node or its proxy read and change all data")                                     \
     X(EMPTY_PASSWORD, 3,                                                                                               \
       "coracle: an empty password works only on a node's own host, and not through a proxy; set a password there, "    \
       "with `coracle user passwd`")                                                                                    \

@@ -98,6 +98,13 @@ void api_append_error(enum error error, struct bytes message, struct buffer *bod
 static void describe_denied_user(const struct api_call *call, enum error error, struct buffer *why)
 {
     const struct caller *caller = &call->awaited_request.caller;
+    if (error == ERR_ANONYMOUS && caller->has_ignored_certificate) {
+        buffer_append_format(why,
+                             "the client certificate doesn't count, because the request has a forwarding header "
+                             "(Forwarded, X-Forwarded-For or X-Real-IP)%s. A client that isn't a proxy can omit that "
+                             "header instead",
+                             advice_of(error));
+    }
     if ((error != ERR_DENIED && error != ERR_BAD_AUTH_TOKEN) || call->api->kv == NULL) return;
 
     const struct users *users = kv_users(call->api->kv);

@@ -37,6 +37,7 @@ struct caller {
     bool unchecked;
     bool needs_login; /* the client gets nothing while authentication is disabled (server/remote_clients.c) */
     bool is_remote;   /* the client is on another host, or a proxy has forwarded it from there */
+    bool has_ignored_certificate; /* it would name the user, but the request is forwarded; only for messages */
     /* How to treat the client; see server/known_clients.h. */
     bool waits_for_ready;    /* an unavailable member keeps its streams open, and lets its requests wait */
     bool takes_progress;     /* a watch that is ended gets a progress notification first */

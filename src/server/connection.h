@@ -522,7 +522,9 @@ bool remote_client_needs_login(const struct client_connection *client, enum requ
 /* Warns, at intervals, if the request is about to be rejected because a proxy that the settings don't list has
    forwarded it. Don't call it for health checks, which are served. */
 void remote_client_log_if_closed(const struct client_connection *client, enum request_source source);
-/* Like connection_common_name, but returns NULL if the certificate isn't that of the request's sender. */
+/* Returns true if the connection's certificate, if any, isn't that of the request's sender. */
+bool remote_client_ignores_certificate(const struct client_connection *client, enum request_source source);
+/* Like connection_common_name, but returns NULL in that case. */
 const char *remote_client_common_name(const struct client_connection *client, enum request_source source);
 
 /* ---- http_call.c ---- */

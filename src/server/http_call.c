@@ -65,6 +65,8 @@ static bool authenticate_http_call(struct http_call *call, const struct http1_re
 
     caller->origin = origin;
     caller->is_remote = is_remote;
+    caller->has_ignored_certificate =
+        remote_client_ignores_certificate(client, source) && connection_common_name(client) != NULL;
     caller->needs_login = remote_client_needs_login(client, source);
     if (etcd_is_json_path(request->path) || bytes_equal(request->path, bytes_of_string("/v1/watch")))
         known_client_describe(known_client_traits(request->headers, request->header_count), caller);

@@ -47,7 +47,12 @@ void remote_client_log_if_closed(const struct client_connection *client, enum re
                 "proxy=%s remedy=\"%s\"", client->address, API_CLOSED_REMEDY);
 }
 
+bool remote_client_ignores_certificate(const struct client_connection *client, enum request_source source)
+{
+    return source == REQUEST_FORWARDED && client->clients->config->is_closed;
+}
+
 const char *remote_client_common_name(const struct client_connection *client, enum request_source source)
 {
-    return source == REQUEST_FORWARDED && client->clients->config->is_closed ? NULL : connection_common_name(client);
+    return remote_client_ignores_certificate(client, source) ? NULL : connection_common_name(client);
 }

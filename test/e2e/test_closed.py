@@ -272,7 +272,8 @@ class NetworkTest(e2e.TestCase):
 
         self.enable_authentication(on=self.node)
         self.assertEqual(self.node.request("GET", "/v1/data/a").status, 200)  # as root, by the certificate
-        self.assert_json_error(self.node.request("GET", "/v1/data/a", headers=forwarded), 401)
+        message = self.assert_json_error(self.node.request("GET", "/v1/data/a", headers=forwarded), 401, "no_user")
+        self.assertRegex(message, "certificate doesn't count.*X-Forwarded-For.*send a user name and password")
         self.assertIn("user name is empty", self.grpc_error("/etcdserverpb.KV/Range", b"\n\1a", forwarded))
         self.node.user = f"root:{self.password.read_text().strip()}"
         self.assertEqual(self.node.request("GET", "/v1/data/a", headers=forwarded).status, 200)

@@ -14,8 +14,9 @@
 #define RETRY_DELAY_MIN TIME_NS_PER_S
 #define RETRY_DELAY_MAX (30 * TIME_NS_PER_S)
 #define COMMAND_SLOW_TIME (30 * TIME_NS_PER_S)
-/* After this long without a version that can be written, the export exits, so that its supervisor notices. The files may
-   hold a secret that was revoked since. */
+/* After writing has failed for this long, the export exits, so that its supervisor notices. The files may hold a secret
+   that was revoked since. Keys that can't be files don't count: one put would end every export of the prefix, and a
+   restart would meet the same keys. */
 #define UNWRITABLE_TIME_MAX (60 * TIME_NS_PER_S)
 /* The directory is inspected at this interval, unless that would take more than this part of the time. */
 #define MAINTENANCE_INTERVAL (2 * TIME_NS_PER_S)
@@ -215,8 +216,9 @@ static void export_watch_handle_failure(struct export_watch *watch, enum export_
     follower_read_again(&watch->follower, watch->gives_up_at);
     if (now < watch->gives_up_at) return;
     export_watch_stop(watch,
-                      cli_fail(CLI_FAILED, "no version could be written for %d s, so %s is out of date; giving up",
-                               (int)(UNWRITABLE_TIME_MAX / TIME_NS_PER_S), watch->link_path));
+                      cli_fail(CLI_FAILED, "no version could be written for %d s, so %s is out of date; giving up: %s",
+                               (int)(UNWRITABLE_TIME_MAX / TIME_NS_PER_S), watch->link_path,
+                               buffer_string(&watch->result.problem)));
 }
 
 static void export_watch_read(struct export_watch *watch)
@@ -231,7 +233,7 @@ static void export_watch_read(struct export_watch *watch)
     if (watch->is_stopping || export_watch_stop_if_lost(watch)) return;
     follower_end_read(&watch->follower, watch->result.cluster_id, watch->result.revision);
 
-    bool is_unwritable = outcome == EXPORT_WRITE_FAILED || outcome == EXPORT_BAD_KEYS;
+    bool is_unwritable = outcome == EXPORT_WRITE_FAILED;
     watch->gives_up_at =
         is_unwritable ? MIN(watch->gives_up_at, session_now(watch->session) + UNWRITABLE_TIME_MAX) : TIME_NS_NEVER;
     if (outcome == EXPORT_OK) {

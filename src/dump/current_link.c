@@ -465,7 +465,8 @@ static enum export_outcome reject_loss_of_leases(const struct export_source *sou
     buffer_append_string(&result->problem, "no key with a lease is left below ");
     buffer_append_quoted(&result->problem, source->prefix);
     buffer_append_string(&result->problem, ", but the instances may only be cut off from the cluster. If they are gone "
-                                           "for good, delete the export's directory, and start the export again");
+                                           "for good, restart the export without --leased. An export is never empty, "
+                                           "so if no other key is left there, first put one as a placeholder");
     return EXPORT_EMPTY;
 }
 

@@ -226,7 +226,7 @@ class Watch(WatchTest):
         self.wait_for_log(process, 'no key with a lease is left below "app/"')
         self.end(process)
         process = self.watch("--leased")  # a restart doesn't forget that
-        self.wait_for_log(process, "If they are gone for good")
+        self.wait_for_log(process, "If they are gone for good, restart the export without --leased")
         self.assertEqual(sorted(files_in(self.current)), [b"a", b"c"])
         self.end(process)
 

@@ -174,7 +174,8 @@ static enum error explain_rejection(enum start_decision decision, const struct m
         return error_format(
             text, ERR_CONFIG,
             "%s is from the single-node cluster of \"%.100s\", and was copied or renamed, but the settings list other "
-            "members. To keep the data, start the node once with only itself in the list, and let the others join it. "
+            "members. To keep the data, list only this node. Then add each other node with `coracle member add`, and "
+            "start it with the settings that this prints. "
             "If this machine was made from an image, or the others have newer data, move the data directory away",
             file, state->node_id);
     case REJECT_WAS_JOINING:

@@ -6,12 +6,14 @@
 
 #include "base/mem.h"
 #include "base/options.h"
+#include "base/shell_word.h"
 #include "base/types.h"
 #include "codec/json.h"
 #include "node/config.h"
 #include "node/credentials.h"
 #include "node/data_dir.h"
 #include "node/tls_config.h"
+#include "os/file.h"
 #include "replog/files/disk_tools.h"
 #include "server/trusted_proxies.h"
 
@@ -643,16 +645,19 @@ static void check_credentials(const struct config *config, struct buffer *proble
     if (credentials_load(config, &credentials, text) != ERR_OK) config_add_problem(problems, "%s", text);
 }
 
+static bool is_same_file(const char *one, const char *other)
+{
+    struct stat a, b;
+    return stat(one, &a) == 0 && stat(other, &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino;
+}
+
 /* A node keeps its files in DATA_DIR/member. Naming that subdirectory would create an empty store inside the real one.
    If such a store exists already, it is in use, and is accepted. */
 static void check_data_dir_is_not_nested(const struct config *config, struct buffer *problems)
 {
     char *inner = config_data_directory(config->data_dir), *outer = path_join(config->data_dir, "../member");
     char *state = path_join(config->data_dir, "state");
-    struct stat given, found;
-    bool is_member = stat(config->data_dir, &given) == 0 && stat(outer, &found) == 0 && given.st_dev == found.st_dev &&
-                     given.st_ino == found.st_ino;
-    if (is_member && access(state, F_OK) == 0 && !config_is_directory(inner) &&
+    if (is_same_file(config->data_dir, outer) && access(state, F_OK) == 0 && !config_is_directory(inner) &&
         access(config->raft_state_file, F_OK) != 0) {
         config_problem(config, problems, &config->data_dir, "is the subdirectory `member` of a node's data directory",
                        "name the directory that contains it");
@@ -660,6 +665,40 @@ static void check_data_dir_is_not_nested(const struct config *config, struct buf
     mem_free(inner);
     mem_free(outer);
     mem_free(state);
+}
+
+static char *rollback_marker_in(const char *directory)
+{
+    char *absolute = os_absolute_path(directory), *marker = path_join(absolute, ROLLBACK_MARKER_FILE);
+    mem_free(absolute);
+    return marker;
+}
+
+/* If a marker in the wrong directory were ignored, the node would reuse revisions, while its operator believes that
+   they have jumped. */
+static void check_rollback_marker(const struct config *config, struct buffer *problems)
+{
+    char *directory = path_directory(config->raft_state_file), *marker = rollback_marker_in(directory);
+    struct shell_word word = shell_word_of(marker);
+    if (config_is_directory(marker)) {
+        config_add_problem(problems,
+                           "the rollback marker %s is a directory, but must be a file; run `rmdir %s && touch %s`",
+                           marker, word.text, word.text);
+    }
+
+    const char *others[] = {config->data_dir, config->member_directory};
+    for (size_t i = 0; i < ARRAY_COUNT(others) && config_is_directory(directory); i++) {
+        char *misplaced = rollback_marker_in(others[i]);
+        if (access(misplaced, F_OK) == 0 && !is_same_file(others[i], directory)) {
+            config_add_problem(problems,
+                               "the rollback marker %s has no effect, because it isn't beside the raft state file; run "
+                               "`mv %s %s`. If it isn't meant as a marker, rename it",
+                               misplaced, shell_word_of(misplaced).text, word.text);
+        }
+        mem_free(misplaced);
+    }
+    mem_free(marker);
+    mem_free(directory);
 }
 
 bool config_check_paths(const struct config *config, struct buffer *problems)
@@ -677,6 +716,7 @@ bool config_check_paths(const struct config *config, struct buffer *problems)
     };
     size_t problems_before = problems->size;
     check_data_dir_is_not_nested(config, problems);
+    check_rollback_marker(config, problems);
     struct created_directory *created = NULL;
     char *data = config_data_directory(config->data_dir);
     bool is_checked = false, is_good = true;

@@ -129,6 +129,18 @@ class LiveCopyTest(e2e.TestCase):
         cluster.start()
         self.assertLess(put_and_stop(), jumped + 1000)
 
+    def test_a_marker_that_would_not_work_stops_the_start(self):
+        node = self.cluster(1).start().nodes[0]
+        e2e.wait_until_writable(node)
+        self.assertEqual(node.stop(), 0)
+        (node.data_dir / "rolled-back").mkdir()
+        for remedy in "mv", "rmdir":
+            done = e2e.coracle(*node.command()[1:])
+            self.assertEqual(done.returncode, 2, done)
+            subprocess.run(["sh", "-c", re.search(f"`({remedy} .*)`", done.stderr)[1]], check=True)
+        node.start()
+        e2e.wait_until(lambda: "marked as rolled back" in node.log(), "the marker acts")
+
     def test_one_node_that_is_marked_as_the_manual_says_catches_up_without_a_jump(self):
         cluster = self.cluster(3).start()
         cluster.wait_until_writable()

@@ -130,7 +130,7 @@
     /* locks */ \
     X(ERR_LOCK_HELD,              "lock_held",               "another lease holds the lock",                                        409, 10, false, SCOPE_REQUEST) \
     /* empty passwords */ \
-    X(ERR_EMPTY_PASSWORD,         "empty_password",          "an empty password works only on a node's own host, and not through a proxy; set a password there, with `coracle user passwd`", 401,  3, false, SCOPE_REQUEST) \
+    X(ERR_EMPTY_PASSWORD,         "empty_password",          "an empty password works only on a node's own host, and not through a proxy; set a password there, as with `coracle user passwd root --user=root:`", 401,  3, false, SCOPE_REQUEST) \
     /* content codings */ \
     X(ERR_CONTENT_ENCODING,       "unsupported_encoding",    "a value is stored as it is sent; remove the header Content-Encoding", 415,  3, false, SCOPE_REQUEST)
 /* clang-format on */

@@ -313,7 +313,8 @@ bool credentials_find(const struct credentials_options *options, struct client_c
     if (lacks_password && options->etcdctl_prompt != NULL) {
         password_read_as_etcdctl(options->etcdctl_prompt, &kept->password);
     } else if (lacks_password) {
-        const char *instead = "--password-file or CORACLE_PASSWORD";
+        const char *instead =
+            "--password-file or CORACLE_PASSWORD, or for an empty password --user=NAME: with the colon";
         good = choice.password_file != NULL ? password_read(choice.password_file, &kept->password)
                                             : password_prompt(out->user, false, instead, &kept->password);
         if (!good) buffer_clear(&kept->password);

@@ -47,8 +47,8 @@ static const struct {
     {"etcdserver: invalid auth token", ERR_BAD_AUTH_TOKEN},
     {"etcdserver: revision of auth store is old", ERR_STALE_AUTH_TOKEN},
     {"etcdserver: authentication failed, invalid user ID or password", ERR_BAD_PASSWORD},
-    {"coracle: an empty password works only on a node's own host, and not through a proxy; set a password there, with "
-     "`coracle user passwd`",
+    {"coracle: an empty password works only on a node's own host, and not through a proxy; set a password there, as "
+     "with `coracle user passwd root --user=root:`",
      ERR_EMPTY_PASSWORD},
     {"etcdserver: permission denied", ERR_DENIED},
     {ERROR_USER_DELETED_TEXT, ERR_DENIED},

@@ -596,7 +596,9 @@ static void log_rejections(struct server *server)
     if (denial->count + logins == 0 || timer_is_running(server->denial_log_pause, now_of(server))) return;
     if (denial->count > 0) log_denial(server, denial);
     if (logins > 0) {
-        logger_warn(server->ports.logger, "failed logins: wrong password or unknown user", "logins=%" PRIu64, logins);
+        logger_warn(server->ports.logger,
+                    "failed logins: wrong password or unknown user, or a remote client's empty password",
+                    "logins=%" PRIu64, logins);
     }
     server->logins_logged = server->host.logins_failed;
     timer_set(&server->denial_log_pause, now_of(server) + REJECTIONS_LOG_INTERVAL);

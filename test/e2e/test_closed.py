@@ -238,7 +238,8 @@ class NetworkTest(e2e.TestCase):
             self.assertNotEqual(self.node.request("POST", "/v3/auth/authenticate", login).status, 200)
         for command in ("get", "a"), ("status",):
             rejected = self.command(*command, "--user=root:")
-            self.assertIn(why, rejected.stdout + rejected.stderr)
+            self.assertRegex(rejected.stdout + rejected.stderr, f"{why}.*`coracle user passwd root --user=root:`")
+        e2e.wait_until(lambda: re.search("failed logins: .*empty password", self.node.log()), "the log names the cause")
 
         self.must("user", "passwd", "root", f"--new-user-password-file={self.password}", "--user=root:", on=self.node)
         self.assertEqual(self.must("get", "a", *self.login()), "1\n")

@@ -82,7 +82,7 @@
       "lets everybody who reaches the node or its proxy read and change all data")                                     \
     X(EMPTY_PASSWORD, 3,                                                                                               \
       "coracle: an empty password works only on a node's own host, and not through a proxy; set a password there, "    \
-      "with `coracle user passwd`")                                                                                    \
+      "as with `coracle user passwd root --user=root:`")                                                               \
     X(PREFIX_QUOTA, 8, "coracle: prefix quota exceeded")                                                               \
     X(NO_MEMORY, 8, "coracle: the cluster's memory is full; delete keys, or give the members more memory")             \
     X(FILES_DELETED, 14, "coracle: a member's files were deleted; writes are rejected")                                \

@@ -132,7 +132,7 @@
     /* empty passwords */ \
     X(ERR_EMPTY_PASSWORD,         "empty_password",          "an empty password works only on a node's own host, and not through a proxy; set a password there, as with `coracle user passwd root --user=root:`", 401,  3, false, SCOPE_REQUEST) \
     /* content codings */ \
-    X(ERR_CONTENT_ENCODING,       "unsupported_encoding",    "a value is stored as it is sent; remove the header Content-Encoding", 415,  3, false, SCOPE_REQUEST)
+    X(ERR_CONTENT_ENCODING,       "unsupported_encoding",    "a value is stored as it is sent; send it uncompressed, and without Content-Encoding", 415,  3, false, SCOPE_REQUEST)
 /* clang-format on */
 
 enum error_scope { SCOPE_REQUEST, SCOPE_CONNECTION, SCOPE_NODE };

@@ -58,7 +58,7 @@ class ArchiveTest(archiver.TestCase):
         on_disk, memory = self.target, self.directory("/dev/shm")
         for target in memory, memory / "not/yet":
             self.target = target
-            self.assertRegex(self.archiver().wait_for_failure(), "is on tmpfs.*a directory on a disk")
+            self.assertRegex(self.archiver().wait_for_failure(), "is on tmpfs.*a directory on a disk.*/var/tmp")
         self.assertEqual(os.listdir(memory), [])
 
         self.target = on_disk

@@ -31,6 +31,8 @@ LAUNCH_LINE = (
 # The size of each of the two copies in a small file (src/replog/files/slots.h).
 SLOT_BYTES = 8192
 
+OK_WITHOUT_STORE = "the settings are ok, but the node won't start until it has a store\n"
+
 
 class ProblemsTest(e2e.TestCase):
     """A wrong configuration must give exit code 2 and one line for each problem, which begins with its field. Nothing may be
@@ -183,7 +185,7 @@ class ProblemsTest(e2e.TestCase):
             self.assertIn(message, text)
         for host in ("localhost", "0.0.0.0", "127.0.0.1"):
             result = e2e.coracle("--id=a", "--check", "--trusted-network", f"--listen-host={host}", cwd=self.work_dir)
-            self.assertEqual((result.returncode, result.stdout), (0, "ok\n"), result)
+            self.assertEqual((result.returncode, result.stdout), (0, OK_WITHOUT_STORE), result)
 
     def test_commands(self):
         for command in ("frobnicate", "put", "put k v w", "get", "get a b c", "get k --nonsense", "cluster fly", "member fly", "member add"):
@@ -255,7 +257,7 @@ class SettingsTest(e2e.TestCase):
 
     def test_check(self):
         result = e2e.coracle("serve", "--id=a", "--check", cwd=self.work_dir)
-        self.assertEqual((result.returncode, result.stdout), (0, "ok\n"), result)
+        self.assertEqual((result.returncode, result.stdout), (0, OK_WITHOUT_STORE), result)
         self.assertEqual(list(self.work_dir.iterdir()), [])
         self.assertEqual(e2e.coracle("--id=a", "--check", "--api-port=x", cwd=self.work_dir).returncode, 2)
         result = e2e.coracle("--id=a", "--check", "--auth-token=jwt,sign-method=XX", cwd=self.work_dir)

@@ -58,6 +58,7 @@ class LoneStoreTest(e2e.TestCase):
         self.node.flags = [f"--cluster-config-path={path}"]
         done = self.serve()
         self.assertEqual((done.returncode, "has no store" in done.stderr, self.node.data_dir.exists()), (2, True, False), done)
+        self.assertIn("--join, and remove the setting cluster_config_path", done.stderr)
         self.node.init()
         self.write_and_stop()
         self.assert_kept()
@@ -85,8 +86,10 @@ class LoneStoreTest(e2e.TestCase):
     def test_check_mentions_the_missing_store(self):
         done = self.serve("--check")
         self.assertEqual((done.returncode, "has no store" in done.stderr), (0, True), done)
+        self.assertIn("won't start until it has a store", done.stdout)
         self.node.init()
-        self.assertEqual(self.serve("--check").stderr, "")
+        done = self.serve("--check")
+        self.assertEqual((done.stdout, done.stderr), ("ok\n", ""))
 
     def test_init_opens_no_port(self):
         with socket.create_server(("127.0.0.1", self.node.api_port)), socket.create_server(("127.0.0.1", self.node.rpc_port)):

@@ -63,7 +63,8 @@ class HeadersTest(e2e.TestCase):
             for body in (gzip.compress(b"new"), b"x" * 1_000_000):
                 self.assert_json_error(self.node.request(method, path, body, {"Content-Range": "bytes 0-1/5"}), 400, "bad_request")
                 for coding in ("gzip", "identity, br", "identity\r\nContent-Encoding: gzip"):
-                    self.assert_json_error(self.node.request(method, path, body, {"Content-Encoding": coding}), 415, "unsupported_encoding")
+                    rejected = self.node.request(method, path, body, {"Content-Encoding": coding})
+                    self.assertIn("send it uncompressed", self.assert_json_error(rejected, 415, "unsupported_encoding"))
         for version in ("--http1.1", "--http2-prior-knowledge"):
             status, headers = self.head("/v1/data/a", version, "-X", "PUT", "-d", "1", "-H", "Content-Encoding: gzip")
             self.assertEqual((status, headers["accept-encoding"]), (415, "identity"))

@@ -80,7 +80,7 @@ static bool may_begin_archive(struct archiver *archiver, const struct feed_statu
     if (target_is_in_memory(archive->target)) {
         archiver_fail(archiver,
                       "%.200s is on tmpfs or ramfs, so a reboot would lose a new archive there. Choose a directory on "
-                      "a disk, or mount one there",
+                      "a disk, or mount one there. For a drill, try one in /var/tmp",
                       options->location);
         return false;
     }

@@ -14,14 +14,14 @@
 #include "os/disk.h"
 #include "os/file.h"
 
-void lone_store_check(const struct config *config, const struct configuration *cluster, struct buffer *problems)
+bool lone_store_check(const struct config *config, const struct configuration *cluster, struct buffer *problems)
 {
     bool is_experiment = config->single_node || getenv(PARTITION_FILE_VARIABLE) != NULL;
     char text[ERROR_TEXT_BYTES];
     /* The start reports any other rejection. */
     if (data_dir_decide(config, cluster, is_experiment ? REQUEST_START_OR_CREATE : REQUEST_START, text) !=
         REJECT_NO_STORE)
-        return;
+        return true;
 
     /* The default path depends on the working directory, or on systemd, so the operator's shell may have another. */
     char *directory = os_absolute_path(config->data_dir);
@@ -29,9 +29,11 @@ void lone_store_check(const struct config *config, const struct configuration *c
                        "data_dir: %s has no store. If this node has run before, its volume may be missing, or the path "
                        "may be wrong. To create a new store, run `coracle serve --init` once, with this --data-dir and "
                        "the node's other settings. To restore a backup, run `coracle restore`. To join a cluster, give "
-                       "--join. See 'The data directory has no store' in docs/guides/troubleshooting.md",
-                       directory);
+                       "--join%s. See 'The data directory has no store' in docs/guides/troubleshooting.md",
+                       directory,
+                       config->cluster_config_path != NULL ? ", and remove the setting cluster_config_path" : "");
     mem_free(directory);
+    return false;
 }
 
 /* Starts and stops a node, so that the files are exactly those of a first start. */

@@ -14,8 +14,9 @@
 #include "node/config.h"
 #include "replog/configuration/configuration.h"
 
-/* Adds a problem if the node is lone and has no store. The problem says how to create, restore or join. */
-void lone_store_check(const struct config *config, const struct configuration *cluster, struct buffer *problems);
+/* Adds a problem if the node is lone and has no store. The problem says how to create, restore or join.
+   Returns false if it has added one. */
+bool lone_store_check(const struct config *config, const struct configuration *cluster, struct buffer *problems);
 
 /* Creates the store of a cluster of one, unless the node has any files or they would be in memory,
    and prints the result. It opens no port.

@@ -138,8 +138,8 @@ int serve_command(int argument_count, char **arguments)
         bool is_startable = problems.size == 0 && !config.print_config;
         if (is_startable) exposure_check(&config, &cluster, &listen, &problems);
         /* Settings are checked before --init, too, so a missing store doesn't fail --check. */
-        if (is_startable && !config.init)
-            lone_store_check(&config, &cluster, config.check ? &config.warnings : &problems);
+        bool lacks_store = is_startable && !config.init &&
+                           !lone_store_check(&config, &cluster, config.check ? &config.warnings : &problems);
         if (config.check) join_check_listen_host(&config, &problems);
         if (config.check) check_root_password(&config);
         if (problems.size > 0) {
@@ -149,7 +149,7 @@ int serve_command(int argument_count, char **arguments)
             config_print(&config, &out);
         } else if (config.check) {
             cli_print_error(buffer_bytes(&config.warnings));
-            puts("ok");
+            puts(lacks_store ? "the settings are ok, but the node won't start until it has a store" : "ok");
         } else if (config.init) {
             exit_code = lone_store_create(&config, &cluster);
         } else {

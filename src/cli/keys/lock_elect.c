@@ -347,7 +347,7 @@ static int campaign_start(struct campaign *campaign)
     return campaign->lease != NULL ? CLI_OK : remote_fail(campaign->session, "can't grant a lease");
 }
 
-/* How long a command that has given up waits to learn who holds the lock. */
+/* How long a command waits to learn who holds the lock. */
 #define HOLDER_QUERY_TIMEOUT (2 * TIME_NS_PER_S)
 
 /* Appends who is ahead of this client, or why that is unknown. The server checks that the user may read it. */
@@ -372,6 +372,36 @@ static void campaign_describe_holder(const struct campaign *campaign, struct buf
     text_format(lease, sizeof lease, "%016" PRIx64, (uint64_t)holder->lease);
     wait_queue_describe_holder(proto_bytes(holder->key), holder->lease != 0 ? lease : NULL, proto_bytes(holder->value),
                                out);
+}
+
+/* How many of the queue's oldest keys are searched for one without a lease. */
+#define BLOCKER_QUERY_KEYS_MAX 16
+
+/* Says so if a key that never expires is ahead of this client. Later keys queue behind the client, so one read is
+   enough. A failure is left for the campaign to report. */
+static void campaign_report_blocker(const struct campaign *campaign)
+{
+    struct buffer prefix = {0}, end = {0}, text = {0};
+    wait_queue_prefix(bytes_of_string(campaign->run->arguments[0]), &prefix);
+    wait_queue_end(buffer_bytes(&prefix), &end);
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = proto_binary(buffer_bytes(&prefix));
+    request.range_end = proto_binary(buffer_bytes(&end));
+    request.sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE;
+    request.sort_order = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND;
+    request.limit = BLOCKER_QUERY_KEYS_MAX;
+    const Etcdserverpb__RangeResponse *queue =
+        session_call(campaign->session, ETCD_RANGE, &request.base, HOLDER_QUERY_TIMEOUT);
+
+    for (size_t i = 0; queue != NULL && i < queue->n_kvs; i++) {
+        if (queue->kvs[i]->lease != 0) continue;
+        wait_queue_describe_holder(proto_bytes(queue->kvs[i]->key), NULL, proto_bytes(queue->kvs[i]->value), &text);
+        cli_error("waiting for %s: %s", campaign->what, buffer_string(&text));
+        break;
+    }
+    buffer_free(&prefix);
+    buffer_free(&end);
+    buffer_free(&text);
 }
 
 /* Prints why the campaign failed, and returns the exit code. */
@@ -410,11 +440,14 @@ static int campaign_release(struct campaign *campaign, int exit_code)
 static void *campaign_wait_for_win(struct campaign *campaign, enum client_method method,
                                    const ProtobufCMessage *request, int64_t *lease)
 {
+    if (campaign->wait_s == 0 && !campaign->run->as_etcdctl) campaign_report_blocker(campaign);
     for (;;) {
         time_ns left = campaign->until;
         if (left != TIME_NS_NEVER) left -= session_now(campaign->session);
         *lease = campaign->lease->renewal.id;
-        void *response = session_call(campaign->session, method, request, left > 0 ? left : 1);
+        void *response = NULL;
+        if (campaign->lease->state == LEASE_KEPT)
+            response = session_call(campaign->session, method, request, left > 0 ? left : 1);
         bool lost = campaign->lease->state != LEASE_KEPT;
         if (response != NULL || !lost || session_signal(campaign->session) != 0) return response;
         lock_lease_free(campaign->lease);

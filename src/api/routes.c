@@ -249,7 +249,8 @@ static enum api_wait reject_for_state(struct api_call *call, enum error error)
     if (error == ERR_NOT_READY && api_awaits_auth(call->api)) {
         buffer_append_string(&why, API_AWAITS_AUTH_TEXT "; retry");
     } else if (call->api->kv != NULL && call->api->host->is_out_of_service) {
-        buffer_append_format(&why, "%s; try another node", api_out_of_service_text(call->api));
+        buffer_append_format(&why, "%s; try another node, and run `coracle doctor`",
+                             api_out_of_service_text(call->api));
     } else if (call->api->kv != NULL && (error == ERR_NO_LEADER || error == ERR_NOT_READY)) {
         const char *until = api_has_store(call->api) ? "caught up after starting" : "loaded the leader's snapshot";
         buffer_append_format(&why, "%s, and serves no data until it has %s; retry, or try another node",

@@ -171,7 +171,9 @@ class WipedFirstMemberTest(e2e.TestCase):
 
         response = first.request("PUT", "/v1/data/registry/late", b"1")
         self.assertIn("a cluster with other data lists it", self.assert_json_error(response, 503))
+        self.assertIn("`coracle doctor`", e2e.coracle("get", "registry/late", "--timeout=1000", f"--endpoints=http://{first.endpoint()}").stderr)
         e2e.wait_until(lambda: "--force-new-cluster" in first.log(), "the log names the way on")
+        self.assertIn("coracle backup FILE --data-dir=DIR", first.log())
         self.assertEqual(self.ctl(self.others[0], "get", "registry/shop"), "running\n")
 
     def test_it_stops_if_its_peers_return_later_and_can_rejoin(self):

@@ -19,7 +19,7 @@ enum diagnostic_level {
 struct diagnostic {
     enum diagnostic_level level;
     char what[DIAGNOSTIC_WHAT_BYTES]; /* a sentence without the final period */
-    char why[560];                    /* what it means, and what to do */
+    char why[640];                    /* what it means, and what to do */
     char command[704];                /* the command that helps; "" if there is none */
 
     /* The members that have the problem, worst first; none if it concerns the cluster. */

@@ -393,6 +393,8 @@ static const char *choose_error_text(const struct session *session)
         bool names_limit = strncmp(session->last.server_text, name, strlen(name)) == 0;
         return names_limit ? session->last.server_text + strlen(name) : error_text(session->last.error);
     }
+    case ERR_NO_LEADER: /* etcd's API has one text for an election, and for a node that waits for its operator */
+        return "no leader is known; retry later. If this lasts, `coracle doctor` says why";
     case ERR_PREFIX_QUOTA: {
         /* The details follow the standard text. Over gRPC, the server's name precedes it. */
         const char *text = strstr(session->last.text, error_text(ERR_PREFIX_QUOTA));

@@ -85,7 +85,8 @@ static const struct obstacle_advice advice[OBSTACLE_REASON_COUNT] = {
     [OBSTACLE_SECOND_CLUSTER] = {
         .meaning = "Its disk may have been wiped or rolled back. Its files are unchanged, and may have writes that "
                    "the others lack.",
-        .remedy = "To rejoin the others, move its data directory away, and restart it with settings that name them. "
+        .remedy = "First stop it, and save its data with `coracle backup FILE --data-dir=DIR`. "
+                  "To rejoin the others, move its data directory away, and restart it with settings that name them. "
                   "To keep this data instead, stop the others, and restart it once with --force-new-cluster. "
                   "See 'A node became a second cluster' in docs/guides/troubleshooting.md.",
     },

@@ -70,7 +70,7 @@ struct obstacle {
     /* The members that this node is missing, separated by commas. A name that is ambiguous or unfit for a shell is
        replaced by the ID. */
     char missing[OBSTACLE_NAMES_BYTES];
-    char advice[560];  /* complete sentences: what else the node knows, and obstacle_advice */
+    char advice[640];  /* complete sentences: what else the node knows, and obstacle_advice */
     char command[576]; /* `coracle status`, or `coracle recover` without --run; for a POSIX shell */
 };
 

@@ -85,6 +85,7 @@ struct call {
     struct call_flags own_flags, ctl_flags; /* flags that only `coracle` has, and flags that only etcdctl has */
     bool own_json;                          /* --json prints the command's own JSON format instead of etcd's */
     bool names_cluster;                     /* the change is hard to take back: see remote_announce_cluster */
+    bool shares_context;                    /* the child gets the context of --context */
     bool prints_only_text;                  /* the command has neither --json nor -w */
 
     /* The default of --timeout if the command uses the REST API, or 0 if it uses gRPC. A REST command has no -w

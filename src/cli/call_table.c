@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "cli/call.h"
 #include "cli/cli.h"
+#include "cli/remote_context.h"
 
 static const struct call *const tables[] = {
     get_calls,         put_calls,    del_calls,    compact_calls, txn_calls,       watch_calls,  lease_calls,
@@ -93,6 +94,7 @@ static int run_call(const struct call *call, int argument_count, char **argument
     copy_flag_values(call->own_flags, kept[1], false);
     if (call_read_arguments(&run, call, flags, argument_count, arguments)) {
         remote_choose_endpoints(&run.remote);
+        if (call->shares_context && run.child != NULL) remote_context_pass_on(&run.remote);
         if (call->names_cluster) remote_announce_cluster(&run.remote);
         run.exit_code = call_execute(&run);
     }

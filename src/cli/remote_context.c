@@ -2,9 +2,12 @@
 
 #include <stdlib.h>
 
+#include "base/check.h"
+#include "base/mem.h"
 #include "base/shell_word.h"
 #include "cli/cli.h"
 #include "cli/client_context.h"
+#include "os/file.h"
 
 static struct applied_context {
     struct client_context context;
@@ -12,18 +15,26 @@ static struct applied_context {
 } applied[REMOTE_SIDE_COUNT];
 static struct buffer context_problems;
 
+/* A context replaces the variable with each of these prefixes for each of these flags. */
+static const char *const variable_prefixes[] = {"CORACLE_", "ETCDCTL_"};
+static const char *const replaced_flags[] = {
+    "endpoints", "user", "password", "password-file",           "auth-jwt-token",
+    "cacert",    "cert", "key",      "insecure-skip-tls-verify"};
+#define REPLACED_VARIABLE_COUNT (ARRAY_COUNT(variable_prefixes) * ARRAY_COUNT(replaced_flags))
+
+static const char *replaced_variable(size_t index, char name[static 64])
+{
+    size_t count = ARRAY_COUNT(replaced_flags);
+    return options_variable_name(variable_prefixes[index / count], replaced_flags[index % count], name);
+}
+
 static bool check_no_other_variable(void)
 {
-    static const char *const prefixes[] = {"CORACLE_", "ETCDCTL_"};
-    static const char *const flags[] = {"endpoints", "user", "password", "password-file",           "auth-jwt-token",
-                                        "cacert",    "cert", "key",      "insecure-skip-tls-verify"};
     struct buffer names = {0};
-    for (size_t i = 0; i < ARRAY_COUNT(prefixes); i++) {
-        for (size_t j = 0; j < ARRAY_COUNT(flags); j++) {
-            char name[64];
-            const char *value = getenv(options_variable_name(prefixes[i], flags[j], name));
-            if (value != NULL && value[0] != '\0') buffer_append_format(&names, " %s", name);
-        }
+    for (size_t i = 0; i < REPLACED_VARIABLE_COUNT; i++) {
+        char name[64];
+        const char *value = getenv(replaced_variable(i, name));
+        if (value != NULL && value[0] != '\0') buffer_append_format(&names, " %s", name);
     }
     bool good =
         names.size == 0 ||
@@ -119,6 +130,16 @@ void remote_context_apply(struct remote_options *options, const char *name, enum
 void remote_context_print_problems(void)
 {
     cli_print_error(buffer_bytes(&context_problems));
+}
+
+void remote_context_pass_on(const struct remote_options *options)
+{
+    if (options->context_flag == NULL || options->context == NULL) return;
+
+    char name[64], *path = os_absolute_path(options->context->path);
+    for (size_t i = 0; i < REPLACED_VARIABLE_COUNT; i++) unsetenv(replaced_variable(i, name));
+    CHECK(setenv("CORACLE_CONTEXT", path, 1) == 0);
+    mem_free(path);
 }
 
 void remote_context_withdraw(struct remote_options *options)

@@ -1,6 +1,6 @@
 /*
  * remote_context.h - combines a context (client_context.h) with the connection flags, so that the settings of two
- * clusters are never mixed. Only remote.c uses it.
+ * clusters are never mixed.
  *
  * - Variables never combine with a context. --context ignores them, and CORACLE_CONTEXT beside one is an error.
  * - --endpoints must be among the context's own, or be verified by its CA. Otherwise a command that was meant for one
@@ -19,6 +19,10 @@ enum remote_side { REMOTE_FIRST_CLUSTER, REMOTE_SECOND_CLUSTER, REMOTE_SIDE_COUN
    for the same side. */
 void remote_context_apply(struct remote_options *options, const char *name, enum remote_side side);
 void remote_context_print_problems(void);
+
+/* With --context, changes this process's environment, so that its children get that context, and none of the variables
+   that it has replaced. No other thread may be running yet. */
+void remote_context_pass_on(const struct remote_options *options);
 
 /* Removes the context, and all that it has filled in but the endpoints. */
 void remote_context_withdraw(struct remote_options *options);

@@ -147,6 +147,15 @@ class Contexts(e2e.TestCase):
         self.run_command("put", "app/A", "1", CORACLE_CONTEXT=site.root)
         self.run_command("env", "app/", *child, CORACLE_CONTEXT=site.root, says="[]")
 
+    def test_a_child_uses_the_context_of_the_flag(self):
+        site = Site(self).start()
+        others = {"CORACLE_CONTEXT": "prod", "ETCDCTL_ENDPOINTS": "127.0.0.1:1", "CORACLE_USER": "bob:x"}
+        # The child fails, so that the watch ends.
+        child = ["--", "sh", "-c", 'cd / && "$0" put by "$1" && exit 1', e2e.BINARY]
+        for command in ["lock", "job"], ["elect", "boss", "me"], ["watch", "k", "--rev=1"]:
+            self.run_command(*command, "--context=certs/root.context", *child, command[0], cwd=site.directory, code=1, **others)
+            self.run_command("get", "by", f"--context={site.root}", says=command[0])
+
     def test_changes_name_the_cluster(self):
         site = Site(self).start()
         line = f"Cluster: {site.endpoint} (context {site.root})"

@@ -621,6 +621,7 @@ static const struct option_row own_elect_flags[] = {TTL_ROW, WAIT_ROW};
 const struct call lock_calls[] = {
     {.usage = "lock NAME",
      .child = "[COMMAND [ARGUMENT]...]",
+     .shares_context = true,
      .summary = "hold a lock while a command runs, or until Ctrl-C",
      .description =
          "Waits for a lock, runs COMMAND while holding it, and exits with COMMAND's exit code. Without a\n"
@@ -644,6 +645,7 @@ const struct call lock_calls[] = {
      .run = run_lock},
     {.usage = "elect NAME [VALUE]",
      .child = "[COMMAND [ARGUMENT]...]",
+     .shares_context = true,
      .summary = "campaign in a leader election, or observe one",
      .description =
          "Waits until this client is the leader of the election NAME, and then runs COMMAND, as `coracle lock`\n"

@@ -422,6 +422,7 @@ const struct call watch_calls[] = {
     {.usage = "watch KEY [END]",
      .ctl_usage = "watch [KEY] [END]",
      .child = "[-- COMMAND [ARGUMENT]...]",
+     .shares_context = true,
      .summary = "print changes as they happen, or run a command for each",
      .description =
          "Prints the changes of a key or a range as they happen, until Ctrl-C: PUT or DELETE, the key, and the\n"

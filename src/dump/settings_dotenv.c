@@ -10,6 +10,7 @@
 #include "dump/settings_formats.h"
 
 #define BLANKS " \t\f\v"
+#define NO_ASSIGNMENT_TEXT "expected NAME=VALUE; a value of several lines needs quotes"
 
 struct dotenv_reader {
     const char *at;
@@ -82,14 +83,16 @@ static bool read_assignment(struct dotenv_reader *reader)
     buffer_append(&reader->out->key, reader->at, name_bytes);
     reader->at += name_bytes;
     skip_blanks(reader);
-    if (name_bytes == 0 || *reader->at != '=')
-        return settings_fail_at_line(reader->out, line, "expected NAME=VALUE; a value of several lines needs quotes");
+    if (name_bytes == 0 || *reader->at != '=') return settings_fail_at_line(reader->out, line, NO_ASSIGNMENT_TEXT);
     reader->at++;
     skip_blanks(reader);
 
     buffer_clear(&reader->value);
     bool is_quoted = *reader->at == '"' || *reader->at == '\'';
     if (!is_quoted) read_plain_value(reader);
+    /* The last line of wrapped base64 may end in ==. As a name, that part of a secret would be printed. */
+    if (bytes_equal(buffer_bytes(&reader->value), bytes_of_string("=")))
+        return settings_fail_at_line(reader->out, line, NO_ASSIGNMENT_TEXT);
     return (!is_quoted || read_quoted_value(reader)) &&
            settings_add_at_line(reader->out, buffer_bytes(&reader->value), line);
 }

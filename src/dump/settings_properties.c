@@ -1,6 +1,9 @@
 /*
  * settings_properties.c - reads a .properties file, as specified for java.util.Properties.load(Reader). Each dot of a
  * name becomes a slash.
+ *
+ * Java accepts a name alone, and NAME==. Here both are errors, because that is how the lines of a pasted PEM key look,
+ * and names are printed.
  */
 #include <stdlib.h>
 
@@ -99,6 +102,11 @@ static bool read_property(struct properties_reader *reader)
     }
 
     at += strspn(at, BLANKS);
+    if (*at == '\0' || strcmp(at, "==") == 0) {
+        return settings_fail_at_line(reader->out, reader->line,
+                                     "expected NAME=VALUE; write `NAME=` for an empty value, and end a line with a "
+                                     "backslash to continue its value");
+    }
     if (*at == '=' || *at == ':') at += 1 + strspn(at + 1, BLANKS);
     buffer_clear(&reader->value);
     bool good = read_escaped(reader, &at, "", &reader->value) &&

@@ -102,12 +102,18 @@ class Formats(OneNode):
                 lines = list(dotenv.parser.parse_stream(stream))
             if not any(OWN_RULES.search(line.original.string) for line in lines):
                 is_valid = not any(line.error or (line.key is not None and line.value is None) for line in lines)
+                is_valid &= not any(re.match(r"[^=#]*=[ \t]*=(\s|$)", line.original.string) and line.value == "=" for line in lines)
                 settings[name] = [(line.key, line.value) for line in lines if line.key is not None] if is_valid else None
         self.compare(files, settings)
 
     def test_properties(self):
         pieces = [*"abc.tn  \t\f=:#!\\\\ü", "\\u00Fc", "\\ud83d\\ude00", "\\\n", "\\\r\n ", "ab", "cd"]
-        files = self.random_files(".properties", lambda generator, some: some(pieces + ["\\u1", "\\ud83d"] * (generator.random() < 0.1), 8))
+
+        def make_line(generator, some):
+            ending = generator.choice(["", " v", "=v", ":v"])
+            return some(pieces + ["\\u1", "\\ud83d"] * (generator.random() < 0.1), 8) + ending
+
+        files = self.random_files(".properties", make_line)
         # After a last line that has only a backslash, Java adds a setting without a name.
         files = {name: text for name, text in files.items() if not re.search(r"(^|[\r\n])[ \t\f]*\\[\r\n]?\Z", text)}
         program = self.tree({"Load.java": JAVA}) / "Load.java"
@@ -117,7 +123,9 @@ class Formats(OneNode):
             name, value = (bytes.fromhex(part).decode() for part in word.split(":"))
             return name.replace(".", "/"), value
 
-        self.compare(files, {name: None if "!" in words else list(map(pair, words)) for name, *words in map(str.split, output.splitlines())})
+        settings = {name: None if "!" in words else list(map(pair, words)) for name, *words in map(str.split, output.splitlines())}
+        # Coracle rejects a name alone, and NAME==. Java's result doesn't tell these from NAME= and NAME=\=, which the unit tests cover.
+        self.compare(files, {name: pairs for name, pairs in settings.items() if not any(value in ("", "=") for _, value in pairs or [])})
 
 
 if __name__ == "__main__":

@@ -82,7 +82,8 @@ TEST(dotenv_has_comments_quotes_and_no_interpolation)
 
 TEST(properties_follow_java)
 {
-    expect_settings("a.properties", "# c\\\na.b=1.10\n ! c\nc : x \n d y=z\ne\nf==\n", "a/b=1.10|c=x |d=y=z|e=|f==|");
+    expect_settings("a.properties", "# c\\\na.b=1.10\n ! c\nc : x \n d y=z\ne=\nf=\\=\n",
+                    "a/b=1.10|c=x |d=y=z|e=|f==|");
     expect_settings("a.properties", "a=1,\\\n   #2\nb=\\\\\nc=x\\\n\n d=y\\", "a=1,#2|b=\\|c=x|d=y|");
     expect_settings("a.properties", "a\\ \\:b=\\ \\t\\q${c}\nc=ü\\u00FC\\ud83d\\ude00", "a :b= \tq${c}|c=üü😀|");
 
@@ -91,6 +92,16 @@ TEST(properties_follow_java)
     expect_error("a.properties", "a=\\ude00", "surrogate");
     expect_error("a.properties", "=hunter2", "the name is empty");
     expect_error("a.properties", "a.b=1\\\n2\na/b=3", "\"a/b\" occurs twice: at line 1, and at line 3");
+}
+
+TEST(the_lines_of_a_pasted_secret_never_become_names)
+{
+    expect_error(".env", "A=abcd\nhunter2==\n", "line 2: expected NAME=VALUE; a value of several lines needs quotes");
+    expect_settings(".env", "A='='\nB=x==\nC=\n", "A==|B=x==|C=|");
+
+    expect_error("a.properties", "a=-----BEGIN KEY-----\nhunter2\n-----END KEY-----", "line 2: expected NAME=VALUE");
+    expect_error("a.properties", "a=abcd\nhunter2 \n", "write `NAME=` for an empty value");
+    expect_error("a.properties", "a=abcd\nhunter2==", "line 2: expected NAME=VALUE");
 }
 
 TEST(json_keeps_the_text_of_its_scalars)

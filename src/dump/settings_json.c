@@ -47,6 +47,17 @@ static bool expand_json_object(struct json_expander *expander, json_t *object)
     return good;
 }
 
+/* Recognizes the output of `coracle export` and of `etcdctl get -w json`, by the members that they always write. */
+static bool is_dump(const json_t *root)
+{
+    const json_t *header = json_object_get(root, "header");
+    if (json_object_get(header, "cluster_id") != NULL && json_object_get(header, "revision") != NULL) return true;
+
+    bool has_prefix = json_object_get(root, "prefix") != NULL || json_object_get(root, "prefix_base64") != NULL;
+    return has_prefix && json_is_array(json_object_get(root, "keys")) && json_object_get(root, "revision") != NULL &&
+           json_object_get(root, "count") != NULL;
+}
+
 bool settings_read_json(const char *text, struct settings_output *out)
 {
     struct bytes all = bytes_of_string(text);
@@ -59,7 +70,10 @@ bool settings_read_json(const char *text, struct settings_output *out)
     json_t *root = json_parse_verbatim(all, &arena, out->problem);
     bool good =
         root != NULL || buffer_fail(out->problem, "; JSON allows no comments, trailing commas or repeated names");
-    if (json_is_object(root)) {
+    if (is_dump(root)) {
+        good = buffer_fail(out->problem, "it is a dump of keys, not a file of settings; omit --expand. If other "
+                                         "sources need that flag, pass the dump on stdin, as -");
+    } else if (json_is_object(root)) {
         good = expand_json_object(&expander, root);
     } else if (good && !json_is_null(root)) {
         good = settings_add_document(out, json_setting_value(&expander, root));

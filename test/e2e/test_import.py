@@ -172,6 +172,13 @@ class Settings(OneNode):
         expected = {"A": "1", "d/B": "5", "d/web.v2/c": "3", "hosts": "[4]", ".env.example": "A=\r\n", "e.json/f": "{"}
         self.assertEqual(self.keys(), {f"app/{name}".encode(): value.encode() for name, value in expected.items()})
 
+    def test_a_dump_is_not_expanded(self):
+        self.put("app/color", "red")
+        for command in ["export", "app/"], ["etcdctl", "get", "app/", "--prefix", "-w", "json"], ["etcdctl", "get", "none", "-w", "json"]:
+            dump = self.file(e2e.coracle(*command, self.endpoint_flag()).stdout)
+            self.assert_rejected(2, "omit --expand", dump, "app/", "--expand", "--delete")
+        self.run_import(self.file('{"prefix": "a", "keys": [1], "count": 1, "header": {"revision": 2}}'), "app/", "--expand", "--yes")
+
     def test_an_error_names_the_file_and_the_line(self):
         self.assert_rejected(2, '"d/.env": line 2: ', self.tree({"a": "1", "d/.env": "A=1\nB"}), "app/", "--expand")
         output = self.assert_rejected(2, '"app/db/host" occurs twice', self.tree({"db.yaml": "\nhost: a", "db/host": "b"}), "app/", "--expand")

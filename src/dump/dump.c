@@ -85,6 +85,64 @@ const struct dump_entry *dump_find(const struct dump *dump, struct bytes key)
     return entry != NULL && entry->key.size == key.size ? entry : NULL;
 }
 
+static int compare_with_dots_as_slashes(const void *a, const void *b)
+{
+    struct bytes left = ((const struct dump_entry *)a)->key, right = ((const struct dump_entry *)b)->key;
+    for (size_t i = 0; i < left.size && i < right.size; i++) {
+        int order = (left.data[i] == '.' ? '/' : left.data[i]) - (right.data[i] == '.' ? '/' : right.data[i]);
+        if (order != 0) return order;
+    }
+    return (left.size > right.size) - (left.size < right.size);
+}
+
+static bool reject_setting(const struct dump_entry *above, const struct dump_entry *below, const char *remedy,
+                           struct buffer *problem)
+{
+    buffer_append_quoted(problem, above->key);
+    append_origin("", above, problem);
+    buffer_append_string(problem, " wouldn't replace ");
+    buffer_append_quoted(problem, below->key);
+    append_origin("", below, problem);
+    return buffer_fail(problem, " of an earlier source. %s", remedy);
+}
+
+bool dump_check_layer(const struct dump *dump, const struct dump *layer, struct buffer *problem)
+{
+    struct dump_entry *settings = NULL;
+    size_t count = 0, capacity = 0;
+    for (size_t i = 0; i < dump->count; i++) {
+        if (dump->entries[i].place != NULL) MEM_APPEND(settings, count, capacity, dump->entries[i]);
+    }
+    if (count == 0) return true;
+    qsort(settings, count, sizeof *settings, compare_with_dots_as_slashes);
+
+    bool good = true;
+    struct buffer prefix = {0};
+    for (size_t i = 0; good && i < layer->count; i++) {
+        const struct dump_entry *above = &layer->entries[i];
+        if (above->place == NULL || dump_find(dump, above->key) != NULL) continue;
+
+        buffer_set(&prefix, above->key);
+        buffer_append_byte(&prefix, '/');
+        const struct dump_entry *child = above->is_leaf ? dump_find_prefix(dump, buffer_bytes(&prefix)) : NULL;
+        const struct dump_entry *twin = bsearch(above, settings, count, sizeof *settings, compare_with_dots_as_slashes);
+        if (twin != NULL) {
+            good = reject_setting(above, twin,
+                                  "Only a .properties file turns dots into slashes; in YAML or JSON, nest the names, "
+                                  "as in `server: {port: 80}`",
+                                  problem);
+        } else if (child != NULL) {
+            good = reject_setting(
+                above, child,
+                "A layer can't remove keys; give each of them a value, or move them out of the earlier source",
+                problem);
+        }
+    }
+    buffer_free(&prefix);
+    mem_free(settings);
+    return good;
+}
+
 static void release_layer(void *layer)
 {
     arena_free(layer);

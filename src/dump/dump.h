@@ -24,6 +24,7 @@
 struct dump_entry {
     struct bytes key, value;
     const char *file, *place; /* for messages: a file of a directory, and a setting in a file; either may be NULL */
+    bool is_leaf;             /* a setting of JSON or YAML, where a name has either a value or further settings */
 };
 
 /* A file or a directory that was left out. For a directory, the path and the key end in a slash. */
@@ -71,6 +72,10 @@ bool dump_move(struct dump *dump, struct bytes from, struct bytes to, struct buf
    none. */
 const struct dump_entry *dump_find(const struct dump *dump, struct bytes key);
 const struct dump_entry *dump_find_prefix(const struct dump *dump, struct bytes prefix);
+
+/* Fails if a setting of `layer` would stay beside one of `dump` that it may be meant to replace: a.b beside a/b, or the
+   leaf a beside a/b. Programs disagree on what these mean. Both are sorted. */
+bool dump_check_layer(const struct dump *dump, const struct dump *layer, struct buffer *problem);
 
 /* Adds all of `layer` to `dump`. Of two entries with one key, the layer's stays. Both are sorted, and so is the result.
    Leaves `layer` empty. */

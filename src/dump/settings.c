@@ -11,12 +11,13 @@
 static const struct settings_format {
     const char *ending;
     bool (*read)(const char *text, struct settings_output *out);
+    bool is_nested;
 } settings_formats[] = {
-    {".env", settings_read_dotenv},
-    {".json", settings_read_json},
-    {".yaml", settings_read_yaml},
-    {".yml", settings_read_yaml},
-    {".properties", settings_read_properties},
+    {".env", settings_read_dotenv, false},
+    {".json", settings_read_json, true},
+    {".yaml", settings_read_yaml, true},
+    {".yml", settings_read_yaml, true},
+    {".properties", settings_read_properties, false},
 };
 
 static const struct settings_format *find_settings_format(const char *name)
@@ -63,7 +64,8 @@ bool settings_read(const char *name, struct bytes text, struct bytes stem, struc
 {
     const struct settings_format *format = find_settings_format(name);
     CHECK(format != NULL);
-    struct settings_output out = {.problem = problem, .dump = dump, .stem_bytes = stem.size};
+    struct settings_output out = {
+        .problem = problem, .dump = dump, .is_nested = format->is_nested, .stem_bytes = stem.size};
     buffer_set(&out.key, stem);
     if (stem.size > 0 && stem.data[stem.size - 1] != '/') buffer_append_byte(&out.key, '/');
 

@@ -13,7 +13,9 @@ bool settings_add(struct settings_output *out, struct bytes value, const char *p
     if (out->total_bytes > SETTINGS_BYTES_MAX)
         return buffer_fail(out->problem, "its keys and values would take more than %zu MiB", SETTINGS_BYTES_MAX >> 20);
 
-    dump_add(out->dump, buffer_bytes(&out->key), value)->place = arena_copy(&out->dump->arena, place, strlen(place));
+    struct dump_entry *entry = dump_add(out->dump, buffer_bytes(&out->key), value);
+    entry->place = arena_copy(&out->dump->arena, place, strlen(place));
+    entry->is_leaf = out->is_nested;
     return true;
 }
 

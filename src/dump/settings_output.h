@@ -19,6 +19,7 @@ struct settings_output {
 
     /* The readers don't use these. */
     struct dump *dump;
+    bool is_nested; /* the format is JSON or YAML */
     size_t stem_bytes, count, total_bytes;
 };
 

@@ -196,6 +196,16 @@ class Layers(OneNode):
             self.assertEqual(self.keys(), {b"app/a": b"default", b"app/b": b"prod", b"app/c": b"dump", b"app/d": b"prod"})
             self.assertEqual(self.revision(), 3)
 
+    def test_a_setting_never_stays_beside_one_that_it_may_be_meant_to_replace(self):
+        files = {"base.yml": "server.port: 80\ntls: {cert: a}\nexample.com: 1", "port.properties": "server.port=81", "off.yml": "tls: null"}
+        root = self.tree(files | {"good.yml": "server.port: 82\nexample: 2", "good.properties": "tls=on"})
+        base = root / "base.yml"
+        self.assert_rejected(2, '"L/server/port" at line 1 wouldn\'t replace "L/server.port"', base, root / "port.properties", "L/", "--expand")
+        self.assert_rejected(2, "nest the names", root / "port.properties", base, "L/", "--expand")
+        self.assert_rejected(2, '"L/tls" at line 1 wouldn\'t replace "L/tls/cert"', base, root / "off.yml", "L/", "--expand")
+        self.run_import(base, root / "good.yml", root / "good.properties", "L/", "--expand", "--yes")
+        self.assertEqual(self.keys(), {b"L/server.port": b"82", b"L/tls": b"on", b"L/tls/cert": b"a", b"L/example": b"2", b"L/example.com": b"1"})
+
     def test_each_source_must_give_a_key(self):
         full = self.tree({"a": "1"})
         for empty in (self.tree({}), self.tree({".gitkeep": ""}), self.file("[]")):

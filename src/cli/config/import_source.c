@@ -143,7 +143,8 @@ bool import_source_read(const struct import_source_options *options, struct dump
         buffer_append_format(problem, "%s: ", is_stdin(path) ? "stdin" : path);
 
         struct dump layer = {0};
-        good = import_read_path(options, path, &layer, problem) && import_check_has_keys(options, &layer, problem);
+        good = import_read_path(options, path, &layer, problem) && import_check_has_keys(options, &layer, problem) &&
+               dump_check_layer(out, &layer, problem);
         covers_prefix |= layer.prefix.size <= prefix_of_dumps(options).size;
         if (good && options->deletes && !covers_prefix && i == options->path_count - 1)
             good = import_reject_partial_export(&layer, problem);

@@ -3,9 +3,10 @@
  *
  *     export PLAIN = text  # a comment needs a space before it
  *     SINGLE='may have several lines, and the escapes \' and \\'
- *     DOUBLE="the same, and \" \a \b \f \n \r \t \v"
+ *     DOUBLE="the same, and \" \$ \a \b \f \n \r \t \v"
  *
- * That library skips a line that it can't parse. Here it is an error, since --delete would remove the line's key.
+ * That library skips a line that it can't parse. Here it is an error, since --delete would remove the line's key. It
+ * also keeps the backslash of "\$". Shells and Docker Compose drop it, and people write it for them, so it is dropped.
  */
 #include "dump/settings_formats.h"
 
@@ -40,7 +41,7 @@ static bool skip_to_line_end(struct dotenv_reader *reader)
 /* Returns what a backslash and `letter` stand for, or 0 if they stand for themselves. */
 static char dotenv_unescape(char quote, char letter)
 {
-    static const char letters[] = "\\'\"abfnrtv", meanings[] = "\\'\"\a\b\f\n\r\t\v";
+    static const char letters[] = "\\'\"$abfnrtv", meanings[] = "\\'\"$\a\b\f\n\r\t\v";
     const char *found = memchr(letters, letter, quote == '"' ? sizeof letters - 1 : strlen("\\'"));
     return found != NULL ? meanings[found - letters] : '\0';
 }

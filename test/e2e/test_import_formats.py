@@ -49,8 +49,8 @@ public class Load {
 """
 
 # Where python-dotenv 0.21 differs on purpose. It takes the comment of `A= # text` for the value. It takes the quote in \\" for an escaped
-# one, and the one in \" for the closing one if no other follows. And it allows quotes in and around a name.
-OWN_RULES = re.compile(r"""=[ \t]+#|\\\\["']|^[^=#]*["']|=[ \t]*(["']).*\\\1[^"']*$|=[ \t]*(["']).*\\\2\s*(#.*)?$""", re.DOTALL)
+# one, and the one in \" for the closing one if no other follows. And it allows quotes in and around a name. It keeps the backslash of "\$".
+OWN_RULES = re.compile(r"""["].*\\\$|=[ \t]+#|\\\\["']|^[^=#]*["']|=[ \t]*(["']).*\\\1[^"']*$|=[ \t]*(["']).*\\\2\s*(#.*)?$""", re.DOTALL)
 
 
 class Formats(OneNode):

@@ -411,7 +411,7 @@ const struct call import_calls[] = {
          "With --expand, each setting of a .env, JSON, YAML or .properties file becomes a key, so that\n"
          "`db: {host: x}` gives db/host. The settings of a file that is SOURCE go directly below PREFIX. In a\n"
          "directory, they go below the file's path without its extension. Scalars keep their text, and a list\n"
-         "becomes JSON.\n\n"
+         "becomes JSON. Nothing is interpolated: ${HOST} is stored as it is written.\n\n"
          "Several sources are layers: if two have the same key, the later one wins. Each must have a key.\n"
          "A layer can't remove settings, and must spell a name like the layers before it, with dots or nested.\n\n"
          "The command leaves out untracked files that Git ignores, unless SOURCE itself is ignored. It also\n"

@@ -70,6 +70,7 @@ TEST(dotenv_has_comments_quotes_and_no_interpolation)
     expect_settings(".env", "# c\n\n  export A = 007 # c\nB=a#b\nC=\n D= # c\nE=#fff\nexport=1\nexported=x=y ",
                     "A=007|B=a#b|C=|D=|E=#fff|export=1|exported=x=y|");
     expect_settings(".env", "A=${B}\nB=\"$A `x`\"\nC=C:\\new\n D=it's\n", "A=${B}|B=$A `x`|C=C:\\new|D=it's|");
+    expect_settings(".env", "A=\"a\\$b\"\nB='a\\$b'\nC=\"a\\\\$b\"", "A=a$b|B=a\\$b|C=a\\$b|");
     expect_settings(".env", "A=\" a\\n\\\"#\\\\\" # c\nB='\\n\\'\\\\'\nC=\"1\n\n2\"\n D=\"\\q\"",
                     "A= a\n\"#\\|B=\\n'\\|C=1\n\n2|D=\\q|");
 

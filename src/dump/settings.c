@@ -51,12 +51,26 @@ static bool normalize_settings_text(struct bytes text, struct buffer *clean, str
 
     buffer_set(clean, text);
     text_file_normalize(clean);
+    size_t kept_bytes = 0;
     for (size_t at = 0, line = 1, size; at < clean->size; at += size) {
-        size = utf8_character_bytes(bytes_of(clean->data + at, clean->size - at));
+        struct bytes rest = bytes_of(clean->data + at, clean->size - at);
+        size = utf8_character_bytes(rest);
         if (size == 0) return settings_fail_at_line(out, line, "the text isn't UTF-8; save the file in that encoding");
+
+        /* `cat a b` leaves the second file's mark in the text. */
+        bool begins_line = kept_bytes == 0 || clean->data[kept_bytes - 1] == '\n';
+        if (size == 3 && bytes_has_prefix(rest, bytes_of_string("\xef\xbb\xbf"))) {
+            if (begins_line) continue;
+            return settings_fail_at_line(
+                out, line,
+                "a byte order mark is inside the line; if two files were joined there, put a line end between them");
+        }
+
         if (clean->data[at] == '\r') clean->data[at] = '\n';
         line += clean->data[at] == '\n';
+        for (size_t i = 0; i < size; i++) clean->data[kept_bytes++] = rest.data[i];
     }
+    buffer_truncate(clean, kept_bytes);
     return true;
 }
 

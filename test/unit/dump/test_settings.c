@@ -164,6 +164,14 @@ TEST(a_document_without_names_has_the_key_of_its_file)
     buffer_free(&found);
 }
 
+TEST(joined_files_may_each_have_a_byte_order_mark)
+{
+    expect_settings(".env", "X=1\n\xef\xbb\xbfY=2", "X=1|Y=2|");
+    expect_settings("a.properties", "x=1\n\xef\xbb\xbf# c\ny=2", "x=1|y=2|");
+    expect_settings("a.yaml", "x: 1\n\xef\xbb\xbfy: 2", "x=1|y=2|");
+    expect_error(".env", "X=1\xef\xbb\xbfY=hunter2", "line 1: a byte order mark is inside the line");
+}
+
 TEST(other_encodings_are_named)
 {
     const char *names[] = {".env", "a.json", "a.yaml", "a.properties"};

@@ -164,7 +164,15 @@ class Settings(OneNode):
             self.run_import(path, f"{name}/", "--expand", "--yes")
             self.assertEqual(self.keys(f"{name}/"), {f"{name}/db/port".encode(): b"007"})
         self.assert_rejected(2, "must end in /", path, "app", "--expand")
-        self.assert_rejected(2, "whose name ends in .env", self.tree({".env.example": "A=1"}) / ".env.example", "app/", "--expand")
+        self.assert_rejected(2, "a.toml: --expand takes the format", self.tree({"a.toml": "A=1"}) / "a.toml", "app/", "--expand")
+        self.assert_rejected(2, "stdin: --expand takes the format", "-", "app/", "--expand", stdin="A=1")
+
+    def test_a_source_may_be_a_variant_of_dotenv(self):
+        files = {".env": "A=1\nB=1\nC=1", ".env.production": "B=2", ".env.production.local": "C=3", ".env.json": '{"D": 4}'}
+        root = self.tree(files)
+        self.assert_rejected(2, "add --expand", root / ".env.production", "app/")
+        self.run_import(*(root / name for name in files), "app/", "--expand", "--yes")
+        self.assertEqual(self.keys(), {b"app/A": b"1", b"app/B": b"2", b"app/C": b"3", b"app/D": b"4"})
 
     def test_in_a_directory_they_go_below_the_files_path(self):
         files = {".env": "A=1", "d/.env": "B=2", "d/web.v2.yaml": "c: 3", "hosts.json": "[4]", ".env.example": "A=\r\n", "e.json/f": "{"}

@@ -1,6 +1,7 @@
 #include "cli/config/import_source.h"
 
 #include <errno.h>
+#include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -12,16 +13,29 @@
 /* This much is read first, to notice a device or a binary file early. */
 #define HEAD_BYTES (64u * 1024)
 
+#define EXPAND_NEEDS_NAME_TEXT                                                                                         \
+    "--expand takes the format from a file's name, so save the settings in a file whose name ends "                    \
+    "in " SETTINGS_ENDINGS_TEXT
+
 static bool is_stdin(const char *path)
 {
     return strcmp(path, "-") == 0;
+}
+
+/* Returns a name whose ending chooses the format of a SOURCE with settings, or NULL. In a directory, .env.local stays
+   whole, because it would collide with .env and .env.example. */
+static const char *settings_name_of(const char *path)
+{
+    if (settings_ending_bytes(path) > 0) return path;
+    const char *slash = strrchr(path, '/');
+    return strncasecmp(slash != NULL ? slash + 1 : path, ".env.", strlen(".env.")) == 0 ? ".env" : NULL;
 }
 
 enum import_source_kind import_source_kind_of(const char *path, bool expands)
 {
     struct stat status;
     if (!is_stdin(path) && stat(path, &status) == 0 && S_ISDIR(status.st_mode)) return IMPORT_SOURCE_DIRECTORY;
-    return expands && settings_ending_bytes(path) > 0 ? IMPORT_SOURCE_SETTINGS : IMPORT_SOURCE_DUMP;
+    return expands && settings_name_of(path) != NULL ? IMPORT_SOURCE_SETTINGS : IMPORT_SOURCE_DUMP;
 }
 
 static bool has_zero_byte(const struct buffer *text)
@@ -56,7 +70,8 @@ static bool import_read_settings(const struct import_source_options *options, co
 {
     struct buffer text = {0};
     bool good = import_read_text(path, SETTINGS_FILE_BYTES_MAX, &text, problem) &&
-                settings_read(path, buffer_bytes(&text), options->prefix, out, problem) && dump_sort(out, problem);
+                settings_read(settings_name_of(path), buffer_bytes(&text), options->prefix, out, problem) &&
+                dump_sort(out, problem);
     buffer_free(&text);
     return good;
 }
@@ -64,11 +79,16 @@ static bool import_read_settings(const struct import_source_options *options, co
 /* Continues the message about a file that isn't a dump. Returns false. */
 static bool import_suggest_expand(const struct import_source_options *options, const char *path, struct buffer *problem)
 {
-    if (settings_ending_bytes(path) > 0)
+    if (settings_name_of(path) != NULL)
         return buffer_fail(problem, ". If the file has settings, add --expand to make a key of each");
-    if (options->expands)
-        return buffer_fail(problem, ". --expand reads only a file whose name ends in " SETTINGS_ENDINGS_TEXT);
-    return false;
+    return options->expands && buffer_fail(problem, ". " EXPAND_NEEDS_NAME_TEXT);
+}
+
+/* Returns true for text that has something other than a JSON object or array, so that JSON's errors would mislead. */
+static bool is_other_than_json(struct bytes text)
+{
+    text = bytes_trim(text, " \t\r\n");
+    return text.size > 0 && text.data[0] != '{' && text.data[0] != '[';
 }
 
 static struct bytes prefix_of_dumps(const struct import_source_options *options)
@@ -82,6 +102,8 @@ static bool import_read_dump(const struct import_source_options *options, const 
     struct buffer text = {0};
     bool good = import_read_text(path, DUMP_BYTES_MAX, &text, problem);
     if (good) text_file_normalize(&text);
+    if (good && options->expands && is_other_than_json(buffer_bytes(&text)))
+        good = buffer_fail(problem, EXPAND_NEEDS_NAME_TEXT);
     good = good && (dump_read_json(buffer_bytes(&text), out, problem) || import_suggest_expand(options, path, problem));
     buffer_free(&text);
     if (!good) return false;

@@ -507,6 +507,7 @@ paths:
                   revision: {$ref: '#/components/schemas/Revision'}
                   runs_as_etcd: {type: boolean, enum: [true], description: This node runs as `coracle etcd`}
                   admission: {$ref: '#/components/schemas/Admission'}
+                  auth_enabled: {type: boolean, description: 'Authentication is on, so permissions are enforced. Absent on a witness, and while the node catches up or waits for authentication'}
                   unencrypted_ports:
                     type: array
                     items: {type: string, enum: [api_port]}

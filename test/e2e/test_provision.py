@@ -273,6 +273,18 @@ class ProvisionTest(AccessTest):
         for users in [with_password], [without, self.user("manual")]:
             self.assertIn("coracle user delete", self.provision({"users": users}, "--prune", code=1))
 
+    def test_permissions_that_arent_enforced_get_a_warning(self):
+        [node] = self.begin(1)
+        path = self.write("access.json", json.dumps({"users": [self.user("ci", read="/a/")]}))
+
+        def warnings():
+            runs = [e2e.coracle(*command, "--timeout=30000", environment=self.environment) for command in (["provision", path], ["status"])]
+            return [(done.returncode, "no permission is enforced" in done.stdout + done.stderr) for done in runs]
+
+        self.assertEqual(warnings(), [(0, True)] * 2)
+        self.restart(node, add=[self.flag])
+        self.assertEqual(warnings(), [(0, False)] * 2)
+
     def test_a_password_that_is_no_longer_declared_stays_useless_once_authentication_is_on(self):
         [node] = self.begin(1)
         self.provision({"users": [self.user("ci", read="")]})

@@ -666,6 +666,8 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
     if (api_is_unavailable(api)) json_append_format(out, ",'unavailable':true");
     if (kv_status(api->kv).memory_is_full) json_append_format(out, ",'memory_full':true");
     if (!api->host->is_witness) write_alarms_json(out, kv_alarms(api->kv));
+    if (api->caught_up && api_has_store(api) && !api->host->is_witness && !api_awaits_auth(api))
+        json_append_format(out, ",'auth_enabled':%hhd", kv_users(api->kv)->enabled);
     /* The ports that other hosts can reach without TLS. */
     json_append_format(out, ",'unencrypted_ports':[");
     if (api->host->encryption[API_CLIENT_PORT].is_exposed) json_append_format(out, ",'api_port'");

@@ -192,6 +192,7 @@ bool node_view_read(const char *text, struct node_view *out)
     out->memory_full = json_get_flag(root, "memory_full");
     out->over_quota = has_alarm(root, "NOSPACE");
     out->corrupt = has_alarm(root, "CORRUPT");
+    out->has_auth_off = json_is_false(json_object_get(root, "auth_enabled"));
     out->is_exposed = json_array_size(json_object_get(root, "unencrypted_ports")) > 0;
     const json_t *rows = json_object_get(root, "members"), *row;
     while (out->member_count < MEMBERS_MAX && (row = json_array_get(rows, out->member_count)) != NULL) {

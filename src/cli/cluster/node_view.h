@@ -39,6 +39,7 @@ struct node_view {
     bool is_witness; /* a witness has no revision, hash or alarms */
     bool recovering, catching_up, unavailable, diverged, disk_full, lacks_inodes, memory_full;
     bool over_quota, corrupt; /* the cluster's NOSPACE and CORRUPT alarms */
+    bool has_auth_off;        /* false if the node doesn't say */
     bool is_exposed;          /* the node accepts remote connections without TLS */
     struct member_view members[MEMBERS_MAX];
     uint32_t member_count;

@@ -124,7 +124,7 @@ static void print_node_status(const struct surveyed_endpoint *endpoint)
     if (view->is_exposed) printf("warning   this node accepts remote connections without TLS\n");
 }
 
-static void print_client_status(const struct remote_options *options)
+static void print_client_status(const struct remote_options *options, const struct node_view *view)
 {
     struct buffer user = {0};
     const char *proof = remote_append_identity(options, &user);
@@ -136,6 +136,7 @@ static void print_client_status(const struct remote_options *options)
     } else {
         printf("user      %s, by %s\n", buffer_string(&user), proof);
     }
+    if (proof != NULL && view->has_auth_off) printf("auth      off, so no permission is enforced\n");
     buffer_free(&user);
 }
 
@@ -163,7 +164,7 @@ static void print_status_text(const struct survey *survey)
     }
     if (survey->best->view_text != NULL) {
         print_node_status(survey->best);
-        print_client_status(survey->options);
+        print_client_status(survey->options, &survey->best->view);
         print_members(survey);
     }
     for (uint32_t i = 0; i < survey->diagnostic_count; i++) {

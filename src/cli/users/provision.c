@@ -619,7 +619,11 @@ static bool run_provision_pass(struct provision *provision)
     for (uint32_t i = 0; i < file->user_count; i++) {
         if (!provision_user(provision, i)) return false;
     }
-    return file->auth != PROVISION_AUTH_OFF || !auth->enabled || disable_auth(provision);
+    if (file->auth == PROVISION_AUTH_OFF && auth->enabled && !disable_auth(provision)) return false;
+
+    if (file->user_count > 0 && (!auth->enabled || file->auth == PROVISION_AUTH_OFF))
+        cli_error("warning: authentication is off, so no permission is enforced; see `coracle auth enable --help`");
+    return true;
 }
 
 static bool may_next_pass_succeed(const struct provision *provision)

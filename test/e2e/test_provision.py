@@ -285,6 +285,23 @@ class ProvisionTest(AccessTest):
         self.restart(node, add=[self.flag])
         self.assertEqual(warnings(), [(0, False)] * 2)
 
+    def test_a_user_without_a_password_converges_while_authentication_is_off(self):
+        self.begin(1)
+        without = {"users": [{"name": "ci", "no_password": True}]}
+
+        def converges_after(change):
+            self.assertIn(change, self.provision(without))
+            self.assertEqual([self.provision(without, *flags).splitlines()[-1] for flags in ([], ["--dry-run"])], ["nothing to change"] * 2)
+
+        converges_after("created user")
+        self.coracle("user", "delete", "ci")
+        self.coracle("user", "add", "ci:secret")
+        converges_after("discarded any password")
+        self.provision({"users": [self.user("ci")]})
+        converges_after("discarded any password")
+        self.provision({}, "--prune")
+        self.assertNotIn("/ci", self.coracle("role", "get", "coracle-provision"))
+
     def test_a_password_that_is_no_longer_declared_stays_useless_once_authentication_is_on(self):
         [node] = self.begin(1)
         self.provision({"users": [self.user("ci", read="")]})

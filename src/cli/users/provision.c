@@ -31,6 +31,9 @@
 #define USER_ENTRY "user/"
 #define ROLE_ENTRY "role/"
 #define QUOTA_ENTRY "quota/"
+/* This kind records that the command has left a user without a usable password. While authentication is off, etcd's API
+   can't tell that. It is added after that state is reached, and removed before a password is set. */
+#define NO_PASSWORD_ENTRY "no-password/"
 
 #define RANDOM_PASSWORD_BYTES 24u
 #define PASS_PAUSE (500 * TIME_NS_PER_MS)
@@ -150,6 +153,17 @@ static bool add_to_inventory(struct provision *provision, const char *kind, cons
     const char *key = join_names(provision, provision->entry_prefix, join_names(provision, kind, name));
     const struct permission entry = {PERMISSION_READ, .key = bytes_of_string(key)};
     return add_role_if_missing(provision, INVENTORY_ROLE) && grant_permission(provision, INVENTORY_ROLE, &entry);
+}
+
+/* Returns true if the inventory has this cluster's entry of this kind and name. */
+static bool inventory_has(struct provision *provision, const Etcdserverpb__AuthRoleGetResponse *inventory,
+                          const char *kind, const char *name)
+{
+    const char *key = join_names(provision, provision->entry_prefix, join_names(provision, kind, name));
+    for (size_t i = 0; i < inventory->n_perm; i++) {
+        if (bytes_equal(proto_bytes(inventory->perm[i]->key), bytes_of_string(key))) return true;
+    }
+    return false;
 }
 
 /* ---- users ---- */
@@ -280,7 +294,8 @@ static void warn_about_other_roles(const char *name, const Etcdserverpb__AuthUse
 
 /* Setting a password invalidates the user's auth tokens, even if it is the same, so only a wrong one is set. etcd's API
    can neither add a password to a user nor remove one, so a user of the other kind is created again. */
-static bool provision_user(struct provision *provision, uint32_t index)
+static bool provision_user(struct provision *provision, const Etcdserverpb__AuthRoleGetResponse *inventory,
+                           uint32_t index)
 {
     const struct provision_user *user = &provision->file.users[index];
     const char *password = provision->passwords[index];
@@ -295,12 +310,19 @@ static bool provision_user(struct provision *provision, uint32_t index)
         if (!prune_user(provision, user->name)) return false;
         current = NULL;
     }
+
+    /* A user without its role may have been deleted, and created again by hand. */
+    bool has_role = current != NULL &&
+                    text_find(grant.role, (const char *const *)current->roles, current->n_roles) < current->n_roles;
+    bool lacks_record = password == NULL && !inventory_has(provision, inventory, NO_PASSWORD_ENTRY, user->name);
+    if (login == LOGIN_UNKNOWN && password == NULL && !lacks_record && has_role) login = LOGIN_AS_DECLARED;
+
     if (current == NULL && !create_user(provision, user->name, password)) return false;
     if (current != NULL && login != LOGIN_AS_DECLARED && !set_password(provision, user->name, password)) return false;
+    if (lacks_record && !add_to_inventory(provision, NO_PASSWORD_ENTRY, user->name)) return false;
     if (current != NULL) warn_about_other_roles(user->name, current, grant.role);
 
-    if (current == NULL ||
-        text_find(grant.role, (const char *const *)current->roles, current->n_roles) == current->n_roles) {
+    if (!has_role) {
         if (!add_to_inventory(provision, ROLE_ENTRY, user->name) || !add_role_if_missing(provision, grant.role) ||
             !request_change(provision, ETCD_USER_GRANT_ROLE, &grant.base))
             return false;
@@ -402,6 +424,14 @@ static bool warn_about_restored_user(struct provision *provision, const char *na
     return true;
 }
 
+static bool is_no_password_entry_outdated(const struct provision_file *file, const char *name)
+{
+    for (uint32_t i = 0; i < file->user_count; i++) {
+        if (strcmp(file->users[i].name, name) == 0) return file->users[i].password_file != NULL;
+    }
+    return prunes;
+}
+
 /* With --prune, deletes what an entry of this cluster records, unless it is declared. Adopts another cluster's entry if it is. */
 static bool prune_entry(struct provision *provision, const Authpb__Permission *entry)
 {
@@ -417,6 +447,9 @@ static bool prune_entry(struct provision *provision, const Authpb__Permission *e
     const char *key = arena_copy(&provision->arena, entry->key.data, entry->key.len);
     if (strlen(key) < ENTRY_PREFIX_BYTES) return true;
     bool is_own = name_after(key, provision->entry_prefix) != NULL;
+    const char *user = name_after(key + ENTRY_PREFIX_BYTES, NO_PASSWORD_ENTRY);
+    if (user != NULL && is_no_password_entry_outdated(&provision->file, user))
+        return revoke_permission(provision, INVENTORY_ROLE, entry);
 
     for (size_t i = 0; i < ARRAY_COUNT(kinds); i++) {
         const char *name = name_after(key + ENTRY_PREFIX_BYTES, kinds[i].kind);
@@ -434,17 +467,6 @@ static bool prune_entry(struct provision *provision, const Authpb__Permission *e
 }
 
 /* ---- checks before the first change ---- */
-
-/* Returns true if the inventory has this cluster's entry of this kind and name. */
-static bool inventory_has(struct provision *provision, const Etcdserverpb__AuthRoleGetResponse *inventory,
-                          const char *kind, const char *name)
-{
-    const char *key = join_names(provision, provision->entry_prefix, join_names(provision, kind, name));
-    for (size_t i = 0; i < inventory->n_perm; i++) {
-        if (bytes_equal(proto_bytes(inventory->perm[i]->key), bytes_of_string(key))) return true;
-    }
-    return false;
-}
 
 static void append_undeclared(const char *what, const char *name, struct buffer *out)
 {
@@ -617,7 +639,7 @@ static bool run_provision_pass(struct provision *provision)
     }
     if (!provision_quotas(provision)) return false;
     for (uint32_t i = 0; i < file->user_count; i++) {
-        if (!provision_user(provision, i)) return false;
+        if (!provision_user(provision, inventory, i)) return false;
     }
     if (file->auth == PROVISION_AUTH_OFF && auth->enabled && !disable_auth(provision)) return false;
 
@@ -754,7 +776,8 @@ const struct call provision_calls[] = {
          "the other, the command must delete it and create it again, which it does only with --prune.\n\n"
          "With \"auth\": \"on\", the command waits until authentication is on before it changes anything. With\n"
          "\"auth\": \"off\", it disables authentication as its last step, once all members run without\n"
-         "--root-password-file. Without \"auth\", it neither waits for authentication nor disables it.\n\n"
+         "--root-password-file. Without \"auth\", it neither waits for authentication nor disables it. While\n"
+         "it is off, no permission is enforced, and no password can be checked, so each run sets them again.\n\n"
          "The command records the users and quotas that it has created. If FILE no longer lists one of them,\n"
          "the command changes nothing and fails. Pass --prune to delete such users and quotas, or\n"
          "--keep-others to keep them. In a cluster that was restored from a backup, the backup's users and\n"

@@ -292,7 +292,8 @@ struct current_link *current_link_open(const struct current_link_options *option
 
     bool good = current_link_open_directories(link, problem) && current_link_claim(link, options->prefix, problem) &&
                 (current_link_apply_mode(link) ||
-                 buffer_fail(problem, "can't change the mode of %s: %s", options->path, strerror(errno)));
+                 buffer_fail(problem, "can't change the mode of %s: %s", options->path, strerror(errno))) &&
+                file_tree_check_access(link->directory_fd, options->path, options->owner, problem);
     if (!good) {
         current_link_close(link);
         return NULL;

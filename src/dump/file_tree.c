@@ -4,8 +4,10 @@
 #include <errno.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/shell_word.h"
 #include "dump/key_paths.h"
 #include "os/file.h"
 
@@ -326,4 +328,19 @@ bool file_tree_remove(int parent_fd, const char *name, struct bytes manifest)
     if (unlinkat(parent_fd, name, AT_REMOVEDIR) == 0 || errno == ENOENT) return true;
     if (is_not_ours(errno)) errno = ENOTEMPTY;
     return false;
+}
+
+bool file_tree_check_access(int directory_fd, const char *path, struct file_owner owner, struct buffer *problem)
+{
+    struct stat status;
+    if (owner.user == FILE_OWNER_UNCHANGED && owner.group == FILE_OWNER_UNCHANGED) return true;
+    if (fstat(directory_fd, &status) != 0) return buffer_fail(problem, "can't read %s: %s", path, strerror(errno));
+    if (owner.user == 0 || owner.user == status.st_uid || (status.st_mode & S_IXOTH) != 0) return true;
+
+    bool has_acl = fgetxattr(directory_fd, "system.posix_acl_access", NULL, 0) > 0;
+    return ((status.st_mode & S_IXGRP) != 0 && (owner.group == status.st_gid || has_acl)) ||
+           buffer_fail(problem,
+                       "%s has mode %04o, which keeps --owner out; run `chmod go+x %s`, or let the directory's group "
+                       "enter it, and name that group in --owner",
+                       path, (unsigned)(status.st_mode & ACCESSPERMS), shell_word_of(path).text);
 }

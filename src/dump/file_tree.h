@@ -72,11 +72,14 @@ int file_tree_open_directory(int parent_fd, const char *name);
    did. */
 bool file_tree_list(int directory_fd, bool (*visit)(void *user, const char *name), void *user);
 
-/* These two return false after appending a message about `path` to `problem`. */
+/* These return false after appending a message about `path` to `problem`. */
 
 /* Locks the directory against other exports, until the descriptor is closed. */
 bool file_tree_lock(int directory_fd, const char *path, struct buffer *problem);
 /* Checks that the directory is empty. It may have "lost+found", as the root of a new file system does. */
 bool file_tree_check_empty(int directory_fd, const char *path, struct buffer *problem);
+/* Checks that the files' owner may enter the directory. A user counts as a member only of `owner.group`. A directory
+   with an ACL passes if its mask allows that. */
+bool file_tree_check_access(int directory_fd, const char *path, struct file_owner owner, struct buffer *problem);
 
 #endif

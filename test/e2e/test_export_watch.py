@@ -236,8 +236,18 @@ class Directory(WatchTest):
         self.assertEqual((can_read(65534, "current/d/b"), can_read(1234, "current/d/b"), self.out.stat().st_uid), (True, False, 0))
         self.assertEqual(restart("--owner=1234"), {(1234, 0)})
         self.assertEqual((can_read(1234, "current/a"), can_read(65534, "current/a"), can_read(65534, "version-2/a")), (True, False, False))
+        self.assertEqual(restart("--owner=:4321"), {(0, 4321)})
+        self.assertEqual((can_read(4321, "current/d/b"), can_read(1234, "current/d/b")), (True, False))
         self.assertEqual(restart(), {(0, 0)})
         self.run_failing(2, '"no-such-user" isn\'t in /etc/passwd', "export", "app/", self.out, "--watch", "--owner=no-such-user:root")
+
+    def test_an_owner_who_couldnt_read_the_files_is_rejected(self):
+        self.out.mkdir()
+        command = "export", "app/", self.out, "--watch"
+        for mode, owner in (0o700, "4321"), (0o750, "4321"), (0o750, ":4321"), (0o700, f":{self.out.stat().st_gid}"):
+            self.out.chmod(mode)
+            self.run_failing(1, "chmod go+x", *command, f"--owner={owner}")
+        self.run_failing(2, "use 0640", *command, "--owner=:4321", "--mode=0600")
 
     def test_an_unchanged_file_is_not_written_again(self):
         process = self.watch()

@@ -20,14 +20,18 @@ static uint64_t revision;
 static bool watches, includes_leased, allows_all_keys;
 static struct history_archive archive;
 
-static mode_t read_file_mode(struct call_run *run)
+static mode_t read_file_mode(struct call_run *run, struct file_owner owner)
 {
-    if (mode_text == NULL) return FILE_TREE_PRIVATE;
+    bool is_for_group = owner.user == FILE_OWNER_UNCHANGED && owner.group != FILE_OWNER_UNCHANGED;
+    if (mode_text == NULL) return FILE_TREE_PRIVATE | (is_for_group ? S_IRGRP : 0);
     unsigned long mode = strtoul(mode_text, NULL, 8);
     if (mode_text[strspn(mode_text, "01234567")] != '\0' || mode > ACCESSPERMS || (mode & S_IRUSR) == 0) {
         call_reject(run, CTL_BAD_ARGUMENTS,
                     "--mode: invalid mode \"%s\"; use an octal mode from 0400 to 0777, such as 0644", mode_text);
     }
+    if (is_for_group && (mode & S_IRGRP) == 0)
+        call_reject(run, CTL_BAD_ARGUMENTS, "with --mode=%s, the group of --owner can't read the files; use 0640",
+                    mode_text);
     return (mode_t)mode;
 }
 
@@ -111,9 +115,10 @@ static int run_export(struct call_run *run)
 {
     const char *prefix = run->arguments[0];
     const char *directory = run->argument_count > 1 && strcmp(run->arguments[1], "-") != 0 ? run->arguments[1] : NULL;
-    mode_t file_mode = read_file_mode(run);
+    struct file_owner owner = read_owner(run);
+    mode_t file_mode = read_file_mode(run, owner);
     struct export_watch_options watch_options = {
-        .directory = directory, .file_mode = file_mode, .owner = read_owner(run), .check_command = check_command};
+        .directory = directory, .file_mode = file_mode, .owner = owner, .check_command = check_command};
     check_export_flags(run, prefix, directory);
     /* An interrupted export to a directory removes its files before it exits. */
     if (!call_connect(run, directory != NULL)) return run->exit_code;
@@ -151,10 +156,9 @@ static const struct option_row export_flags[] = {
     OPT_TEXT("mode", &mode_text, "MODE",
              "The files' mode in octal, whatever the umask is. The default is 0600. Directories get the matching mode, "
              "such as 0755 for 0644. A DIRECTORY that the export hasn't created keeps its own mode."),
-    OPT_TEXT(
-        "owner", &owner_text, "USER:GROUP",
-        "With --watch, give the files to this user and group, by name or number. Either may be left out. DIRECTORY "
-        "keeps its owner."),
+    OPT_TEXT("owner", &owner_text, "USER:GROUP",
+             "With --watch, give the files to this user and group, by name or number. Either may be left out. With "
+             "only a group, the default mode is 0640. DIRECTORY keeps its owner, and must let them enter."),
     OPT_TEXT("check-command", &check_command, "COMMAND",
              "With --watch, test each version with this shell command first. One that fails never becomes current."),
     REVISION_ROW("rev", &revision, "Export the state at this revision. 0 means now."),

@@ -40,6 +40,12 @@ struct bytes settings_stem(struct bytes key, const char *name)
     return bytes_of(key.data, key.size - settings_ending_bytes(name));
 }
 
+/* The marker in the middle, =======, may also underline a heading. */
+static bool is_conflict_marker(struct bytes line)
+{
+    return bytes_has_prefix(line, bytes_of_string("<<<<<<< ")) || bytes_has_prefix(line, bytes_of_string(">>>>>>> "));
+}
+
 /* All four formats also accept a CR alone as the end of a line. */
 static bool normalize_settings_text(struct bytes text, struct buffer *clean, struct settings_output *out)
 {
@@ -65,6 +71,9 @@ static bool normalize_settings_text(struct bytes text, struct buffer *clean, str
                 out, line,
                 "a byte order mark is inside the line; if two files were joined there, put a line end between them");
         }
+
+        if (begins_line && is_conflict_marker(rest))
+            return settings_fail_at_line(out, line, "this is a conflict marker of Git; resolve the conflict first");
 
         if (clean->data[at] == '\r') clean->data[at] = '\n';
         line += clean->data[at] == '\n';

@@ -58,6 +58,12 @@ static bool is_dump(const json_t *root)
            json_object_get(root, "count") != NULL;
 }
 
+static const char *json_remedy(const char *reason)
+{
+    if (strstr(reason, "real number overflow") != NULL) return "put the number in quotes";
+    return "JSON allows no comments, trailing commas or repeated names";
+}
+
 bool settings_read_json(const char *text, struct settings_output *out)
 {
     struct bytes all = bytes_of_string(text);
@@ -67,9 +73,10 @@ bool settings_read_json(const char *text, struct settings_output *out)
 
     struct arena arena = {0};
     struct json_expander expander = {.out = out};
+    size_t reason_offset = out->problem->size;
     json_t *root = json_parse_verbatim(all, &arena, out->problem);
     bool good =
-        root != NULL || buffer_fail(out->problem, "; JSON allows no comments, trailing commas or repeated names");
+        root != NULL || buffer_fail(out->problem, "; %s", json_remedy(buffer_string(out->problem) + reason_offset));
     if (is_dump(root)) {
         good = buffer_fail(out->problem, "it is a dump of keys, not a file of settings; omit --expand. If other "
                                          "sources need that flag, pass the dump on stdin, as -");

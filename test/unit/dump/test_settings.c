@@ -116,6 +116,7 @@ TEST(json_keeps_the_text_of_its_scalars)
 
     expect_error("a.json", " \n", "empty");
     expect_error("a.json", "{\n\"a\": hunter2}", "line 2");
+    expect_error("a.json", "{\"a\": 1e400}", "put the number in quotes");
     expect_error("a.json", "{} {}", "line 1");
     expect_error("a.json", "{\"a\": 1, \"a\": 2}", "duplicate object key near '\"a\"'");
     expect_error("a.json", "{\"a\": {\"b\": 1}, \"a/b\": 2}", "occurs twice: at \"a\".\"b\", and at \"a/b\"");
@@ -170,6 +171,14 @@ TEST(joined_files_may_each_have_a_byte_order_mark)
     expect_settings("a.properties", "x=1\n\xef\xbb\xbf# c\ny=2", "x=1|y=2|");
     expect_settings("a.yaml", "x: 1\n\xef\xbb\xbfy: 2", "x=1|y=2|");
     expect_error(".env", "X=1\xef\xbb\xbfY=hunter2", "line 1: a byte order mark is inside the line");
+}
+
+TEST(conflict_markers_are_named_even_inside_a_value)
+{
+    expect_error("a.properties", "a=1\n<<<<<<< HEAD\nb=1\n=======\nb=2\n>>>>>>> x\n",
+                 "line 2: this is a conflict marker");
+    expect_error(".env", "A='1\n<<<<<<< HEAD\n2\n=======\n3\n>>>>>>> x\n'", "line 2: this is a conflict marker");
+    expect_settings(".env", "A='Title\n=======\n'", "A=Title\n=======\n|");
 }
 
 TEST(other_encodings_are_named)

@@ -171,6 +171,11 @@ class Contexts(e2e.TestCase):
         subprocess.run([e2e.BINARY, "del", "k", f"--context={site.root}"], env=e2e.clean_environment(), stdout=other_end, stderr=other_end, check=True)
         self.assertIn(line, os.read(terminal, 4096).decode())
 
+    def test_a_secure_local_cluster_has_a_context(self):
+        directory = self.directory()
+        self.run_command("cluster", "init", "--secure", "--cluster-size=1", "--api-port-start=21001", cwd=directory)
+        self.assertRegex((directory / "local-cluster/certs/root.context").read_text(), r"\nendpoints: https://\S+:21001\nca: ")
+
     def test_bad_contexts(self):
         path = self.directory() / "bad.context"
         for text, expected in {

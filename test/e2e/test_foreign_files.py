@@ -135,7 +135,7 @@ class ArchiveTest(archiver.TestCase):
 
 class SetupTest(e2e.TestCase):
     def test_a_new_local_cluster_overwrites_nothing(self):
-        for name in "cluster.json", "cluster.secret", "node-2/config.json", "certs/ca.key", "certs/node-1.crt":
+        for name in "cluster.json", "cluster.secret", "node-2/config.json", "certs/ca.key", "certs/node-1.crt", "certs/root.context":
             with self.subTest(name):
                 directory = self.directory()
                 foreign = ForeignFiles(self, "file", [directory / name])

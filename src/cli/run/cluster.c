@@ -110,7 +110,8 @@ static int cluster_init_command(int argument_count, char **arguments)
         OPT_TEXT("node-prefix", &options.prefix, "NAME", "The nodes are NAME-1, NAME-2, …"),
         PORTS_ROWS(&options.api_port_start, &options.rpc_port_start, 1, ""),
         OPT_SWITCH("secure", &options.secure,
-                   "Also create certificates. All connections then use TLS, and every client needs a certificate."),
+                   "Also create certificates, and certs/root.context. All connections then use TLS, and every client "
+                   "needs a certificate."),
         OPT_SWITCH("witness", &options.witness, "The last node is a witness: it votes, but has no data."),
         OPT_SWITCH("dry-run", &options.dry_run, "Only print the files that would be created."),
     };

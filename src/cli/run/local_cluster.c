@@ -14,6 +14,8 @@
 #include "base/mem.h"
 #include "base/shell_word.h"
 #include "cli/cli.h"
+#include "cli/client_context.h"
+#include "cli/run/cert_contexts.h"
 #include "cli/run/cert_files.h"
 #include "codec/json.h"
 #include "node/context.h"
@@ -116,6 +118,21 @@ bool local_cluster_is_secure(const struct configuration *members)
     return members->items[0].client_urls.items[0].https;
 }
 
+static bool create_root_context(const struct cert_files *files, const struct configuration *members)
+{
+    char *path = cert_files_path(files->directory, CERT_FILES_ADMINISTRATOR, CLIENT_CONTEXT_SUFFIX);
+    bool is_free = access(path, F_OK) != 0 || cli_error("%s already exists; choose another --cluster-dir", path);
+    mem_free(path);
+    if (!is_free) return false;
+
+    char text[ERROR_TEXT_BYTES], *written = NULL, *endpoints = cert_contexts_endpoints(files, members, text);
+    bool good =
+        endpoints != NULL && cert_contexts_write(files, CERT_FILES_ADMINISTRATOR, endpoints, &written, text) == ERR_OK;
+    mem_free(endpoints);
+    mem_free(written);
+    return good || cli_error("%s", text);
+}
+
 /* Creates the CA and the certificates of a local cluster. The certificates last as long as the CA, since a short
    lifetime isn't needed for experiments. */
 static bool create_certificates(const char *directory, const struct configuration *members)
@@ -133,9 +150,10 @@ static bool create_certificates(const char *directory, const struct configuratio
         exit_code = cert_files_add_client(&files, CERT_FILES_ADMINISTRATOR, &result);
     }
     if (exit_code == CLI_OK) cert_result_free(&result);
+    bool good = exit_code == CLI_OK && create_root_context(&files, members);
     certificate_pair_free(&files.ca);
     mem_free(certificates);
-    return exit_code == CLI_OK;
+    return good;
 }
 
 static char *certificate_path(const char *directory, const char *name, const char *extension)

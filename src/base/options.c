@@ -44,8 +44,9 @@ unsigned nearest_distance(const char *a, size_t a_size, const char *b, size_t b_
 
 struct nearest nearest_to(const char *name, size_t size)
 {
-    /* A name that differs in more than a third of its characters is a different word, not a typo. */
-    size_t limit = size / 3 < 2 ? 2 : size / 3;
+    /* A name that differs in more than a third of its characters is a different word, not a typo. Names of four or
+       five characters may differ in two. */
+    size_t limit = size <= 3 ? 1 : size / 3 < 2 ? 2 : size / 3;
     if (limit >= size) limit = size > 0 ? size - 1 : 0;
     return (struct nearest){.name = name, .size = size, .best_distance = (unsigned)limit + 1};
 }

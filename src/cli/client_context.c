@@ -1,5 +1,6 @@
 #include "cli/client_context.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <stddef.h>
 #include <stdlib.h>
@@ -138,6 +139,26 @@ static bool read_context_file(struct client_context *context, struct buffer *pro
     return good;
 }
 
+static int is_context_entry(const struct dirent *entry)
+{
+    return client_context_has_suffix(entry->d_name);
+}
+
+/* Appends a line with the names of the contexts in the directory of this one, if there are any. */
+static void append_context_names(struct client_context *context, struct buffer *out)
+{
+    struct dirent **entries;
+    int count = scandir(client_context_path_of(context, "."), &entries, is_context_entry, alphasort);
+    for (int i = 0; i < count; i++) {
+        const char *name = entries[i]->d_name;
+        buffer_append_string(out, i == 0 ? "the saved contexts are " : ", ");
+        buffer_append_quoted(out, bytes_of(name, strlen(name) - strlen(CLIENT_CONTEXT_SUFFIX)));
+        free(entries[i]);
+    }
+    if (count > 0) buffer_append_byte(out, '\n');
+    if (count >= 0) free(entries);
+}
+
 bool client_context_read(const char *name, struct client_context *out, struct buffer *problems)
 {
     *out = (struct client_context){0};
@@ -155,8 +176,10 @@ bool client_context_read(const char *name, struct client_context *out, struct bu
 
     struct stat status;
     if (!is_path && stat(out->path, &status) != 0 && errno == ENOENT) {
-        return buffer_fail(problems, "there is no context \"%s\"; save it as %s, or give a path, such as ./%s\n", name,
-                           out->path, name);
+        buffer_append_format(problems, "there is no context \"%s\"; save it as %s, or give a path, such as ./%s\n",
+                             name, out->path, name);
+        append_context_names(out, problems);
+        return false;
     }
     return read_context_file(out, problems);
 }

@@ -213,7 +213,7 @@ void client_endpoints_explain(const struct client_endpoints *endpoints, struct b
             "connection closed without a response; the node may be shutting down, or isn't Coracle",
         [CLIENT_PEER_PORT] = "this is the peer port (rpc_port); clients must use api_port",
         [CLIENT_UNKNOWN_PROTOCOL] = "another service is listening there; check the port",
-        [CLIENT_TLS_REQUIRED] = "this port requires TLS; prefix the address with https://",
+        [CLIENT_TLS_REQUIRED] = "this port requires TLS; prefix the address with https://, or use --context",
         [CLIENT_OTHER_CLUSTER] = "isn't a pod of CORACLE_STATEFULSET, so it got no credentials and no request; check "
                                  "DNS for a stale or wildcard record",
     };

@@ -73,6 +73,8 @@ enum export_outcome export_read_keys(const struct export_source *source, const c
     buffer_append_quoted(&result->problem, source->prefix);
     if (result->leased_count > 0) buffer_append_string(&result->problem, " has a lease");
     if (source->revision != 0) buffer_append_format(&result->problem, " at revision %" PRId64, source->revision);
+    if (result->leased_count > 0 && source->revision == 0)
+        buffer_append_string(&result->problem, " (--watch --leased exports such keys)");
     return EXPORT_EMPTY;
 }
 

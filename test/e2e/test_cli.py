@@ -150,6 +150,7 @@ class KeysTest(CommandLine):
         self.assertEqual(self.run_ok("del", "a/", "--prefix"), "deleted 2 keys\n")
         self.assertEqual(self.run_ok("get", "a/", "--prefix"), "")
         self.run_failing(2, "--prefix", "get", "")
+        self.run_failing(2, "--yes: unknown flag; see --help", "del", "a/", "--prefix", "--yes")
         self.run_failing(2, "did you mean --prefix?", "get", "a/", "-prefix")
         self.run_failing(1, "future_revision", "get", "b", "--rev=1000000")
         self.environment = {"ETCDCTL_ENDPOINTS": "http://" + self.nodes.endpoints()}

@@ -75,6 +75,7 @@ class Contexts(e2e.TestCase):
         self.run_command("status", CORACLE_CONTEXT="prod", XDG_CONFIG_HOME=home / ".config", says="\nuser      alice, by certificate\n")
         self.run_command("get", "k", "--context=/dev/stdin", stdin=site.alice.read_text())
         self.run_command("get", "k", "--context=test", XDG_CONFIG_HOME=home, code=2, says=f"save it as {home}/coracle/test.context")
+        self.run_command("get", "k", "--context=prd", XDG_CONFIG_HOME=home / ".config", code=2, says='the saved contexts are "prod"\n')
         self.run_command("etcdctl", "get", "k", f"--endpoints={site.endpoint}", f"--cacert={copy}", f"--cert={copy}", says="k\nv\n")
         os.chmod(copy, 0o644)
         self.run_command("get", "k", f"--context={copy}", says="chmod 600")

@@ -39,7 +39,7 @@ class EnvTest(EnvCases, CommandLine):
         self.run_failing(2, 'PREFIX must end with "/"', "env", "app", "--", "true")
         self.run_failing(2, "PROGRAM is missing", "env", "app/")
         self.run_failing(2, "PREFIX is empty", "env", "", "--", "true")
-        self.run_failing(2, 'PREFIX must end with "/"', "env", "app/", "test", "--", "true")
+        self.run_failing(2, "add a slash to test", "env", "app/", "test", "--", "true")
         self.run_failing(2, 'PROGRAM is missing; it follows "--"', "env", "app/", "true")
         self.assertEqual(self.run_ok("env", "app/", "--", "printf", "%s", "--override"), "--override")
 

@@ -163,7 +163,7 @@ class Test(e2e.TestCase):
             timeout = "--command-timeout=1s" if "etcdctl" in command else "--timeout=1000"
             done = self.command(cluster, *command.split(), timeout)
             self.assertNotEqual(done.returncode, 0)
-            self.assertIn("this port requires TLS; prefix the address with https://", done.stderr)
+            self.assertIn("this port requires TLS; prefix the address with https://, or use --context", done.stderr)
             done = e2e.coracle(*command.split(), timeout, f"--endpoints=https://{cluster.endpoints()}")
             self.assertNotEqual(done.returncode, 0)
             self.assertIn("specify the CA file with --cacert", done.stderr)

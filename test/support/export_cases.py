@@ -123,7 +123,7 @@ class Once(ExportTest):
         self.assertEqual((result.returncode, result.stdout), (3, ""))
         self.assert_writes_nothing(3, 'there is no key below "app/"')
         self.put_leased({"app/lock": ""})
-        self.assert_writes_nothing(3, 'every key below "app/" has a lease')
+        self.assert_writes_nothing(3, 'every key below "app/" has a lease (--watch --leased')
 
     def test_an_earlier_revision(self):
         old = self.put({"app/a": "old", "app/b": "old"})

@@ -30,7 +30,7 @@ static void check_env_arguments(struct call_run *run)
             call_reject(run, CTL_BAD_ARGUMENTS, "PREFIX is empty; is a shell variable unset?");
         } else if (prefix[strlen(prefix) - 1] != '/') {
             call_reject(run, CTL_BAD_ARGUMENTS,
-                        "PREFIX must end with \"/\", since \"app\" would also cover \"app2/\"; %s doesn't",
+                        "PREFIX must end with \"/\", or it would also cover longer names; add a slash to %s",
                         shell_word_of(prefix).text);
         }
     }
@@ -125,7 +125,8 @@ const struct call env_calls[] = {
          "gets SIGTERM, and ten seconds later, whatever is left of it and its descendants gets SIGKILL. So a\n"
          "server must stay in the foreground, and a script must start it with exec. If the restarted PROGRAM\n"
          "fails within ten seconds, it is started with the last variables that have lasted longer than that.\n"
-         "It keeps running while the cluster is down, or the keys are invalid.\n",
+         "It keeps running while the cluster is down, or the keys are invalid. If this command is killed,\n"
+         "PROGRAM is stopped, too.\n",
      .examples = "  coracle env app/ -- printenv DB_HOST\n"
                  "  coracle env common/ app/ secrets/app/ --watch --splay=30s -- ./server --port=8080\n",
      .own_flags = CALL_FLAGS(env_flags),

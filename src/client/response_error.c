@@ -3,12 +3,20 @@
 #include "codec/json.h"
 
 #define NO_SPACE_TEXT "etcdserver: mvcc: database space exceeded"
-#define PREFIX_QUOTA_TEXT "coracle: prefix quota exceeded" /* followed by details */
 
-static const struct {
+struct known_text {
     const char *text;
     enum error error;
-} texts[] = {
+};
+
+/* Details or a remedy follow these, and may differ between releases. */
+static const struct known_text beginnings[] = {
+    {"coracle: prefix quota exceeded", ERR_PREFIX_QUOTA},
+    {"coracle: this node rejects remote clients", ERR_CLOSED},
+    {"coracle: an empty password works only on a node's own host", ERR_EMPTY_PASSWORD},
+};
+
+static const struct known_text texts[] = {
     {"etcdserver: key is not provided", ERR_EMPTY_KEY},
     {"etcdserver: key not found", ERR_KEY_MISSING},
     {"election: no leader", ERR_KEY_MISSING}, /* the election has no candidate */
@@ -34,10 +42,6 @@ static const struct {
     {"etcdserver: corrupt cluster", ERR_DIVERGED},
     {"etcdserver: rpc not supported for learner", ERR_LEARNER}, /* a voting member can serve the call */
     {"coracle: the node serves no data until authentication is on; retry", ERR_NOT_READY},
-    {"coracle: this node rejects remote clients, also through a proxy, until authentication is enabled on its host "
-     "(`coracle auth enable`), after which each client needs a user; or restart it with --trusted-network, which lets "
-     "everybody who reaches the node or its proxy read and change all data",
-     ERR_CLOSED},
     {"there is no connection available", ERR_NOT_READY},
     {"coracle: a witness serves no clients", ERR_WITNESS},
     {"coracle: the cluster's memory is full; delete keys, or give the members more memory", ERR_NO_MEMORY},
@@ -47,9 +51,6 @@ static const struct {
     {"etcdserver: invalid auth token", ERR_BAD_AUTH_TOKEN},
     {"etcdserver: revision of auth store is old", ERR_STALE_AUTH_TOKEN},
     {"etcdserver: authentication failed, invalid user ID or password", ERR_BAD_PASSWORD},
-    {"coracle: an empty password works only on a node's own host, and not through a proxy; set a password there, as "
-     "with `coracle user passwd root --user=root:`",
-     ERR_EMPTY_PASSWORD},
     {"etcdserver: permission denied", ERR_DENIED},
     {ERROR_USER_DELETED_TEXT, ERR_DENIED},
     {"auth: permission denied", ERR_DENIED}, /* etcd 3.4 sends this text when it denies a Snapshot RPC */
@@ -68,9 +69,9 @@ enum error client_call_error(enum grpc_status status, struct bytes text)
     /* Servers send NO_SPACE_TEXT both for an exceeded quota and for a full disk. The status UNAVAILABLE means a full
        disk (api/etcd/etcd_error.h). */
     if (status == GRPC_UNAVAILABLE && bytes_equal(text, bytes_of_string(NO_SPACE_TEXT))) return ERR_NO_SPACE;
-    struct bytes quota_text = bytes_of_string(PREFIX_QUOTA_TEXT);
-    if (text.size >= quota_text.size && bytes_equal(bytes_of(text.data, quota_text.size), quota_text))
-        return ERR_PREFIX_QUOTA;
+    for (size_t i = 0; i < ARRAY_COUNT(beginnings); i++) {
+        if (bytes_has_prefix(text, bytes_of_string(beginnings[i].text))) return beginnings[i].error;
+    }
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         if (bytes_equal(text, bytes_of_string(texts[i].text))) return texts[i].error;
     }

@@ -1,5 +1,5 @@
 /*
- * The errors in REST responses.
+ * The errors in responses.
  */
 
 #include "../unit.h"
@@ -30,4 +30,14 @@ TEST(errors_are_rows_of_the_one_table)
         assert_true(bytes_equal(buffer_bytes(&message), bytes_of_string(cases[i].message)));
         buffer_free(&message);
     }
+}
+
+TEST(a_closed_node_is_recognized_whatever_remedy_its_release_adds)
+{
+    static const char *const texts[] = {
+        "coracle: this node rejects remote clients until authentication is enabled on its host", /* 0.11 */
+        "coracle: this node rejects remote clients, also through a proxy, until authentication is enabled",
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(texts); i++)
+        assert_int_equal(client_call_error(GRPC_UNAVAILABLE, bytes_of_string(texts[i])), ERR_CLOSED);
 }

@@ -197,7 +197,9 @@ class NetworkTest(e2e.TestCase):
         self.assert_json_error(self.node.request("GET", "/v1/data/a"), 401)
 
         for trusting in self.nodes:
-            self.assertIn("would reject their remote clients", self.command("auth", "disable", *self.login(), node=trusting).stderr)
+            message = self.command("auth", "disable", *self.login(), node=trusting).stderr
+            self.assertIn("would reject their remote clients", message)
+            self.assertEqual(message.count("coracle: "), 1, message)
             self.restart(trusting, TRUSTED)
             self.wait_until_ready(*self.nodes)
             self.assert_json_error(trusting.request("GET", "/v1/data/a"), 401)  # the setting switches nothing off

@@ -374,6 +374,13 @@ bool session_failed_permanently(const struct session *session)
     return session_error_is_permanent(session->last.error, session->last.status);
 }
 
+/* Over gRPC, Coracle's own messages begin with its name. */
+static const char *without_server_name(const char *text)
+{
+    static const char name[] = "coracle: ";
+    return strncmp(text, name, strlen(name)) == 0 ? text + strlen(name) : text;
+}
+
 /* Returns the message to show for the last error: session->last.text if it adds information, and otherwise the standard text
    of the error code. */
 static const char *choose_error_text(const struct session *session)
@@ -385,13 +392,13 @@ static const char *choose_error_text(const struct session *session)
     case ERR_UNSUPPORTED:
     case ERR_NOT_FOUND:
     case ERR_NO_PERMISSION:
-        return session->last.text[0] != '\0' ? session->last.text : error_text(session->last.error);
+        return session->last.text[0] != '\0' ? without_server_name(session->last.text)
+                                             : error_text(session->last.error);
     case ERR_TOO_LARGE:
     case ERR_QUOTA: {
         /* Coracle says which limit was exceeded. The standard text names only the most common one. */
-        static const char name[] = "coracle: ";
-        bool names_limit = strncmp(session->last.server_text, name, strlen(name)) == 0;
-        return names_limit ? session->last.server_text + strlen(name) : error_text(session->last.error);
+        const char *limit = without_server_name(session->last.server_text);
+        return limit != session->last.server_text ? limit : error_text(session->last.error);
     }
     case ERR_NO_LEADER: /* etcd's API has one text for an election, and for a node that waits for its operator */
         return "no leader is known; retry later. If this lasts, `coracle doctor` says why";

@@ -374,7 +374,7 @@ static void campaign_describe_holder(const struct campaign *campaign, struct buf
                                out);
 }
 
-/* How many of the queue's oldest keys are searched for one without a lease. */
+/* How many of the queue's keys are searched for one without a lease. Sorting them by age would visit all. */
 #define BLOCKER_QUERY_KEYS_MAX 16
 
 /* Says so if a key that never expires is ahead of this client. Later keys queue behind the client, so one read is
@@ -387,8 +387,6 @@ static void campaign_report_blocker(const struct campaign *campaign)
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = proto_binary(buffer_bytes(&prefix));
     request.range_end = proto_binary(buffer_bytes(&end));
-    request.sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE;
-    request.sort_order = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND;
     request.limit = BLOCKER_QUERY_KEYS_MAX;
     const Etcdserverpb__RangeResponse *queue =
         session_call(campaign->session, ETCD_RANGE, &request.base, HOLDER_QUERY_TIMEOUT);

@@ -39,8 +39,9 @@
 /* The grace period. With the shortest, a silent flood passes through the slots about as fast as workers can respond. */
 #define GRACE_MS_MAX (HANDSHAKE_MS / 2u)
 #define GRACE_MS_MIN 300u
-#define GRACE_LOST_MS 20u    /* for each eviction */
-#define GRACE_REGAINED_MS 5u /* for each tick */
+#define GRACE_LOST_MS 20u       /* for each eviction */
+#define GRACE_REGAINED_MS 5u    /* for each tick */
+#define NEEDED_FORGOTTEN_MS 10u /* for each tick */
 
 /*
  * The states of a handshake:
@@ -112,6 +113,9 @@ struct handshakes {
     size_t job_count;
     bool starts_newest;
     uint32_t grace_ms;
+    /* Twice the time that the slowest successful peer has recently taken. Evictions alone can't tell a slow crowd from
+       a silent flood: they would shorten the grace period until no client of the crowd finishes. */
+    uint32_t needed_ms;
     uint64_t seed;
     struct random random;
 
@@ -362,8 +366,9 @@ static void handshakes_tick(uv_timer_t *timer)
         if (handshake->state == WAITING || handshake->state == REJECTED) charge_peer_time(handshake, TICK_MS);
     }
     all->grace_ms = MIN(all->grace_ms + GRACE_REGAINED_MS, GRACE_MS_MAX);
+    all->needed_ms -= MIN(all->needed_ms, NEEDED_FORGOTTEN_MS);
     start_handshake_jobs(all);
-    if (all->count == 0 && all->grace_ms == GRACE_MS_MAX) uv_timer_stop(timer);
+    if (all->count == 0 && all->grace_ms == GRACE_MS_MAX && all->needed_ms <= GRACE_MS_MIN) uv_timer_stop(timer);
 }
 
 /* Frees a slot for the source whose turn it is, but not at the cost of one that has fewer. Returns false if it can't. */
@@ -374,7 +379,7 @@ static bool evict_slow_peer(struct handshakes *all)
 
     /* A long grace period lets a crowd of slow, honest clients finish. The peer port has few honest connections, so if
        its slots are full, that is a flood, which must not keep the members apart. */
-    uint32_t grace_ms = all->security->is_peer_port ? GRACE_MS_MIN : all->grace_ms;
+    uint32_t grace_ms = all->security->is_peer_port ? GRACE_MS_MIN : MAX(all->grace_ms, all->needed_ms);
     struct tls_handshake *handshake;
     TAILQ_FOREACH (handshake, &all->started, in_started) {
         bool is_slow = handshake->state == WAITING && handshake->peer_ms > grace_ms;
@@ -411,6 +416,7 @@ static void complete_handshake(struct tls_handshake *handshake)
                                         .step = CONNECTION_READY,
                                         .peer = handshake->peer,
                                         .cpu_time = handshake->cpu_time};
+    handshake->all->needed_ms = MAX(handshake->all->needed_ms, MIN(2 * handshake->peer_ms, HANDSHAKE_MS));
     unlink_handshake(handshake); /* stops our polling, so that the `done` callback can poll the socket */
     handshake->done(handshake->user, &outcome);
 }

@@ -13,7 +13,8 @@
  * - Every other start goes to the sources in turn, so that nobody starves. The rest go to the newest ClientHello. So a
  *   probe passes a crowd, and if the queue is longer than the clients' timeout, some clients are still served in time.
  * - The peer may take HANDSHAKE_MS in all. Time in our queues doesn't count. If others wait for its slot, it has half
- *   of that, and each eviction shortens this grace period for a while.
+ *   of that, and each eviction shortens this grace period for a while. On a client port, it is at least twice as long
+ *   as a successful handshake has recently taken.
  * - A client port holds connection_security.handshakes_max handshakes, and a peer port HANDSHAKES_MAX. Both leave
  *   HANDSHAKE_RESERVED_FDS descriptors free. Beyond that, a new connection evicts one of the largest group with the
  *   same source and stage.

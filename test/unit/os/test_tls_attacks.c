@@ -195,26 +195,47 @@ static void count_and_abort(void *user, struct net_stream *stream, const char *p
     net_abort(test.net, stream);
 }
 
-/* Opens a client port, and sends it a ClientHello from each of the crowd. */
-static void begin_crowd(SSL *crowd[static CROWD_COUNT], uint32_t host_count)
+/* Opens a client port, and returns its number. */
+static uint16_t open_crowded_port(size_t handshakes_max)
 {
     static const struct net_listener_handler handler = {.accepted = count_and_abort};
     struct os_tls_settings server = tls_files_settings("ca", "server");
     struct net_listener *listener;
     os_raise_open_files_limit();
     tls_fixture_begin(&server, NULL);
-    os_tls_security(server_tls)->handshakes_max = SIZE_MAX;
+    os_tls_security(server_tls)->handshakes_max = handshakes_max;
     crowd_accepted_count = 0;
     assert_int_equal(net_listen(test.net, "127.0.0.1", 0, &handler, NULL, &listener), ERR_OK);
+    return net_listener_port(test.net, listener);
+}
 
+static void send_hellos(SSL *crowd[], uint32_t count, uint16_t port, uint32_t first_host, uint32_t host_count)
+{
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     assert_int_equal(SSL_CTX_set1_groups_list(context, "X25519"), 1);
-    for (uint32_t i = 0; i < CROWD_COUNT; i++) {
+    for (uint32_t i = 0; i < count; i++) {
         crowd[i] = SSL_new(context);
-        SSL_set_fd(crowd[i], connect_from(1 + i % host_count, net_listener_port(test.net, listener)));
+        SSL_set_fd(crowd[i], connect_from(first_host + i % host_count, port));
         assert_int_equal(SSL_connect(crowd[i]), -1);
     }
     SSL_CTX_free(context);
+}
+
+static void begin_crowd(SSL *crowd[static CROWD_COUNT], uint32_t host_count)
+{
+    send_hellos(crowd, CROWD_COUNT, open_crowded_port(SIZE_MAX), 1, host_count);
+}
+
+/* Completes the handshakes of the crowd's first `count` clients. The port must close none. */
+static void finish_crowd(SSL *crowd[], size_t count)
+{
+    while (crowd_accepted_count < count) {
+        for (size_t i = 0; i < count; i++) {
+            if (is_readable(SSL_get_fd(crowd[i]))) SSL_do_handshake(crowd[i]);
+        }
+        run_iterations(1);
+        assert_int_equal(os_tls_report(server_tls).closed_handshakes, 0);
+    }
 }
 
 TEST(a_crowd_loses_no_handshake)
@@ -224,16 +245,28 @@ TEST(a_crowd_loses_no_handshake)
         SSL *crowd[CROWD_COUNT];
         begin_crowd(crowd, host_counts[round]);
         run_iterations(CROWD_COUNT / LISTENER_ACCEPTS_PER_EVENT + 1);
-        while (crowd_accepted_count < CROWD_COUNT) {
-            for (size_t i = 0; i < CROWD_COUNT; i++) {
-                if (is_readable(SSL_get_fd(crowd[i]))) SSL_do_handshake(crowd[i]);
-            }
-            run_iterations(1);
-            assert_int_equal(os_tls_report(server_tls).closed_handshakes, 0);
-        }
+        finish_crowd(crowd, CROWD_COUNT);
         for (size_t i = 0; i < CROWD_COUNT; i++) member_free(crowd[i]);
         tls_fixture_end();
     }
+}
+
+/* All slots are held for longer than the grace period. But one of these clients has succeeded, so they are no flood. */
+TEST(a_slow_crowd_isnt_evicted_once_one_of_it_has_succeeded)
+{
+    enum { SLOT_COUNT = 8, LATE_COUNT = 4 };
+    SSL *crowd[SLOT_COUNT + LATE_COUNT];
+    uint16_t port = open_crowded_port(1);
+    send_hellos(crowd, SLOT_COUNT, port, 1, SLOT_COUNT);
+    for (uint64_t began = uv_hrtime(); uv_hrtime() - began < HANDSHAKE_MS * 55 / 100 * TIME_NS_PER_MS; usleep(10000))
+        run_iterations(1);
+    finish_crowd(crowd, 1);
+
+    send_hellos(crowd + SLOT_COUNT, LATE_COUNT, port, 1 + SLOT_COUNT, LATE_COUNT);
+    run_iterations(20);
+    finish_crowd(crowd, ARRAY_COUNT(crowd));
+    for (size_t i = 0; i < ARRAY_COUNT(crowd); i++) member_free(crowd[i]);
+    tls_fixture_end();
 }
 
 TEST(a_client_that_has_left_gets_no_server_hello)

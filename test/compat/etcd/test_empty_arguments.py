@@ -3,7 +3,7 @@
 
 ETCD_BIN may name a directory with etcd and etcdctl, which are otherwise built."""
 
-# suite: ci
+# suite: nightly
 # needs: go
 
 import os

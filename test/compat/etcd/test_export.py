@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """`coracle export` and `coracle register` with a real etcd."""
 
-# suite: ci
+# suite: nightly
 # needs: go
 
 import types

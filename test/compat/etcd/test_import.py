@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Tests `coracle import` with an etcd."""
 
-# suite: ci
+# suite: nightly
 # needs: go
 
 from support import cluster as e2e

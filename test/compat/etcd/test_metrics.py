@@ -6,7 +6,7 @@ etcd shows a metric with labels only after its first event. So both clusters go 
 etcd's source.
 """
 
-# suite: ci
+# suite: nightly
 # needs: go
 
 import contextlib

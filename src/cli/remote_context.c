@@ -137,7 +137,9 @@ void remote_context_pass_on(const struct remote_options *options)
     if (options->context_flag == NULL || options->context == NULL) return;
 
     char name[64], *path = os_absolute_path(options->context->path);
-    for (size_t i = 0; i < REPLACED_VARIABLE_COUNT; i++) unsetenv(replaced_variable(i, name));
+    /* The ETCDCTL_ variables stay. etcdctl knows no context, and without them it would write to 127.0.0.1:2379. */
+    for (size_t i = 0; i < ARRAY_COUNT(replaced_flags); i++)
+        unsetenv(options_variable_name("CORACLE_", replaced_flags[i], name));
     CHECK(setenv("CORACLE_CONTEXT", path, 1) == 0);
     mem_free(path);
 }

@@ -20,8 +20,8 @@ enum remote_side { REMOTE_FIRST_CLUSTER, REMOTE_SECOND_CLUSTER, REMOTE_SIDE_COUN
 void remote_context_apply(struct remote_options *options, const char *name, enum remote_side side);
 void remote_context_print_problems(void);
 
-/* With --context, changes this process's environment, so that its children get that context, and none of the variables
-   that it has replaced. No other thread may be running yet. */
+/* With --context, changes this process's environment, so that its children get that context, and none of the CORACLE_
+   variables that it has replaced. No other thread may be running yet. */
 void remote_context_pass_on(const struct remote_options *options);
 
 /* Removes the context, and all that it has filled in but the endpoints. */

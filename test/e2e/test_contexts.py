@@ -150,12 +150,16 @@ class Contexts(e2e.TestCase):
 
     def test_a_child_uses_the_context_of_the_flag(self):
         site = Site(self).start()
-        others = {"CORACLE_CONTEXT": "prod", "ETCDCTL_ENDPOINTS": "127.0.0.1:1", "CORACLE_USER": "bob:x"}
+        others = {"CORACLE_CONTEXT": "prod", "CORACLE_ENDPOINTS": "127.0.0.1:1", "CORACLE_USER": "bob:x"}
         # The child fails, so that the watch ends.
         child = ["--", "sh", "-c", 'cd / && "$0" put by "$1" && exit 1', e2e.BINARY]
         for command in ["lock", "job"], ["elect", "boss", "me"], ["watch", "k", "--rev=1"]:
             self.run_command(*command, "--context=certs/root.context", *child, command[0], cwd=site.directory, code=1, **others)
             self.run_command("get", "by", f"--context={site.root}", says=command[0])
+
+        lock, etcd = ("lock", "job", f"--context={site.root}", "--"), {"ETCDCTL_ENDPOINTS": "127.0.0.1:1"}
+        self.run_command(*lock, "sh", "-c", 'echo "[$ETCDCTL_ENDPOINTS]"', **etcd, says="[127.0.0.1:1]")
+        self.run_command(*lock, e2e.BINARY, "get", "by", **etcd, code=2, says="unset ETCDCTL_ENDPOINTS")
 
     def test_changes_name_the_cluster(self):
         site = Site(self).start()

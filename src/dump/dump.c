@@ -106,6 +106,28 @@ static bool reject_setting(const struct dump_entry *above, const struct dump_ent
     return buffer_fail(problem, " of an earlier source. %s", remedy);
 }
 
+/* Fails if `layer` is the first source with keys below a leaf of `dump`, and leaves that leaf in place. */
+static bool check_earlier_leaves(const struct dump *dump, const struct dump *layer, struct buffer *problem)
+{
+    bool good = true;
+    struct buffer prefix = {0};
+    for (size_t i = 0; good && i < dump->count; i++) {
+        const struct dump_entry *leaf = &dump->entries[i];
+        if (!leaf->is_leaf || dump_find(layer, leaf->key) != NULL) continue;
+
+        buffer_set(&prefix, leaf->key);
+        buffer_append_byte(&prefix, '/');
+        const struct dump_entry *child = dump_find_prefix(layer, buffer_bytes(&prefix));
+        if (child == NULL || dump_find_prefix(dump, buffer_bytes(&prefix)) != NULL) continue;
+        good = reject_setting(child, leaf,
+                              "A layer can't remove keys; move that setting out of the earlier source. For a "
+                              "placeholder, write an empty mapping, as in `db: {}`, which gives no key",
+                              problem);
+    }
+    buffer_free(&prefix);
+    return good;
+}
+
 bool dump_check_layer(const struct dump *dump, const struct dump *layer, struct buffer *problem)
 {
     struct dump_entry *settings = NULL;
@@ -140,7 +162,7 @@ bool dump_check_layer(const struct dump *dump, const struct dump *layer, struct 
     }
     buffer_free(&prefix);
     mem_free(settings);
-    return good;
+    return good && check_earlier_leaves(dump, layer, problem);
 }
 
 static void release_layer(void *layer)

@@ -74,7 +74,7 @@ const struct dump_entry *dump_find(const struct dump *dump, struct bytes key);
 const struct dump_entry *dump_find_prefix(const struct dump *dump, struct bytes prefix);
 
 /* Fails if a setting of `layer` would stay beside one of `dump` that it may be meant to replace: a.b beside a/b, or the
-   leaf a beside a/b. Programs disagree on what these mean. Both are sorted. */
+   leaf a beside a/b, in either order. Programs disagree on what these mean. Both are sorted. */
 bool dump_check_layer(const struct dump *dump, const struct dump *layer, struct buffer *problem);
 
 /* Adds all of `layer` to `dump`. Of two entries with one key, the layer's stays. Both are sorted, and so is the result.

@@ -214,6 +214,14 @@ class Layers(OneNode):
         self.run_import(base, root / "good.yml", root / "good.properties", "L/", "--expand", "--yes")
         self.assertEqual(self.keys(), {b"L/server.port": b"82", b"L/tls": b"on", b"L/tls/cert": b"a", b"L/example": b"2", b"L/example.com": b"1"})
 
+    def test_a_layer_adds_no_keys_below_an_earlier_value(self):
+        root = self.tree({"null.yml": "db:", "value.yml": "db: none", "empty.yml": "db: {}\na: 1", "prod.yml": "db: {host: x}"})
+        for base in "null.yml", "value.yml":
+            output = self.assert_rejected(2, '"L/db/host" at line 1 wouldn\'t replace "L/db"', root / base, root / "prod.yml", "L/", "--expand")
+            self.assertIn("`db: {}`", output)
+        self.run_import(root / "empty.yml", root / "prod.yml", "L/", "--expand", "--yes")
+        self.assertEqual(self.keys(), {b"L/a": b"1", b"L/db/host": b"x"})
+
     def test_each_source_must_give_a_key(self):
         full = self.tree({"a": "1"})
         for empty in (self.tree({}), self.tree({".gitkeep": ""}), self.file("[]")):

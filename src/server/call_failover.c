@@ -155,11 +155,12 @@ static bool should_repeat_without_leader(const struct call_failover *call)
 }
 
 /* In a rolling upgrade, the first upgraded member may be the only closed one. A client repeats a read elsewhere by itself,
-   so that keeps the reason. So does any call if all members are closed. */
+   so that keeps the reason. So does any call if all members are closed, and a forwarded one, which even a member
+   that serves its direct clients rejects. */
 static bool should_repeat_at_open_member(const struct call_failover *call)
 {
     bool is_read = call->method->large == &etcd_large_range;
-    if (call->kind == FAILS_OVER_UNKNOWN || call->has_effect || is_read) return false;
+    if (call->kind == FAILS_OVER_UNKNOWN || call->is_forwarded || call->has_effect || is_read) return false;
     return api_members_that_need_login(call->client->clients->api) != API_ALL_MEMBERS;
 }
 

@@ -23,7 +23,8 @@ enum failover_kind {
 struct call_failover {
     enum failover_kind kind;
     bool needs_leader;
-    bool has_renewed; /* it is a keep-alive stream, and this member could serve when it arrived */
+    bool is_forwarded; /* by any proxy, trusted or not; the caller sets it */
+    bool has_renewed;  /* it is a keep-alive stream, and this member could serve when it arrived */
     struct client_connection *client;
     const struct etcd_method *method;
     time_ns deadline;

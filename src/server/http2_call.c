@@ -602,6 +602,7 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
     load_set_method(&call->load, call->method->path, true); /* it can't be slow without a request */
     call->traits = known_client_traits(request->http->headers, request->http->header_count);
     call_failover_init(&call->failover, client, call->method, request, call->traits, call->deadline);
+    call->failover.is_forwarded = call->source == REQUEST_FORWARDED;
     call->is_counted = true;
     call->calls = &call->client->clients->api->host->calls[etcd_method_number(call->method)];
     call->calls->started++;

@@ -372,6 +372,14 @@ class LocalProxyTest(e2e.TestCase):
                     self.assertNotEqual(frame.kind, http2.DATA)
                 self.assertIn(SAYS_WHY.encode(), header_blocks.decoded(frame.payload))
 
+        # A Go client isn't sent to another member, which would reject it, too.
+        for method in "KV/Put", "Watch/Watch":
+            with http2.Connection(socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S)) as proxy:
+                proxy.send_call(f"/etcdserverpb.{method}", b"\n\3\n\1a", {**self.FORWARDED[1], **GO_CLIENT})
+                while not (frame := proxy.next_frame()).ends_stream():
+                    pass
+                self.assertIn(SAYS_WHY.encode(), header_blocks.decoded(frame.payload))
+
         e2e.wait_until(lambda: re.search(rf"{warning}.*proxy=127\.0\.0\.1.*auth enable", node.log()), "the log names the proxy")
         self.assertEqual(node.log().count(warning), 1)
 

@@ -188,7 +188,13 @@ class LogsTest(ObstacleTest):
         for node, value in zip(nodes, (b"<value 3>", b"<value 2>", b"<value 1>")):
             segment = min(node.data.glob("log/log-*.seg"))
             segment.write_bytes(segment.read_bytes().replace(value, value.replace(b"v", b"w")))
-            node.start()
+        nodes[0].start()
+        nodes[1].start()
+        wait_for_obstacle(nodes[0], "data_lost", "node-3")
+        doctor = e2e.coracle("doctor", f"--endpoints={nodes[0].endpoint()}").stdout
+        self.assertRegex(doctor, r"(?s)First start the missing members: node-3\..*First start the missing members,.*coracle recover")
+        self.assertNotIn("won't help", doctor)
+        nodes[2].start()
         self.assertIn("Restoring instead", follow(wait_for_obstacle(nodes[0], "data_lost", "")).stdout)
         self.assertEqual(self.recover(nodes[0], nodes, code=1)[0], "needs_backup")
 

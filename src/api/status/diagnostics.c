@@ -848,8 +848,13 @@ static void diagnostics_summarize(const struct cluster_state *cluster, struct di
             text_format(sentence, size, "This node sees only %u of %u members up, and needs %u more to serve.", serving,
                         voters, missing);
             if (witnesses > 0) summarize_missing_voters(cluster, missing, out);
-            if (cluster->obstacle != NULL && cluster->obstacle->reason == OBSTACLE_DATA_LOST)
+            bool is_data_lost = cluster->obstacle != NULL && cluster->obstacle->reason == OBSTACLE_DATA_LOST;
+            if (is_data_lost && cluster->obstacle->missing[0] != '\0') {
+                text_format(sentence, size, "Only %u of %u members can vote. First start the missing members: %s.",
+                            serving, voters, cluster->obstacle->missing);
+            } else if (is_data_lost) {
                 text_format(sentence, size, "Only %u of %u members can vote, and waiting won't help.", serving, voters);
+            }
         } else {
             text_format(sentence, size, "The members are electing a leader. Writes are unavailable until then.");
         }

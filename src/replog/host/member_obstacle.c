@@ -234,6 +234,8 @@ void member_get_obstacle(const struct member *member, struct obstacle *out)
     /* Most guides stop or restart the node at some step. */
     if (member->stats.lacks_files && out->reason != OBSTACLE_FILES_DELETED)
         obstacle_explain(out, DELETED_FILES_ADVICE " ");
+    if (out->reason == OBSTACLE_DATA_LOST && out->missing[0] != '\0')
+        obstacle_explain(out, "First start the missing members, since their data may let the others recover. ");
     struct obstacle_advice advice = obstacle_advice(out->reason);
     if (advice.meaning != NULL) obstacle_explain(out, "%s ", advice.meaning);
     obstacle_explain(out, "%s", advice.remedy);

@@ -142,6 +142,7 @@ class EnvWatchTest(CommandLine):
         self.put({"app/color": "bad"})
         self.wait_for_colors(process, "red", "red")
         self.assertIn("exited with code 3 right after its restart; starting it with the previous variables", process.log())
+        self.assertIn("To try the same variables again, restart this command", process.log())
 
         # The same state isn't tried again, even if it is read again.
         self.node.stop()

@@ -99,7 +99,7 @@ static void env_watch_fall_back(struct env_watch *watch)
 {
     cli_error(
         "%s exited with code %d right after its restart; starting it with the previous variables, and waiting for "
-        "another change",
+        "another change. To try the same variables again, restart this command",
         program_name(watch).text, watch->program.exit_code);
     buffer_set(&watch->failed, buffer_bytes(&watch->running));
     if (bytes_equal(buffer_bytes(&watch->next), buffer_bytes(&watch->proven))) watch->restart_at = TIME_NS_NEVER;

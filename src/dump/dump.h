@@ -43,6 +43,7 @@ struct dump {
     uint64_t folder_count;  /* Consul's empty keys that end in a slash; they aren't among the entries either */
     uint64_t flagged_count; /* entries for which Consul had flags, which a key can't have here */
     struct bytes prefix;    /* what `coracle export` was asked for; empty for other sources */
+    bool is_json_dump;      /* dump_read_json has recognized the format, even if an entry then failed */
     struct dump_omission *omissions;
     size_t omission_count, omission_capacity;
     struct arena arena; /* keys and values */

@@ -162,6 +162,7 @@ static bool read_entries(struct dump_reader *reader, const json_t *entries,
 {
     if (entries != NULL && !json_is_array(entries)) return buffer_fail(reader->problem, "its keys aren't an array");
 
+    reader->dump->is_json_dump = true;
     for (size_t i = 0; i < json_array_size(entries); i++) {
         if (!read_entry(reader, json_array_get(entries, i))) return buffer_fail(reader->problem, " (entry %zu)", i + 1);
     }

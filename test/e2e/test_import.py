@@ -41,6 +41,8 @@ class Sources(OneNode):
             consul, etcd = [{"key": "app/a", "value": text}], {"kvs": [{"key": encode("app/a"), "value": text}], "count": 1}
             for dump in (consul, etcd, {"prefix": "app/", "keys": [{"k": "app/a", "v_base64": text}], "count": 1}):
                 self.assert_rejected(2, "isn't base64", "-", "app/", stdin=json.dumps(dump))
+        path = self.tree({"consul.json": json.dumps(consul)}) / "consul.json"
+        self.assertNotIn("--expand", self.assert_rejected(2, "isn't base64", path, "app/"))
 
     def test_a_dump_that_was_saved_on_windows(self):
         text = '{"prefix":"app/","keys":[\n{"k":"app/ü","v":"a\\r\\n\\u0000"}\n],"count":1}\n'.replace("\n", "\r\n")

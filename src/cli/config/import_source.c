@@ -104,7 +104,8 @@ static bool import_read_dump(const struct import_source_options *options, const 
     if (good) text_file_normalize(&text);
     if (good && options->expands && is_other_than_json(buffer_bytes(&text)))
         good = buffer_fail(problem, EXPAND_NEEDS_NAME_TEXT);
-    good = good && (dump_read_json(buffer_bytes(&text), out, problem) || import_suggest_expand(options, path, problem));
+    if (good && !dump_read_json(buffer_bytes(&text), out, problem))
+        good = !out->is_json_dump && import_suggest_expand(options, path, problem);
     buffer_free(&text);
     if (!good) return false;
 

@@ -172,12 +172,19 @@ static bool tree_writer_create(struct tree_writer *writer, struct bytes path, st
            close_after(fd, fchmod(fd, mode) == 0 && os_write_all(fd, content) && tree_writer_set_owner(writer, fd, ""));
 }
 
+/* Describes `errno` after a failed write. */
+static const char *describe_write_error(const struct file_tree *tree)
+{
+    bool lacks_privilege = errno == EPERM && tree->owner != NULL;
+    return lacks_privilege ? "Operation not permitted; --owner needs root or CAP_CHOWN" : strerror(errno);
+}
+
 static bool tree_writer_visit(void *user, struct bytes path, struct bytes content, struct export_result *result)
 {
     struct tree_writer *writer = user;
     if (tree_writer_create(writer, path, content)) return true;
 
-    const char *reason = strerror(errno);
+    const char *reason = describe_write_error(writer->tree);
     buffer_append_string(&result->problem, "can't write ");
     buffer_append_quoted(&result->problem, path);
     return buffer_fail(&result->problem, " for %s: %s", writer->tree->destination, reason);
@@ -202,7 +209,7 @@ static bool tree_writer_finish(const struct tree_writer *writer)
 
 static enum export_outcome file_tree_fail(const struct file_tree *tree, struct export_result *result)
 {
-    buffer_fail(&result->problem, "can't write %s: %s", tree->destination, strerror(errno));
+    buffer_fail(&result->problem, "can't write %s: %s", tree->destination, describe_write_error(tree));
     return EXPORT_WRITE_FAILED;
 }
 

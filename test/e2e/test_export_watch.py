@@ -241,6 +241,11 @@ class Directory(WatchTest):
         self.assertEqual(restart(), {(0, 0)})
         self.run_failing(2, '"no-such-user" isn\'t in /etc/passwd', "export", "app/", self.out, "--watch", "--owner=no-such-user:root")
 
+    @unittest.skipUnless(os.geteuid() == 0, "only root can drop a capability")
+    def test_an_owner_needs_the_privilege(self):
+        process = self.launch("export", "app/", self.out, "--watch", "--owner=4321", stderr=subprocess.STDOUT, prefix=("setpriv", "--bounding-set=-chown"))
+        e2e.wait_until(lambda: "--owner needs root or CAP_CHOWN" in process.output(), "the export names what it lacks")
+
     def test_an_owner_who_couldnt_read_the_files_is_rejected(self):
         self.out.mkdir()
         command = "export", "app/", self.out, "--watch"

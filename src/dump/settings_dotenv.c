@@ -93,7 +93,7 @@ static bool read_assignment(struct dotenv_reader *reader)
     if (!is_quoted) read_plain_value(reader);
     /* The last line of wrapped base64 may end in ==. As a name, that part of a secret would be printed. */
     if (bytes_equal(buffer_bytes(&reader->value), bytes_of_string("=")))
-        return settings_fail_at_line(reader->out, line, NO_ASSIGNMENT_TEXT);
+        return settings_fail_at_line(reader->out, line, NO_ASSIGNMENT_TEXT ", and so does a lone =, as in NAME=\"=\"");
     return (!is_quoted || read_quoted_value(reader)) &&
            settings_add_at_line(reader->out, buffer_bytes(&reader->value), line);
 }

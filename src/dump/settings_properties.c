@@ -103,9 +103,10 @@ static bool read_property(struct properties_reader *reader)
 
     at += strspn(at, BLANKS);
     if (*at == '\0' || strcmp(at, "==") == 0) {
-        return settings_fail_at_line(reader->out, reader->line,
-                                     "expected NAME=VALUE; write `NAME=` for an empty value, and end a line with a "
-                                     "backslash to continue its value");
+        return settings_fail_at_line(
+            reader->out, reader->line,
+            "expected NAME=VALUE; write `NAME=` for an empty value and `NAME=\\=` for a lone =, "
+            "and end a line with a backslash to continue its value");
     }
     if (*at == '=' || *at == ':') at += 1 + strspn(at + 1, BLANKS);
     buffer_clear(&reader->value);

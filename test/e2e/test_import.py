@@ -169,6 +169,12 @@ class Settings(OneNode):
         self.assert_rejected(2, "a.toml: --expand takes the format", self.tree({"a.toml": "A=1"}) / "a.toml", "app/", "--expand")
         self.assert_rejected(2, "stdin: --expand takes the format", "-", "app/", "--expand", stdin="A=1")
 
+    def test_a_lone_equals_sign_is_told_its_spelling(self):
+        for name, spelling in (".env", 'NAME="="'), ("a.properties", "NAME=\\="):
+            self.assert_rejected(2, spelling, self.tree({name: "NAME=="}) / name, f"{name}/", "--expand")
+            self.run_import(self.tree({name: spelling}) / name, f"{name}/", "--expand", "--yes")
+            self.assertEqual(self.keys(f"{name}/"), {f"{name}/NAME".encode(): b"="})
+
     def test_a_source_may_be_a_variant_of_dotenv(self):
         files = {".env": "A=1\nB=1\nC=1", ".env.production": "B=2", ".env.production.local": "C=3", ".env.json": '{"D": 4}'}
         root = self.tree(files)

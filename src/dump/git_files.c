@@ -156,7 +156,7 @@ static bool is_checked_out(const char *directory, const char *submodule)
     return has_files;
 }
 
-static bool check_submodules(struct git_files *files, const char *directory, struct buffer *problem)
+static bool check_submodules(struct git_files *files, const char *top, const char *directory, struct buffer *problem)
 {
     struct buffer list = {0};
     size_t problem_bytes = problem->size, at = 0;
@@ -174,8 +174,11 @@ static bool check_submodules(struct git_files *files, const char *directory, str
 
         buffer_append_string(problem, "the submodule ");
         buffer_append_quoted(problem, bytes_of_string(tab + 1));
-        good = buffer_fail(problem, " isn't checked out, so its keys would be missing. Run `git submodule update "
-                                    "--init --recursive`");
+        const char *remedy =
+            has_entry(top, ".gitmodules")
+                ? "Run `git submodule update --init --recursive`"
+                : "Git can't fetch it without .gitmodules. To import the files that are there, add --all-files";
+        good = buffer_fail(problem, " isn't checked out, so its keys would be missing. %s", remedy);
     }
     buffer_free(&list);
     return good;
@@ -221,7 +224,8 @@ static bool list_ignored(struct git_files *files, const char *directory, struct 
 static bool ask_about_directory(struct git_files *files, const char *top, const char *directory, struct buffer *problem)
 {
     path_set_add(&files->asked, bytes_of_string(directory), &files->arena);
-    if (files->ignores_nothing) return !has_entry(top, ".gitmodules") || check_submodules(files, directory, problem);
+    if (files->ignores_nothing)
+        return !has_entry(top, ".gitmodules") || check_submodules(files, top, directory, problem);
 
     /* For "." or a path with a slash at its end, a pattern for the directory's files would match, too. */
     if (strcmp(top, directory) != 0) {
@@ -231,7 +235,7 @@ static bool ask_about_directory(struct git_files *files, const char *top, const 
         buffer_free(&nothing);
         if (exit_code != 1) return exit_code == 0;
     }
-    return check_submodules(files, directory, problem) && list_ignored(files, directory, problem);
+    return check_submodules(files, top, directory, problem) && list_ignored(files, directory, problem);
 }
 
 /* Shortens the path to the top of its work tree. Like Git, this doesn't leave the file system. */

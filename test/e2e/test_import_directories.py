@@ -145,6 +145,10 @@ class WorkTrees(Directories):
         self.assert_rejected(2, "like a submodule", clone, "app/", "--all-files", **self.without_git())
         self.assertIn("c/shared/b", self.names(root, "--all-files", **self.without_git())[0])
 
+        (clone / ".gitmodules").unlink()
+        self.assert_rejected(2, "add --all-files", clone, "app/")
+        self.assertIn("a", self.names(clone / "c", "--all-files")[0])
+
     def test_git_is_needed_only_in_a_work_tree(self):
         root = self.repository({"c/a": "1"})
         for source in (root, root / "c"):

@@ -253,8 +253,8 @@ static enum api_wait reject_for_state(struct api_call *call, enum error error)
                              api_out_of_service_text(call->api));
     } else if (call->api->kv != NULL && (error == ERR_NO_LEADER || error == ERR_NOT_READY)) {
         const char *until = api_has_store(call->api) ? "caught up after starting" : "loaded the leader's snapshot";
-        buffer_append_format(&why, "%s, and serves no data until it has %s; retry, or try another node",
-                             error_text(error), until);
+        buffer_append_format(&why, "%s. This node serves no data until it has %s; retry, or try another node",
+                             error == ERR_NO_LEADER ? "no leader is known" : error_text(error), until);
     }
     return api_fail(call, error, &why);
 }

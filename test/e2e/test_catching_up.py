@@ -73,7 +73,8 @@ class CatchingUpTest(e2e.TestCase):
                 self.assertIsNone(message, path)
                 # etcd's Go client doesn't resume a watch that ends with "no leader".
                 self.assertIn(b"timed out" if path.endswith(("/Watch", "KeepAlive")) else b"no leader", trailers, path)
-        self.assertIn("caught up", self.assert_json_error(send(stale, None, "GET", LOCAL_READ), 503, "no_leader"))
+        message = self.assert_json_error(send(stale, None, "GET", LOCAL_READ), 503, "no_leader")
+        self.assertIn("no leader is known. This node serves no data until it has caught up", message)
 
         for path in ("/livez", "/health?serializable=true", "/v1/cluster", "/v1/findings", "/metrics", "/metrics?prefixes=true", "/version"):
             response = send(stale, None, "GET", path)

@@ -232,15 +232,13 @@ class LockTest(LockCase):
 
     def test_a_command_without_a_time_limit_names_a_key_that_never_expires(self):
         self.begin(1)
-        holder = self.grant()
-        self.lock(holder)
+        self.ok("PUT", "/v1/data/jobs/daily/notes", b"this key is no waiter's")
         self.ok("PUT", "/v1/data/jobs/daily/1", b"an ordinary key")
         log = self.directory() / "log"
         with log.open("w") as file:
             waiter = subprocess.Popen([e2e.BINARY, "lock", "jobs/daily", f"--endpoints={self.node.endpoint()}", "--", "true"], stderr=file)
         self.addCleanup(waiter.kill)
         e2e.wait_until(lambda: 'the key "jobs/daily/1" blocks it' in log.read_text(), "the command says why it waits")
-        self.unlock(holder)
         self.ok("DELETE", "/v1/data/jobs/daily/1")
         self.assertEqual((waiter.wait(e2e.WAIT_S), log.read_text().count("\n")), (0, 1))
 

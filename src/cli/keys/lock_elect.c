@@ -350,13 +350,17 @@ static int campaign_start(struct campaign *campaign)
 /* How long a command waits to learn who holds the lock. */
 #define HOLDER_QUERY_TIMEOUT (2 * TIME_NS_PER_S)
 
-/* Appends who is ahead of this client, or why that is unknown. The server checks that the user may read it. */
-static void campaign_describe_holder(const struct campaign *campaign, struct buffer *out)
+static const V3electionpb__LeaderResponse *campaign_read_holder(const struct campaign *campaign)
 {
     V3electionpb__LeaderRequest request = V3ELECTIONPB__LEADER_REQUEST__INIT;
     request.name = proto_binary(bytes_of_string(campaign->run->arguments[0]));
-    const V3electionpb__LeaderResponse *first =
-        session_call(campaign->session, ETCD_LEADER, &request.base, HOLDER_QUERY_TIMEOUT);
+    return session_call(campaign->session, ETCD_LEADER, &request.base, HOLDER_QUERY_TIMEOUT);
+}
+
+/* Appends who is ahead of this client, or why that is unknown. The server checks that the user may read it. */
+static void campaign_describe_holder(const struct campaign *campaign, struct buffer *out)
+{
+    const V3electionpb__LeaderResponse *first = campaign_read_holder(campaign);
     if (first == NULL && session_error(campaign->session) != ERR_KEY_MISSING) {
         char reason[SESSION_EXPLANATION_BYTES];
         buffer_append_string(out, session_explain_error(campaign->session, "its holder is unknown", reason));
@@ -374,31 +378,15 @@ static void campaign_describe_holder(const struct campaign *campaign, struct buf
                                out);
 }
 
-/* How many of the queue's keys are searched for one without a lease. Sorting them by age would visit all. */
-#define BLOCKER_QUERY_KEYS_MAX 16
-
-/* Says so if a key that never expires is ahead of this client. Later keys queue behind the client, so one read is
-   enough. A failure is left for the campaign to report. */
+/* Says so if the holder is a key that never expires. A failure is left for the campaign to report. */
 static void campaign_report_blocker(const struct campaign *campaign)
 {
-    struct buffer prefix = {0}, end = {0}, text = {0};
-    wait_queue_prefix(bytes_of_string(campaign->run->arguments[0]), &prefix);
-    wait_queue_end(buffer_bytes(&prefix), &end);
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = proto_binary(buffer_bytes(&prefix));
-    request.range_end = proto_binary(buffer_bytes(&end));
-    request.limit = BLOCKER_QUERY_KEYS_MAX;
-    const Etcdserverpb__RangeResponse *queue =
-        session_call(campaign->session, ETCD_RANGE, &request.base, HOLDER_QUERY_TIMEOUT);
+    const V3electionpb__LeaderResponse *first = campaign_read_holder(campaign);
+    if (first == NULL || first->kv == NULL || first->kv->lease != 0) return;
 
-    for (size_t i = 0; queue != NULL && i < queue->n_kvs; i++) {
-        if (queue->kvs[i]->lease != 0) continue;
-        wait_queue_describe_holder(proto_bytes(queue->kvs[i]->key), NULL, proto_bytes(queue->kvs[i]->value), &text);
-        cli_error("waiting for %s: %s", campaign->what, buffer_string(&text));
-        break;
-    }
-    buffer_free(&prefix);
-    buffer_free(&end);
+    struct buffer text = {0};
+    wait_queue_describe_holder(proto_bytes(first->kv->key), NULL, proto_bytes(first->kv->value), &text);
+    cli_error("waiting for %s: %s", campaign->what, buffer_string(&text));
     buffer_free(&text);
 }
 

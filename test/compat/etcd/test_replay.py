@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Lets etcd judge the conversion of its files. test/compat/etcd-releases runs the same cases with other releases."""
 
-# suite: ci
+# suite: nightly
 # needs: go
 
 from support import cluster as e2e

@@ -4,7 +4,7 @@
 CORACLE_ETCD_SEED and CORACLE_ETCD_OPERATIONS choose the random part, as for test_differential.py.
 """
 
-# suite: ci
+# suite: nightly
 # needs: go openssl
 
 import os

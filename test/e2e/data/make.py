@@ -184,6 +184,8 @@ class Maker(e2e.TestCase):
         self.assertEqual([archive["target"] for archive in self.json("archive", "list", "--json")["archives"]], [TARGET])
         if is_protected:
             self.coracle("auth", "revoke-tokens")
+            base_backup_count += 1  # as after any change of the users
+            self.wait_until_archived(archiver, base_backup_count)
         self.write("late", 4 * 10**8)
         self.wait_until_archived(archiver, base_backup_count)
         contents["now"] = self.state()

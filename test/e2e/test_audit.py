@@ -496,7 +496,7 @@ class WritingTest(Audited):
         self.assertEqual((head.decode(), line["revision"]), (f"<86>coracle-audit[{self.node.process.pid}]", revision))
 
     def test_stdout_may_be_a_socket_as_under_systemd(self):
-        node = self.cluster(1, {"audit-log": "/dev/stdout"}).nodes[0]
+        node = self.cluster(1, {"audit-log": "/dev/stdout"}).nodes[0].init()
         journal, stdout = map(self.enterContext, socket.socketpair())
         journal.settimeout(e2e.WAIT_S)
         with node.log_file.open("ab") as log:
@@ -507,8 +507,8 @@ class WritingTest(Audited):
             self.assertTrue(any(json.loads(line).get("key") == "a" for line in lines))
 
     def test_a_node_doesnt_start_without_its_log(self):
-        node = self.cluster(1, {"audit-log": "/nonexistent/audit.log"}).nodes[0]
-        result = e2e.coracle(*node.command()[1:])
+        node = self.cluster(1).nodes[0].init()
+        result = e2e.coracle(*node.command()[1:], "--audit-log=/nonexistent/audit.log")
         self.assertNotEqual(result.returncode, 0)
         self.assertIn("can't write the audit log to /nonexistent/audit.log", result.stderr)
 

@@ -79,7 +79,7 @@ class ProgressTest(archiver.TestCase):
     def test_a_pipe_and_a_dumb_terminal_get_no_bar(self):
         for named in {"pipe": True}, {"term": "dumb"}:
             run = SlowRun("backup", self.file, self.endpoints, until="good", seconds=2, **named)
-            self.assertRegex(run.shown, rf"\A{self.file}: good.*\n  keys 6001 .*\n\Z")
+            self.assertRegex(run.shown, rf"\A{self.file}: good.*\n  keys 6001 .*\n  its last write was at .*\n\Z")
 
 
 if __name__ == "__main__":

@@ -659,12 +659,12 @@ static enum error posix_free_space(struct disk *disk, const char *path, uint64_t
 
 bool os_disk_is_in_memory(const char *path)
 {
-    char *copy = mem_copy_string(path), *existing = copy;
+    char copy[PATH_MAX], *existing = copy;
+    snprintf(copy, sizeof copy, "%s", path);
     while (access(existing, F_OK) != 0 && strcmp(existing, ".") != 0 && strcmp(existing, "/") != 0)
         existing = dirname(existing);
     struct statfs status = {0};
     statfs(existing, &status);
-    mem_free(copy);
     return (uint32_t)status.f_type == TMPFS_MAGIC || (uint32_t)status.f_type == RAMFS_MAGIC;
 }
 

@@ -35,7 +35,8 @@ enum error os_disk_fail(struct disk *disk, const char *operation, const char *pa
    closed, unless the file system lacks locks. */
 bool os_disk_is_locked(int fd);
 
-/* Returns true if the path is on tmpfs or ramfs, whose files don't survive a reboot. The path needn't exist yet. */
+/* Returns true if the path is on tmpfs or ramfs, whose files don't survive a reboot. The path needn't exist yet.
+   It allocates nothing, because os/overflow.c calls it inside of the allocator. */
 bool os_disk_is_in_memory(const char *path);
 
 /* Returns the descriptor to use for an io_uring write, or -1 if the write can't use io_uring. Only os/disk_queue.c

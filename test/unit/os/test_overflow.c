@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "../unit.h"
@@ -56,6 +57,21 @@ static void *churn(void *user)
     }
     for (size_t i = 0; i < 64; i++) mem_free(blocks[i]);
     return (void *)wrong_count;
+}
+
+/* Then every allocation overflows, also one that the creation of the file would make. The file is created only once in
+   a process, so this test comes first, and uses a child. */
+TEST(the_file_can_be_created_when_memory_is_already_exhausted)
+{
+    pid_t child = fork();
+    if (child == 0) {
+        alarm(60); /* ends a deadlock */
+        os_overflow_enable(&(struct os_overflow_config){.directory = "/var/tmp", .limit_bytes = 1, .logger = &logger});
+        _exit(mem_alloc(4 * MIB) != NULL && os_overflow_status().overflow_bytes >= 4 * MIB ? 0 : 1);
+    }
+    int status;
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
 }
 
 TEST(the_file_is_used_only_while_memory_is_short_and_the_disk_is_not)

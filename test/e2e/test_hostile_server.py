@@ -20,6 +20,7 @@ INT64_MAX = 2**63 - 1
 CONTENT_LENGTH_LITERAL, AGE_LITERAL = b"\x1f\x0d", b"\x1f\x06"  # never-indexed fields with these names (RFC 7541 §6.2.3)
 HISTORY_PAGE_START = b"\x08"  # the tag of its revision
 # Commands that follow a stream never exit. This is how long they are observed for crashes.
+FRAME_BYTES_MAX = 16384  # RFC 9113 §4.2
 FOLLOW_S = 1
 
 
@@ -97,6 +98,9 @@ class Proxy:
             for kind, flags, stream, payload in http2.Connection(server).frames():
                 if kind == http2.DATA:
                     payload = self.rewrite(payload)
+                    while len(payload) > FRAME_BYTES_MAX:  # a lie can be longer than the truth
+                        client.sendall(http2.frame(kind, 0, stream, payload[:FRAME_BYTES_MAX]))
+                        payload = payload[FRAME_BYTES_MAX:]
                 elif kind == http2.HEADERS:  # the client would reject a body whose length has changed
                     payload = payload.replace(CONTENT_LENGTH_LITERAL, AGE_LITERAL)
                 client.sendall(http2.frame(kind, flags, stream, payload))

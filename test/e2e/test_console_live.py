@@ -153,7 +153,7 @@ class Beginnings(Watching):
         self.visit(f"http://{a.endpoint()}/console/#/live/app/")
         self.browser.wait_for("Try another member", "#outage")
         self.write(b, "second")
-        link = self.browser.run("return document.querySelector('#outage a').href")
+        link = e2e.wait_until(lambda: self.browser.run("return document.querySelector('#outage a[href*=after]')?.href"), "the link has the list's position")
         network.heal()
         self.expect("first", "second")
         self.visit(link)

@@ -142,6 +142,16 @@ class DoctorTest(e2e.TestCase):
     def wait_for_health(self):
         self.wait_for_doctor(lambda: self.doctor()[0] == 0, "the doctor reports health")
 
+    def wait_for_measurements(self, truth):
+        """A node measures its free space every two seconds, and tells the others. Until then, it knows of a full disk only while a file doesn't fit."""
+        connected = [node for node in self.nodes if node not in truth.cut_off]
+        full = {node.name for node in truth.full if node in connected}
+
+        def knows(node):
+            return full <= {member["node_id"] for member in (node.cluster() or {}).get("members", []) if member.get("disk_free_bytes") == 0}
+
+        e2e.wait_until(lambda: all(map(knows, connected)), "each member knows that the full disks have no space", seconds=10)
+
     def hold(self, faults):
         self.leader, truth = self.members.wait_for_leader(), Truth()
         for fault in faults:
@@ -150,9 +160,7 @@ class DoctorTest(e2e.TestCase):
 
         # A member that is cut off must show at once. A full disk shows once its node has looked at it.
         self.wait_for_doctor(lambda: self.judge(truth, knows_full_disks=False), "the doctor names the full disks")
-        if truth.full:  # the other members learn of it from the node's next report, up to half a second later
-            for node in (node for node in self.nodes if node not in truth.cut_off):
-                self.wait_for_doctor(lambda node=node: self.judge(truth, knows_full_disks=True, first=node), f"{node.name} knows the full disks")
+        self.wait_for_measurements(truth)
         deadline = time.monotonic() + HOLD_S
         while time.monotonic() < deadline:
             self.assertTrue(self.judge(truth, knows_full_disks=True), self.last_output)

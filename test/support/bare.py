@@ -36,7 +36,7 @@ def packages_of_all_commands():
     lists += [re.sub(r'"\S+"', "", line) for line in re.findall(r"^ +need ([^$\n].*)$", script, re.MULTILINE)]
     for path in REPOSITORY.glob("test/**/test_*.py"):
         lists += re.findall(r"^# needs: (.*)$", path.read_text(), re.MULTILINE)
-    special = {"go": "golang-go", "helm": "golang-go", "openapi-generators": "python3-venv", "promtool": "prometheus", "sanitizers": "gcc"}
+    special = {"openapi-generators": "python3-venv", "promtool": "prometheus", "sanitizers": "gcc"} | dict.fromkeys(("coredns", "go", "helm"), "golang-go")
     return sorted({special.get(word, word.rpartition(":")[2]) for word in " ".join(lists).split()})
 
 

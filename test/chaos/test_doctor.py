@@ -103,18 +103,18 @@ class DoctorTest(e2e.TestCase):
 
     # ---- the judge ----
 
-    def doctor(self, first=None):
+    def doctor(self):
         """Returns the exit code, and the output in one line. Of reports that are equally severe, the doctor shows that of the first endpoint."""
         self.members.assert_alive()
-        nodes = sorted(random.sample(self.nodes, len(self.nodes)), key=lambda node: node is not first)
+        nodes = random.sample(self.nodes, len(self.nodes))
         endpoints = ",".join(node.endpoint() for node in nodes)
         done = e2e.coracle("doctor", f"--endpoints={endpoints}", "--timeout=3000", environment={"CORACLE_USER": ROOT})
         self.last_output = f"--endpoints={endpoints}\n{done.stdout}{done.stderr}"
         return done.returncode, " ".join((done.stdout + done.stderr).split())
 
-    def judge(self, truth, knows_full_disks, first=None):
+    def judge(self, truth, knows_full_disks):
         """Runs the doctor once. Returns True if it names each full disk that the majority can know of, and says if these stop the writes."""
-        code, text = self.doctor(first)
+        code, text = self.doctor()
         has_majority = len(self.nodes) - len(truth.cut_off) > len(self.nodes) // 2
         full = [node for node in truth.full if has_majority and node not in truth.cut_off]
         names_full_disks = all(re.search(rf"The disks? of [^.]*{node.name}[^.]* (full|free)\b", text) for node in full)

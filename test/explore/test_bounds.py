@@ -15,7 +15,7 @@ import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 EXPLORER = ROOT / "build/release/test/explore/coracle-explore"
-QUICK_STATES_MAX = 3_000_000
+QUICK_STATES_MAX = 7_000_000
 SMALLER = [
     "--terms=1 --messages=3",
     "--terms=1 --changes=2 --messages=1",

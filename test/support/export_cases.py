@@ -33,7 +33,8 @@ def field(item, name):
 
 def files_in(directory):
     """Returns the content of each file, by its relative path."""
-    directory = directory.resolve()  # a running export may switch the link between the listing and the reads
+    if directory.is_symlink():  # a running export may switch it between the listing and the reads; resolve() would leave /proc/PID/root
+        directory = directory.parent / directory.readlink()
     paths = (path for path in directory.rglob("*") if not path.is_dir())
     return {os.fsencode(path.relative_to(directory)): path.read_bytes() for path in paths}
 

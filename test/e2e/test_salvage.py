@@ -580,6 +580,7 @@ class MemberTest(e2e.TestCase):
         leader.start()  # this removes the segments that the snapshot covers
         e2e.wait_until_writable(leader)
         self.assertEqual(leader.request("POST", "/v1/snapshot").status, 200)
+        e2e.wait_until(lambda: len(list(leader.data.glob("snapshot/*.snap"))) == 1, "the previous snapshot is deleted")
         leader.kill()
         (snapshot,) = leader.data.glob("snapshot/*.snap")
         with open(snapshot, "r+b") as file:

@@ -124,12 +124,13 @@ static void begin_held(struct http_call *call, const struct kv_result *result)
 static time_ns hold_time(const struct connections *clients, const struct http1_request *request)
 {
     time_ns timeout = clients->config->api_timeout;
-    if (api_should_wait(clients->api, request)) return timeout;
+    bool should_wait = api_should_wait(clients->api, request);
+    if (!should_wait && !wait_for_ready_applies(clients->api)) return 0;
 
-    const struct etcd_method *method = wait_for_ready_applies(clients->api) ? etcd_method_of_json(request->path) : NULL;
-    if (method == NULL) return 0;
-    return wait_for_ready_hold_time(clients->api, method, known_client_traits(request->headers, request->header_count),
-                                    timeout);
+    const struct etcd_method *method = etcd_method_of_json(request->path);
+    client_traits traits = known_client_traits(request->headers, request->header_count);
+    time_ns time = method != NULL ? wait_for_ready_hold_time(clients->api, method, traits, timeout) : 0;
+    return should_wait && time < timeout ? timeout : time;
 }
 
 static void begin_or_defer(struct http_call *call, const struct http1_request *request)

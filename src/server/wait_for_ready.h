@@ -17,7 +17,8 @@
 bool wait_for_ready_applies(const struct api *api);
 
 /* Returns for how long after its arrival a call is held before it starts, as things stand: from 0 to TIME_NS_NEVER.
-   `timeout` is the default of requests. */
+   `timeout` is the default of requests. A watch has no timeout in etcd, and its client might never open another one,
+   so it also waits for as long as the member needs to catch up. */
 time_ns wait_for_ready_hold_time(const struct api *api, const struct etcd_method *method, client_traits traits,
                                  time_ns timeout);
 

@@ -7,7 +7,7 @@ import json
 
 from support import cluster as e2e
 from support.archiver import encoded
-from support.calls import APISIX, command, json_call, open_stream
+from support.calls import APISIX, UNKNOWN, command, first_grpc_response, json_call, open_stream
 from support.members import FAST, Machines
 from support.routes import server_methods, server_routes
 from support.unready_nodes import KEY, LOCAL_READ, OPEN_METHODS, OPEN_ROUTES, VALUE, call, is_live, send
@@ -93,6 +93,27 @@ class CatchingUpTest(e2e.TestCase):
         e2e.wait_until(lambda: stale.log().count("ready to serve") > ready_lines, "the member has caught up")
         self.assertEqual(send(stale, None, "GET", LOCAL_READ).status, 401)
         self.assertIn(b"user name is empty", unknown_watch.getresponse().readline())  # it has waited all that time
+
+    def test_a_watch_of_an_unknown_client_outlasts_the_timeout(self):
+        late, *others = self.begin(IMPATIENT)
+        late.stop()
+        late.flags.append(f"--election-timeout={e2e.WAIT_S * 1000}")  # so it is behind, but never counts as cut off
+        self.start_alone(late, others)
+
+        create = {"create_request": {"key": encoded(KEY)}}
+        json_watch, known_watch = json_call(late, "watch", create, "curl/8"), json_call(late, "watch", create, APISIX)
+        self.addCleanup(json_watch.close)
+        self.addCleanup(known_watch.close)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            grpc_watch = pool.submit(first_grpc_response, late, "/etcdserverpb.Watch/Watch", b"\x0a\x03\x0a\x01k", UNKNOWN)
+            self.assertEqual(known_watch.getresponse().status, 503)
+            self.assertEqual(send(late, None, "GET", LOCAL_READ).status, 503)
+            self.assertFalse(late.cluster().get("unavailable"))
+            others[0].start()
+            others[1].start()
+            self.assertIn(b'"created":true', json_watch.getresponse().readline())
+            message, trailers = grpc_watch.result()
+            self.assertIsNotNone(message, trailers)
 
     def test_requests_wait_and_are_authorized_with_current_permissions(self):
         stale, *others = self.begin(PATIENT)

@@ -274,7 +274,8 @@ class Directory(WatchTest):
     def test_a_replaced_directory_ends_the_export(self):
         process = self.watch()
         self.wait_for_runs(process, "1")
-        shutil.copytree(self.out.rename(self.home / "old"), self.out, symlinks=True)
+        temporary = shutil.ignore_patterns(".unfinished-*")  # the export may still be recording that its command has run
+        shutil.copytree(self.out.rename(self.home / "old"), self.out, symlinks=True, ignore=temporary)
         self.assertEqual(process.wait(e2e.WAIT_S), 1)
         self.assertIn("was deleted or replaced", process.log())
 

@@ -65,16 +65,17 @@ class UnexpectedExit(AssertionError):
     """A node exited although the test didn't stop it."""
 
 
-def wait_until(condition, what, seconds=WAIT_S, interval=0.02):
-    """Waits until condition() returns a true value, and returns this value."""
-    deadline = time.monotonic() + seconds
+def wait_until(condition, what, seconds=WAIT_S, interval=None):
+    """Waits until condition() returns a true value, and returns this value. Without `interval`, a long wait polls less often, to spare the CPU."""
+    began = time.monotonic()
     while True:
         value = condition()
         if value:
             return value
-        if time.monotonic() > deadline:
+        waited = time.monotonic() - began
+        if waited > seconds:
             raise TimedOut(f"timed out after {seconds} s waiting for: {what}")
-        time.sleep(interval)
+        time.sleep(min(max(waited / 10, 0.02), 0.1) if interval is None else interval)
 
 
 def is_free(host, port):

@@ -27,7 +27,7 @@ CORES = len(os.sched_getaffinity(0))
 
 # The tests that never wait for a clock, a disk or a socket.
 COMPUTING_TESTS = re.compile(r"(?!unit/(backup|cli|node|os)/)(unit|sim|explore)/")
-COMPUTING_NICENESS = 5
+COMPUTING_NICENESS = 7  # on two cores, they then end at about the same time as the others
 FUZZ_SECONDS = 3  # for each target, after its saved inputs
 # Finds reads of uninitialized memory, which the sanitizers don't. ASan already finds the leaks.
 VALGRIND = ("valgrind", "--quiet", "--error-exitcode=1", "--leak-check=no", "--fair-sched=yes")
@@ -351,13 +351,15 @@ def test(phases, options):
     need(phases, " ".join(packages_of(names)))
 
     if options.all:
-        phases.require("set-up", shell("source tools/lint.sh; need_linters", testing=False))
+        linters = phases.start("set-up", shell("source tools/lint.sh; need_linters", testing=False))
         phases.require(f"build/{checked}", shell(f"build {checked}"))  # also the targets that no test runs, so that they keep compiling
-    build_targets(phases, builds, names)
-    phases.wait(*go_peers)
+        if not phases.wait(linters):
+            return False
 
     with open("build/lint.log" if options.all else os.devnull, "w+") as lint_log:
         lint = [phases.start_in_idle_time("lint", ["./dev", "lint"], lint_log)] if options.all else []
+        build_targets(phases, builds, names)
+        phases.wait(*go_peers)
         passed, logs = run_tests(phases, options, builds, names) if names else (True, [])
         passed &= phases.wait(*lint)
         phases.show()

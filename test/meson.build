@@ -278,6 +278,8 @@ if unit_tests
     # ports and directories.
     fresh = ['packaging/fresh/debian12', 'packaging/fresh/debian13', 'packaging/fresh/dockerfile']
     alone = fresh + ['compat/etcd/differential', 'compat/etcd/users', 'compat/kubernetes/control_plane', 'compat/kubernetes/etcd_archive', 'compat/kubernetes/helm', 'compat/kubernetes/kubeadm', 'compat/kubernetes/load', 'compat/kubernetes/quota']
+    # Beside other tests, etcd's largest import can time out, and Go's HTTP client drops a connection if it stalls for 50 ms.
+    alone += ['compat/etcd/import', 'compat/etcd/odd_clients']
     # Beside other tests, a member could be slow without a fault.
     alone += ['chaos/slow_members', 'compat/apps/patroni/faults', 'compat/clients-built/slow_members', 'compat/kubernetes/slow_members', 'compat/kubernetes/undo']
     # The first run of the directory kubernetes builds Kubernetes, `compat/etcd/suite` has a limit for each of its many functions, and

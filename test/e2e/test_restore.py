@@ -142,6 +142,12 @@ class RevisionsTest(e2e.TestCase):
         self.assertEqual([node.request("GET", "/v1/data/key").json()["v"] for node in (first, second)], ["second attempt"] * 2)
         self.assertFalse(is_ready(missed))
 
+        missed.stop()
+        missed.wipe()
+        restore_and_start(missed)
+        put(missed, "third")
+        self.assertEqual(missed.request("GET", "/v1/data/key").json()["v"], "second attempt")
+
     def test_each_restore_onto_one_node_is_a_fork_of_its_own(self):
         """Otherwise the members that have joined an earlier attempt would stop it."""
         (node,) = self.restore(self.first)

@@ -10,7 +10,7 @@ import shutil
 import unittest
 
 from support import cluster as e2e
-from support.members import wait_for_members, wait_for_obstacle
+from support.members import wait_for_members, wait_for_obstacle, wait_until_durable
 
 CLONE_NEWNET = 0x40000000
 HOSTS = {"cp-1": "192.0.2.1", "cp-2": "192.0.2.2", "cp-3": "192.0.2.3"}
@@ -206,6 +206,33 @@ class WipedFirstMemberTest(e2e.TestCase):
         first.flags = ["--force-new-cluster"]
         first.start()
         self.assertEqual(self.ctl(first, "get", "registry/alone"), "acknowledged\n")
+
+    def test_the_data_of_its_only_learner_can_be_kept(self):
+        first, learner = (self.member(name, HOSTS[name]) for name in ("cp-1", "cp-2"))
+        first.start()
+        self.ctl(first, "put", "registry/shop", "old")
+        files_when_alone = shutil.copytree(first.data_dir, self.directory() / "copy")
+        printed = self.ctl(first, "etcdctl", "member", "add", learner.name, "--learner", f"--peer-urls={learner.peer_url}")
+        learner.initial_cluster = printed.split('ETCD_INITIAL_CLUSTER="')[1].split('"')[0]
+        learner.start()
+        self.ctl(first, "put", "registry/shop", "running")
+        e2e.wait_until_equal([first, learner])
+        wait_until_durable(learner)
+
+        first.kill()
+        shutil.rmtree(first.data_dir)
+        shutil.copytree(files_when_alone, first.data_dir)
+        first.start()
+        wait_for_obstacle(first, "second_cluster")
+
+        # The steps of 'A node became a second cluster' in docs/guides/troubleshooting.md.
+        first.stop()
+        e2e.run(e2e.BINARY, "recover", f"--data-dir={learner.data_dir}", f"--gone={first.name}", "--run")
+        self.assertEqual(self.ctl(learner, "get", "registry/shop"), "running\n")
+        shutil.rmtree(first.data_dir)
+        self.add(first, learner)
+        wait_for_members([first, learner])
+        self.assertEqual(self.ctl(first, "get", "registry/shop"), "running\n")
 
     def test_a_restore_onto_its_machine_is_not_undone_by_the_old_members(self):
         first, second = self.grow_and_wipe()

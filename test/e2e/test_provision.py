@@ -9,6 +9,7 @@ import threading
 
 from support import cluster as e2e
 from support.archiver import encoded
+from support.calls import APISIX, json_call
 from support.routes import server_methods, server_routes
 from support.unready_nodes import KEY, LOCAL_READ, OPEN_METHODS, OPEN_ROUTES, VALUE, call, is_live, send
 
@@ -80,12 +81,14 @@ class RootPasswordTest(AccessTest):
         self.assertEqual(send(node, None, "GET", "/readyz").status, 503)
         self.assertEqual(send(node, None, "GET", "/health").json()["reason"], "WAITING FOR AUTHENTICATION")
 
+        unknown_watch = json_call(node, "watch", {"create_request": {"key": encoded(KEY)}}, "curl/8")  # it has no timeout
+        self.addCleanup(unknown_watch.close)
         methods = {path: gateway for path, gateway in server_methods().items() if path.rpartition(".")[2] not in OPEN_METHODS}
         requests = [(method, path + KEY * path.endswith("/")) for path, verbs in server_routes() if path not in OPEN_ROUTES
                     for method in verbs]
         requests += [("GET", LOCAL_READ)] + [("POST", gateway) for gateway in methods.values() if gateway]
         with concurrent.futures.ThreadPoolExecutor(len(requests) + len(methods)) as pool:
-            responses = pool.map(lambda request: send(node, None, *request), requests)
+            responses = pool.map(lambda request: send(node, None, *request, headers={"User-Agent": APISIX}), requests)
             calls = pool.map(lambda path: call(node, path), methods)
             for request, response in zip(requests, responses):
                 self.assertEqual(response.status, 503, (request, response))
@@ -99,6 +102,7 @@ class RootPasswordTest(AccessTest):
         self.assertEqual(node.log().count("ready to serve"), ready_lines)
 
         self.restart(node, remove=[ENDLESS_HASH, "--api-timeout=500"])
+        self.assertEqual(unknown_watch.sock.recv(1), b"")
         self.assertEqual(status_of(node, None, "GET", LOCAL_READ), 401)
         self.assertEqual(status_of(node, "root:wrong", "GET", LOCAL_READ), 401)
         self.assertEqual(self.coracle("get", KEY), f"{VALUE}\n")

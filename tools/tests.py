@@ -27,7 +27,7 @@ CORES = len(os.sched_getaffinity(0))
 
 # The tests that never wait for a clock, a disk or a socket.
 COMPUTING_TESTS = re.compile(r"(?!unit/(backup|cli|node|os)/)(unit|sim|explore)/")
-COMPUTING_NICENESS = 7  # on two cores, they then end at about the same time as the others
+COMPUTING_NICENESS = 7
 FUZZ_SECONDS = 3  # for each target, after its saved inputs
 # Finds reads of uninitialized memory, which the sanitizers don't. ASan already finds the leaks.
 VALGRIND = ("valgrind", "--quiet", "--error-exitcode=1", "--leak-check=no", "--fair-sched=yes")

@@ -9,10 +9,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -79,7 +79,7 @@ func waitFor(t testing.TB, endpoint string) {
 
 func start(t testing.TB, config *embed.Config) (endpoints []string) {
 	t.Helper()
-	directory, addresses := t.TempDir(), freeAddresses(t, 2*size)
+	directory, addresses := t.TempDir(), freeAddresses(2*size)
 	var members []map[string]string
 	for i := range size {
 		endpoints = append(endpoints, addresses[2*i])
@@ -119,14 +119,15 @@ func start(t testing.TB, config *embed.Config) (endpoints []string) {
 	return endpoints
 }
 
-func freeAddresses(t testing.TB, count int) (addresses []string) {
+// The suite has a network namespace of its own, in which all ports are free. A port that the kernel chose could go to a
+// parallel test before the node listens on it, so these ports are below the kernel's range.
+const portFirst, portEnd = 10000, 32000
+
+var portsUsed atomic.Int32
+
+func freeAddresses(count int) (addresses []string) {
 	for range count {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer listener.Close()
-		addresses = append(addresses, listener.Addr().String())
+		addresses = append(addresses, fmt.Sprint("127.0.0.1:", portFirst+portsUsed.Add(1)%(portEnd-portFirst)))
 	}
 	return addresses
 }

@@ -113,6 +113,12 @@ struct client_http1 {
     } body;
 };
 
+/* Since when a Go client is being kept away from this member (connection_shedding.c). */
+struct absence {
+    time_ns since;
+    bool is_checked; /* the failover check has found that it has another endpoint */
+};
+
 /* The state of a connection that speaks HTTP/2. */
 struct client_http2 {
     struct http2 *grpc;
@@ -129,7 +135,7 @@ struct client_http2 {
     uint32_t stream_round_count; /* how often its streams were ended, although its endpoints are unknown */
     bool is_go_client, is_sent_away;
     struct timer parked; /* set while the connection is parked */
-    time_ns shed_since;
+    struct absence absence;
     /* The value of http2_full_count when backpressure last paused all streams. While the count is unchanged, the
        streams needn't be paused again. */
     uint64_t stopped_at;

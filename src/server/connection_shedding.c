@@ -39,7 +39,8 @@
 struct shed_round {
     struct hash_link in_rounds;
     uint64_t origin;
-    time_ns began, shed_since;
+    time_ns began;
+    struct absence absence; /* the shortest of its clients, since any of them may be the one that connects */
     uint32_t awaited_count; /* GOAWAYs that no new connection has followed yet */
     bool has_surplus;
 };
@@ -50,11 +51,16 @@ bool connections_shed(const struct connections *clients)
     return replog != NULL && replog_current(replog)->sheds && !clients->stopped;
 }
 
-/* Returns for how long a client stays away from now on, or 0 if this member takes all clients. */
-static time_ns time_to_stay_away(const struct connections *clients)
+static bool takes_all_clients(const struct connections *clients)
 {
-    if (connections_shed(clients)) return RECHECK_INTERVAL;
-    return api_is_unavailable(clients->api) && !clients->stopped ? UNAVAILABLE_PARKED_TIME : 0;
+    return clients->stopped || (!connections_shed(clients) && !api_is_unavailable(clients->api));
+}
+
+/* A client that wasn't checked may have no other endpoint, so it returns soon, whatever has become of this member. */
+static bool should_stay_away(const struct connections *clients, struct absence absence, time_ns now)
+{
+    bool is_long = absence.is_checked && connections_shed(clients);
+    return !takes_all_clients(clients) && now < absence.since + (is_long ? RECHECK_INTERVAL : UNAVAILABLE_PARKED_TIME);
 }
 
 static uint64_t hash_of_round(const struct hash_link *link, uint64_t seed)
@@ -94,30 +100,31 @@ void connection_park_if_shed(struct client_connection *client)
 {
     struct shed_round *round = round_of(client);
     time_ns now = connection_now(client);
-    if (round == NULL || now >= round->began + ROUND_TIME || time_to_stay_away(client->clients) == 0) return;
+    if (round == NULL || now >= round->began + ROUND_TIME || takes_all_clients(client->clients)) return;
     round->has_surplus |= round->awaited_count == 0;
     if (round->has_surplus) return;
 
     PROBE(CONNECTION_PARKED);
     round->awaited_count--;
-    client->http2->shed_since = round->shed_since;
+    client->http2->absence = round->absence;
     timer_set(&client->http2->parked, now + PARKED_TIME);
 }
 
 /* Does nothing if the round of the client's address doesn't allow it now. */
-static void send_away(struct client_connection *client, time_ns shed_since)
+static void send_away(struct client_connection *client, struct absence absence)
 {
     struct shed_round *round = round_of(client);
     time_ns now = connection_now(client);
     if (round == NULL) {
         round = mem_alloc(sizeof *round);
-        *round = (struct shed_round){.origin = client->flow.origin, .began = now, .shed_since = now};
+        *round = (struct shed_round){.origin = client->flow.origin, .began = now, .absence = absence};
         hash_table_insert(&client->clients->shed_rounds, &round->in_rounds, hash_of_round, 0);
     }
     if (round->has_surplus || now >= round->began + ROUND_SENDING_TIME) return;
 
     round->awaited_count++;
-    if (shed_since < round->shed_since) round->shed_since = shed_since;
+    if (absence.since < round->absence.since) round->absence.since = absence.since;
+    round->absence.is_checked &= absence.is_checked;
     timer_stop(&client->http2->parked);
     client->http2->is_sent_away = true;
     http2_shutdown(client->http2->grpc);
@@ -125,7 +132,8 @@ static void send_away(struct client_connection *client, time_ns shed_since)
 
 void connection_divert_renewals(struct client_connection *client)
 {
-    if (client->flow.owner != 0 && !client->http2->is_sent_away) send_away(client, connection_now(client));
+    if (client->flow.owner == 0 || client->http2->is_sent_away) return;
+    send_away(client, (struct absence){.since = connection_now(client), .is_checked = false});
 }
 
 void connection_review_shedding(struct client_connection *client)
@@ -134,22 +142,23 @@ void connection_review_shedding(struct client_connection *client)
     time_ns now = connection_now(client);
     bool sheds = connections_shed(client->clients);
     if (http2->parked.is_set) {
-        bool stays_away = !http2->had_request && now < http2->shed_since + time_to_stay_away(client->clients);
+        bool stays_away = !http2->had_request && should_stay_away(client->clients, http2->absence, now);
         if (!stays_away || has_mismatch(round_of(client), now)) timer_stop(&http2->parked);
-        if (timer_has_expired(http2->parked, now)) send_away(client, http2->shed_since);
+        if (timer_has_expired(http2->parked, now)) send_away(client, http2->absence);
         return;
     }
 
     if (failover_check_poll(&http2->failover, http2_awaits_ping(http2->grpc), now)) http2_ping(http2->grpc);
     bool may_leave = http2->failover.verdict == FAILOVER_OTHERS && client->flow.owner != 0;
-    if (sheds && may_leave && !http2->is_sent_away) send_away(client, now);
+    if (sheds && may_leave && !http2->is_sent_away)
+        send_away(client, (struct absence){.since = now, .is_checked = true});
 }
 
 void connections_count_staying(struct connections *clients, time_ns now)
 {
     struct staying_clients *staying = &clients->staying;
     *staying = (struct staying_clients){0};
-    connections_forget_shed_rounds(clients, time_to_stay_away(clients) != 0 ? now : TIME_NS_NEVER);
+    connections_forget_shed_rounds(clients, takes_all_clients(clients) ? TIME_NS_NEVER : now);
     if (!connections_shed(clients)) {
         timer_stop(&clients->staying_log);
         return;

@@ -298,6 +298,35 @@ TEST_WITH(a_go_client_that_renews_is_parked_once_and_briefly, begin, close_fixtu
     assert_false(has_received(socket, "GOAWAY"));
 }
 
+/* No check has shown that this client has another endpoint. */
+static void expect_brief_parking(bool is_slow_at_first)
+{
+    set_shedding(false);
+    struct client_socket *socket = connect_by_http2();
+    open_renewing_streams(socket, GO_CLIENT NEEDS_LEADER);
+    struct replog_current *current = (struct replog_current *)replog_current(fixture.node.replog);
+    current->sheds = is_slow_at_first;
+    set_unavailable();
+    assert_true(has_received(socket, "GOAWAY"));
+
+    socket = connect_by_http2();
+    assert_true(is_parked(socket));
+    current->unavailable = false;
+    current->sheds = true;
+    clients_wait(&fixture, 2);
+    assert_false(is_parked(socket));
+}
+
+TEST_WITH(a_go_client_that_renews_is_parked_briefly_by_a_slow_member_too, begin, close_fixture)
+{
+    expect_brief_parking(true);
+}
+
+TEST_WITH(a_go_client_that_renews_returns_if_the_member_becomes_slow, begin, close_fixture)
+{
+    expect_brief_parking(false);
+}
+
 /* ---- pauses ---- */
 
 /* Shedding allows for the pauses of a member, and so does the judgment of its disk. */
